@@ -267,7 +267,7 @@ class Adopted(View):
     happysim_class: type
 
     def __new__(cls, snapshot: Snapshot, *outside: Any) -> Adopted:
-        return object.__new__(_proxy_class(Adopted, class_of(snapshot.tree)))  # type: ignore[no-any-return]
+        return object.__new__(_proxy_class(Adopted, class_of(snapshot.tree)))
 
     def __init__(self, snapshot: Snapshot, *outside: Any) -> None:
         object.__setattr__(self, "_happysim", _AdoptedState(snapshot, Outside(*outside)))

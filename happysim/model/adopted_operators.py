@@ -75,7 +75,7 @@ def proxy_class(base: type, kind: type) -> type:
     made = type(base.__name__, (base,), found)
     for pattern in (Sequence, Mapping):
         if issubclass(kind, pattern) and not issubclass(kind, str | bytes | bytearray):
-            pattern.register(made)  # type: ignore[attr-defined]  # Sets the flag that `match` tests.
+            pattern.register(made)  # Sets the flag that `match` tests.
     return made
 
 

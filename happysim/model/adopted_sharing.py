@@ -32,7 +32,7 @@ _address = id
 _loaded_fields = vars(Node)["__dict__"].__get__
 _CONTAINERS = (list, set, deque, bytearray, dict)
 # The `__hash__` of a class whose instances may change.
-_BY_IDENTITY = (None, object.__hash__)
+_BY_IDENTITY: tuple[Any, ...] = (None, object.__hash__)
 
 
 @dataclass
@@ -148,7 +148,7 @@ class Sharing:
                 continue
             if Snapshot.of(each.part) != each.before:
                 continue  # `check` decides.
-            is_same = each.field not in _assigned_by(node.__class__) and not is_replayed
+            is_same = each.field not in _assigned_by(_class_of(node)) and not is_replayed
             if is_same and _overwrite(each.part, value):
                 each.before = Snapshot.of(each.part)
             elif (host := _on_stack(Host)) is not None:
@@ -168,7 +168,7 @@ class Sharing:
         if not self._copies or (node := self.node) is None:
             return
         for each in self._copies:
-            is_assigned = bool(each.path) and each.field in _assigned_by(node.__class__)
+            is_assigned = bool(each.path) and each.field in _assigned_by(_class_of(node))
             if (is_assigned and not is_final) or (now := Snapshot.of(each.part)) == each.before:
                 continue
             if each.path:
@@ -299,6 +299,11 @@ def _is_of_node(function: FunctionType, kind: type) -> bool:
     if function.__name__ in ("__init__", "__post_init__"):
         return False
     return owner in ("", "<locals>") or any(base.__name__ == owner for base in kind.__mro__)
+
+
+def _class_of(node: Node) -> Any:
+    """Return the class of `node` as the user wrote it, also for a view or a tracked node."""
+    return node.__class__
 
 
 def _is_view(value: Any) -> bool:

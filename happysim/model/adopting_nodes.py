@@ -17,13 +17,14 @@ from happysim.sandbox.type_calls import redirect_type_calls
 
 def prepare_node(node: Node) -> None:
     """Tell the adopted objects of a new `node` whose they are, and prepare its class for them."""
-    if is_program(type(node)):
+    kind: Any = type(node)
+    if is_program(kind):
         return
     values = (value for field in vars(node).values() for _, value in values_in(field, ""))
     adopted = [each for each in values if issubclass(type(each), Adopted)]
     for each in adopted:
         each._happysim.sharing.belongs_to(node)
-    _prepare_class(type(node), bool(adopted))
+    _prepare_class(kind, bool(adopted))
 
 
 @lru_cache(maxsize=256)
