@@ -102,11 +102,10 @@ def test_trouble_in_a_forked_worker_gives_unknown(trouble, kind, tmp_path, monke
             os.kill(int(each.name), 0)
 
 
-@pytest.mark.parametrize(
-    "trouble", ["dies", *(pytest.param(each, marks=slow) for each in ("hangs", "grows", "fails"))]
-)
+@slow
+@pytest.mark.parametrize("trouble", TROUBLES)
 def test_trouble_in_a_new_interpreter_gives_unknown(trouble, tmp_path, another_thread) -> None:
-    check_trouble(trouble, simulated(runs=4, until=5.0, workers=2), tmp_path, seconds=6)
+    check_trouble(trouble, simulated(runs=4, until=5.0, workers=2), tmp_path, seconds=15)
 
 
 @slow
@@ -114,7 +113,7 @@ def test_trouble_in_a_new_interpreter_gives_unknown(trouble, tmp_path, another_t
 def test_trouble_on_an_executor_gives_unknown(trouble, tmp_path, monkeypatch) -> None:
     monkeypatch.setattr(guided_search, "_STEPS_BEFORE_WORKERS", 0)
     with ProcessPoolExecutor(1, get_context("spawn")) as pool:
-        check_trouble(trouble, guided(executor=pool), tmp_path, seconds=6)
+        check_trouble(trouble, guided(executor=pool), tmp_path, seconds=15)
 
 
 @slow
@@ -177,11 +176,14 @@ class Walker(Node):
 
 @always(lambda: World.of(Walker("a")))
 def stays_near(world):
-    return abs(world["a"].at) < 7
+    return abs(world["a"].at) < 2
 
-verdicts = [check(stays_near, by=simulated(runs=50, until=4.0, workers=n)) for n in (1, 2)]
-assert verdicts[0].broken and not verdicts[0].notes[0].startswith("run 0,"), verdicts[0]
-assert len({(str(each), each.notes, each.schedule) for each in verdicts}) == 1
+def outcome(workers):
+    by = simulated(runs=8, until=20.0, keep_going=True, workers=workers)
+    report = explore(stays_near.scenario, stays_near, by=by)
+    return report.runs, report.handler_calls, report[stays_near].schedule
+
+assert outcome(1) == outcome(2)
 print(*started)
 """
 

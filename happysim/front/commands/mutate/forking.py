@@ -49,7 +49,7 @@ def run_forked(jobs: Iterator[Job], processes: int) -> Generator[JobResult, None
 
     Children that are still running are killed if the generator is closed or interrupted.
     """
-    context = multiprocessing.get_context("fork" if can_fork() else "spawn")
+    context: Any = multiprocessing.get_context("fork" if can_fork() else "spawn")
     running: dict[Any, tuple[Job, Any, float]] = {}
     try:
         while True:
