@@ -2,6 +2,8 @@
 
 import gc
 import os
+import sys
+import threading
 from collections.abc import Iterator
 
 import pytest
@@ -23,6 +25,8 @@ gc.set_threshold(500_000)
 if "PYTEST_XDIST_WORKER" in os.environ:
     # xdist already uses every CPU. Tests that need several workers set the number themselves.
     forked_workers.processors = lambda: 1
+    # Its thread, which `threading` does not count, would make each worker a new interpreter.
+    forked_workers.can_fork = lambda: sys.platform == "linux" and threading.active_count() == 1
 
 
 @pytest.hookimpl(wrapper=True)

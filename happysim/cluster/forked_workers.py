@@ -13,6 +13,7 @@ be sent to those, and under a debugger or coverage.py, which would not see a wor
 from __future__ import annotations
 
 import gc
+import logging
 import multiprocessing
 import os
 import signal
@@ -35,13 +36,14 @@ from happysim.sandbox.watchdog import (
     Budget,
     budget_left,
     end_with,
+    failed_attempts,
     forget_watchdog,
     interruptible,
-    warn_once,
     without_thread,
 )
 
 _T = TypeVar("_T")
+_LOG = logging.getLogger("happysim")
 # Fewer runs than this are not worth starting a process for.
 _WORTHWHILE = 4
 # By default, new interpreters start only after this many seconds of runs, if as many are left.
@@ -139,7 +141,7 @@ def _without_fork(
         if done == count:
             return
         is_due = is_asked or lasted * min(1, (count - done) / done) >= _SECONDS_BEFORE_SPAWNING
-        if is_due and budget_left().seconds != 0:
+        if is_due and budget_left().seconds != 0 and "spawn" not in failed_attempts():
             break
     try:
         with ExitStack() as stack:
@@ -152,8 +154,9 @@ def _without_fork(
                 done += 1
                 yield each
     except (ClusterError, OSError) as error:
+        failed_attempts().add("spawn")
         if is_asked:
-            warn_once(f"using one process, because this one cannot fork safely, and {error}")
+            _LOG.warning("using one process, because this one cannot fork safely, and %s", error)
     yield from map(job, range(done, count))
 
 

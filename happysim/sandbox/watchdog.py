@@ -123,7 +123,7 @@ class Watchdog:
         self._room_mib = math.inf
         self._room_when_over: float | None = None
         self._reserve: mmap.mmap | None = None
-        self._warnings: set[str] = set()
+        self._failed_attempts: set[str] = set()
         self._call: CurrentHandler | None = None
         self._since = self._named_at = 0.0
         self._home: FrameType | None = None
@@ -273,13 +273,10 @@ def budget_left() -> Budget:
     return Budget(left, watch.memory_mib)
 
 
-def warn_once(text: str) -> None:
-    """Log the warning `text`, unless this thread's search has done so already."""
+def failed_attempts() -> set[str]:
+    """Return the set in which this thread's search records what it need not try again."""
     watch: Watchdog | None = getattr(_HERE, "watch", None)
-    logged = set() if watch is None else watch._warnings
-    if text not in logged:
-        logged.add(text)
-        _LOG.warning("%s", text)
+    return set() if watch is None else watch._failed_attempts
 
 
 def end_if_late() -> None:

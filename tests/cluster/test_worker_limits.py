@@ -188,6 +188,7 @@ print(*started)
 """
 
 
+@slow
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux lists the threads of C libraries")
 @pytest.mark.parametrize("how", sized([["script.py"]], [["script.py"], ["-c", "import script"]]))
 def test_a_script_without_a_main_guard_runs_once(how: list[str], tmp_path: Path) -> None:
