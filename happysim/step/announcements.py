@@ -19,7 +19,8 @@ from happysim.model.node import Node
 # `RECORD` is an entry in the clients' history or a forged message. `STOP` is a sync, or the end of
 # the handler.
 SEND, RECORD, STOP = range(3)
-# One of those, with a copy of the node's fields at that moment, or None if they cannot be copied.
+# One of those, with a copy of the node's fields at that moment, or None if they add nothing
+# to the past or cannot be copied.
 Moment = tuple[int, Any]
 
 

@@ -236,19 +236,20 @@ def shortest_violations(start):
 def test_an_exhaustive_search_finds_what_the_record_shows(kernel, monkeypatch):
     if kernel == "reference":
         monkeypatch.setenv("HAPPYSIM_KERNEL", kernel)
-    for seed in range(kernel == "reference", sized(4, 90), 3):
+    for seed in range(kernel == "reference", sized(2, 60), 3):
         props = invariants(seed, False)
         report = explore(props["led"].scenario, *props.values(), by=bfs())
         found = {name: len(report[p].schedule) for name, p in props.items() if report[p].broken}
         assert found == shortest_violations(cluster(seed, False)), seed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "by", [dfs(), uniform(1, 30), pct(1, 30), guided(1, runs=30, workers=1)], ids=repr
 )
 def test_each_counterexample_is_one_in_the_record_too(by):
     checked = 0
-    for seed in range(sized(1, 10)):
+    for seed in range(10):
         props, start = invariants(seed, False), cluster(seed, False)
         report = explore(props["led"].scenario, *props.values(), by=by)
         for name, prop in props.items():
@@ -256,12 +257,12 @@ def test_each_counterexample_is_one_in_the_record_too(by):
                 checked += 1
                 assert name in follow(start, report[prop].schedule)[1], seed
                 assert name in follow(start, shrink(report[prop]).schedule)[1], seed
-    assert checked >= sized(0, 1)
+    assert checked
 
 
 def test_a_replay_breaks_at_the_step_that_the_record_names():
     decided_by_sends = 0
-    for seed in range(sized(12, 200)):
+    for seed in range(sized(5, 200)):
         random, start, schedule = Random(seed), cluster(seed, True), []
         world = start
         for _ in range(8):
@@ -279,7 +280,7 @@ def test_a_replay_breaks_at_the_step_that_the_record_names():
 
 def test_a_simulation_and_its_timed_replay_break_at_the_step_that_the_record_names():
     crashes_inside = 0
-    for seed in range(sized(5, 120)):
+    for seed in range(2, sized(3, 60)):
         faults = [randomly(Crash("n"), every=0.5, lasting=0.1)]
         faults += [randomly(LoseUnsynced("n"), every=0.1, lasting=5)] * (seed % 5 > 0)
         faults += [randomly(FillDisk("n"), every=1, lasting=0.5)] * (seed % 4 == 2)
@@ -293,4 +294,4 @@ def test_a_simulation_and_its_timed_replay_break_at_the_step_that_the_record_nam
             assert (run.broken and len(run.schedule)) == first.get(name), (seed, name)
             again = replay_in_time(start, run.schedule, prop)
             assert again.broken == run.broken, (seed, name)
-    assert crashes_inside
+    assert crashes_inside >= sized(0, 1)

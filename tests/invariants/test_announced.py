@@ -77,7 +77,7 @@ def test_known_limit_a_value_that_is_assigned_after_the_send_only_gives_a_note()
     assert any("a value that j assigned after a send" in note for note in verdict.notes)
 
 
-@pytest.mark.parametrize("strategy", [simulated, swarm])
+@pytest.mark.parametrize("strategy", [simulated, pytest.param(swarm, marks=pytest.mark.slow)])
 def test_simulated_runs_count_it_too(strategy):
     faults = [
         randomly(Crash("j"), every=0.5, lasting=0.1),

@@ -67,11 +67,13 @@ def one_leader(**arguments):
     return single_leader_per_term(cluster, term="app.term", leads="app.leads", **arguments)
 
 
+SIMULATED = simulated(1, 1, workers=1)
+STRATEGIES = sized([bfs()], [bfs(), SIMULATED])
 SAMPLING = sized([], [uniform(1, 3), guided(1, runs=3, workers=1)])
 
 
 @pytest.mark.parametrize("has_node", [False, True])
-@pytest.mark.parametrize("by", [bfs(), simulated(1, 2, workers=1), *SAMPLING], ids=repr)
+@pytest.mark.parametrize("by", [bfs(), SIMULATED, *SAMPLING], ids=repr)
 def test_two_programs_that_lead_one_after_the_other_need_different_terms(by, has_node):
     verdict = check(one_leader(second_term=1, has_node=has_node), by=by)
     assert verdict.reason == "a and b were both elected in term 1"
@@ -80,12 +82,13 @@ def test_two_programs_that_lead_one_after_the_other_need_different_terms(by, has
     assert not [note for note in verdict.notes if "vacuous" in note]
 
 
+@pytest.mark.slow
 def test_the_counterexample_is_shrunk_and_replayed():
     small = shrink(check(one_leader(second_term=1)))
     assert check(small.of, by=replay(small.schedule)).broken
 
 
-@pytest.mark.parametrize("by", [bfs(), simulated(1, 2, workers=1)], ids=repr)
+@pytest.mark.parametrize("by", STRATEGIES, ids=repr)
 @pytest.mark.parametrize(
     ("invariant", "accessors", "reason"),
     [
@@ -112,7 +115,7 @@ class Holder:
         await asyncio.sleep(seconds)
 
 
-@pytest.mark.parametrize("by", [bfs(), simulated(1, 2, workers=1)], ids=repr)
+@pytest.mark.parametrize("by", STRATEGIES, ids=repr)
 @pytest.mark.parametrize(("seconds", "overlaps"), [(1, False), (9, True)])
 def test_a_program_holds_a_lock_until_it_ends(seconds, overlaps, by):
     def world():

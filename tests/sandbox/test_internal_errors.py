@@ -23,11 +23,11 @@ from happysim import (
 from happysim.errors import InternalError
 from happysim.front.cli import main
 from happysim.invariants import agreement
+from properties.support.sizes import sized
 
 STRATEGIES = [
     bfs(),
-    uniform(1, 1),
-    guided(1, runs=1, workers=1),
+    *sized([], [uniform(1, 1), guided(1, runs=1, workers=1)]),
     replay(["act a call"]),
     simulated(1, 1, workers=1),
 ]

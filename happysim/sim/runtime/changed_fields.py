@@ -9,6 +9,7 @@ pointers.
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, NamedTuple, get_args, get_origin
 
 from happysim.content.codec import field_names
@@ -89,15 +90,21 @@ class ChangedFields:
                     found.add(name)
         return found
 
-    def copy_all(self) -> dict[str, Any] | None:
-        """Copy all fields, or return None if a running handler has left one that cannot be."""
-        live = self.live
-        if not all(name in live.values for name in live.kind.happysim_fields):
-            return None
-        try:
-            return {n: self._copier(n).copy(live.values[n]) for n in live.kind.happysim_fields}
-        except FreezeError:
-            return None
+    def copy_if_changed(self) -> dict[str, Any] | None:
+        """Copy all fields during a handler, if it has changed the status or a watched field.
+
+        Also return None if the handler has left a field that cannot be copied.
+        """
+        live, values = self.live, self.live.values
+        names = live.kind.happysim_fields
+        with suppress(FreezeError):
+            is_same = live.status == self._status and all(
+                values.get(name) is old or self._copier(name).is_same(old, values.get(name))
+                for name, old in self._copies.items()
+            )
+            if not is_same and all(name in values for name in names):
+                return {name: self._copier(name).copy(values[name]) for name in names}
+        return None
 
     def restore(self, copies: dict[str, Any]) -> dict[str, Any]:
         """Rebuild fields from their `copies`, by name."""

@@ -36,7 +36,7 @@ class LivePasts:
             live = fields.live
             kinds = self._world.node_classes[live.name]
             if any(past.covers(kind) for past in self._world.pasts for kind in kinds):
-                live.host.copy_fields = fields.copy_all
+                live.host.copy_fields = fields.copy_if_changed
             self.update(slot, {STATUS})
 
     def update(self, slot: int, changed: set[str]) -> bool:
