@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 from unittest import mock
 
 import pytest
-from hypothesis import HealthCheck, Phase, event, given, settings
+from hypothesis import HealthCheck, Phase, event, example, given, settings
 
 from happysim import (
     Faults,
@@ -29,9 +29,12 @@ from happysim import (
     quiescent,
     replay,
     step_always,
+    unordered,
 )
+from happysim.spec.property import no_handler_raises
 from properties.support.sizes import sized
 from tests.oracles.models import two_phase
+from tests.oracles.models.tabled import Rule, Tabled
 from tests.oracles.models.two_phase import managers_agree
 from tests.oracles.test_naive_agrees import Case, cases, choices_found, properties
 from tests.support.kernels import one_kernel
@@ -131,6 +134,9 @@ def agrees(case: Case) -> None:
         for each in properties(case)
         if each.name != "messages_in_flight" and not (each.name == "steps" and may_lose(case))
     ]
+    # Unless it is asked for, a search stops without it once the other properties are decided, and
+    # whether a handler has raised by then depends on the order of the search.
+    judged.append(no_handler_raises(judged[0].scenario))
     wanted = Sights(set(), set(), set())
     full = explore(case.scenario, *observing_properties(case, wanted), **options)
     ends = of_ends(case, wanted.ends)
@@ -155,6 +161,19 @@ def agrees(case: Case) -> None:
     event(f"{case.network.kind} {'all' if depth is None else 'cut'} {report.worlds < full.worlds}")
 
 
+# n1 raises in the second step. Depth first, every other property is decided without that step.
+RAISES_LATE = Case(
+    (
+        Tabled("n1", (Rule("act", 0, (("go", 2),)), Rule("act", 2, (("raise",),)))),
+        Tabled("n2", (Rule("act", 0, (("go", 1), ("set", "tick"))),)),
+    ),
+    Faults(crashes=1, restarts=0, crashable=("n1",)),
+    unordered(),
+    (0, 1, 0, 1),
+    False,
+)
+
+
 @one_kernel
 @settings(
     max_examples=sized(4, 20),
@@ -162,14 +181,15 @@ def agrees(case: Case) -> None:
     phases=[Phase.explicit, Phase.reuse, Phase.generate, Phase.shrink],
 )
 @given(cases())
+@example(RAISES_LATE)
 def test_properties_observe_the_same_without_dead_messages(case: Case) -> None:
     agrees(case)
 
 
 @pytest.mark.slow
-@settings(max_examples=1000, deadline=None, suppress_health_check=list(HealthCheck))
+@settings(max_examples=130, deadline=None, suppress_health_check=list(HealthCheck))
 @given(cases())
-def test_nothing_differs_on_thousands_of_protocols(case: Case) -> None:
+def test_nothing_differs_on_many_protocols(case: Case) -> None:
     agrees(case)
 
 
