@@ -12,10 +12,12 @@ from itertools import combinations
 from typing import Any
 
 from happysim import (
+    Crash,
     Faults,
     Host,
     Node,
     World,
+    at,
     bounded,
     durable,
     eventually,
@@ -97,10 +99,12 @@ class Watcher(Node):
 
 @bounded(
     by=swarm(
-        seed=2,
+        seed=1,
         runs=10,
         until=FAULT_SECONDS,
         calm=60.0,
+        # Only about one run in eight draws a crash that lasts long enough to be noticed.
+        faults=[at(FAULT_SECONDS / 2, Crash("w1"), lasting=FAULT_SECONDS / 4)],
         menu=faults_and_clocks(),
         arguments={"size": (2, 3, 4, 5)},
     ),

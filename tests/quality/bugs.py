@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterable
 from types import ModuleType
 from typing import Any
@@ -20,6 +21,9 @@ ADD_LENGTH = (
     "list every bug here, in the order of its file, with the number of deliveries and timers "
     "that `happysim check FILE::NAME --show` draws"
 )
+# The length for an `eventually` property of a simulation. Its run is not shrunk, so that depends on
+# the seed.
+ANY_LENGTH = sys.maxsize
 # The limit for a bug that is no longer caught. Each takes a few seconds, but the machine may be
 # busy.
 _SECONDS_MAX = 120

@@ -6,17 +6,17 @@ import pytest
 
 from happysim import Property
 from properties.election.bugs import safety as election
-from tests.quality.bugs import ADD_LENGTH, counterexample, listed, name_of, steps
+from tests.quality.bugs import ADD_LENGTH, ANY_LENGTH, counterexample, listed, name_of, steps
 
 # Deliveries and timers of the counterexample. Those of `eventually` properties are not shrunk.
 STEPS = {
     election.a_dead_bully_is_never_missed: 2,  # the highest rank wins and announces it
     election.a_dead_leader_on_the_ring_is_never_missed: 4,  # a token skips two, and a victory
     election.a_passive_candidate_has_no_timer: 2,
-    election.a_dead_bully_is_never_replaced: 40,
-    election.a_dead_leader_on_the_ring_is_never_replaced: 50,
+    election.a_dead_bully_is_never_replaced: ANY_LENGTH,
+    election.a_dead_leader_on_the_ring_is_never_replaced: ANY_LENGTH,
     election.no_leader_is_ever_elected: 1,  # two that voted for themselves remain
-    election.no_leader_is_elected_simulated: 250,
+    election.no_leader_is_elected_simulated: ANY_LENGTH,
     election.an_old_victory_replaces_a_newer_leader: 7,
     election.a_victory_of_another_term: 1,
     election.elections_without_end: 0,

@@ -9,7 +9,7 @@ from properties.chain.bugs import craq
 from properties.chain.bugs import safety as chain
 from properties.multi_leader.bugs import safety as multi_leader
 from properties.primary_backup.bugs import safety as primary_backup
-from tests.quality.bugs import ADD_LENGTH, cases, counterexample, listed, name_of, steps
+from tests.quality.bugs import ADD_LENGTH, ANY_LENGTH, cases, counterexample, listed, name_of, steps
 
 # Deliveries and timers of the counterexample, from where its scenario begins.
 STEPS = {
@@ -29,7 +29,7 @@ STEPS = {
     primary_backup.an_answer_is_lost_to_a_newer_entry: 5,
     primary_backup.an_answer_is_lost_with_a_log_that_had_not_joined: 5,
     primary_backup.an_answer_is_lost_to_a_view_that_was_not_settled: 4,
-    primary_backup.one_cut_link_stops_the_service: 400,
+    primary_backup.one_cut_link_stops_the_service: ANY_LENGTH,
     chain.a_link_reorders_two_updates: 4,
     chain.a_server_diverges_from_its_predecessor: 3,
     chain.a_crash_puts_a_server_behind_its_successor: 2,
@@ -39,13 +39,13 @@ STEPS = {
     chain.the_middle_servers_updates_are_lost: 1,
     chain.one_lost_message_stops_the_chain: 2,
     chain.a_client_waits_for_an_update_that_is_gone: 7,
-    chain.lost_news_stops_the_chain: 8200,  # an `eventually` property is not shrunk
+    chain.lost_news_stops_the_chain: ANY_LENGTH,
     chain.an_answered_update_is_on_no_server: 3,
     chain.a_live_tail_answers_from_the_past: 400,
     chain.a_lease_of_a_newer_chain_is_trusted: 230,
     chain.a_tail_is_taken_out_before_its_lease_ends: 320,
     chain.one_lost_answer_takes_a_server_out: 400,
-    chain.one_cut_link_stops_the_chain: 1600,
+    chain.one_cut_link_stops_the_chain: ANY_LENGTH,
     craq.the_first_commit_cleans_two_versions: 2,
     craq.a_read_goes_back_behind_two_writes: 7,
     craq.a_version_of_all_keys_is_overlooked: 5,

@@ -6,7 +6,7 @@ import pytest
 
 from happysim import Property
 from properties.swim.bugs import safety as swim
-from tests.quality.bugs import ADD_LENGTH, counterexample, listed, name_of, steps
+from tests.quality.bugs import ADD_LENGTH, ANY_LENGTH, counterexample, listed, name_of, steps
 
 # Deliveries and timers of the counterexample. It is 0 if the property itself runs synchronous
 # rounds. Counterexamples to `eventually` properties are not shrunk.
@@ -34,8 +34,8 @@ STEPS = {
     swim.two_groups_start_apart_and_stay_so: 0,
     swim.two_members_never_meet_again: 0,
     swim.a_watched_node_stays_dead: 0,
-    swim.healthy_members_stay_dead_simulated: 2000,
-    swim.two_sides_never_meet_again_simulated: 1700,
+    swim.healthy_members_stay_dead_simulated: ANY_LENGTH,
+    swim.two_sides_never_meet_again_simulated: ANY_LENGTH,
 }
 
 

@@ -16,7 +16,7 @@ from properties.chain.regressions import (
     no_step_misleads_a_chain,
     the_master_is_ahead,
 )
-from properties.support.variants import breaks
+from properties.support.variants import breaks, until_caught
 
 
 class TakesAnyJoining(ChainMaster):
@@ -42,7 +42,11 @@ class ForgetsLeases(ChainServer):
 
 
 a_tail_without_the_state_is_trusted = breaks(no_step_misleads_a_chain, master=TakesAnyJoining)
-an_ack_of_another_chain_counts = breaks(chain_leader_churn.sound_beliefs, kind=IgnoresEpochs)
+an_ack_of_another_chain_counts = must_break(
+    chain_leader_churn.sound_beliefs.over(
+        until_caught(chain_leader_churn.many_chains), kind=IgnoresEpochs
+    )
+)
 a_restart_ends_the_need_of_leases = breaks(it_still_needs_leases, kind=ForgetsLeases)
 
 

@@ -14,6 +14,7 @@ from happysim.protocols.election import (
 from happysim.suites.protocols.election.suite import max_term
 from properties.election import safety as right
 from properties.election.safety import first_days, group, simulated_run, votes_left_to_others
+from properties.support.variants import until_caught
 
 # -- bugs in the member ---------------------------------------------------------------------------
 
@@ -46,11 +47,13 @@ a_passive_candidate_has_no_timer = must_break(
 )
 
 
+@until_caught
 @bounded(by=right.QUORUM_RECOVERS)
 def members_that_trust_their_leader_simulated() -> World:
     return simulated_run("bully", TrustsItsLeader)
 
 
+@until_caught
 @bounded(by=right.QUORUM_RECOVERS)
 def a_ring_that_trusts_its_leader_simulated() -> World:
     return simulated_run("ring", TrustsItsLeader)
@@ -80,6 +83,7 @@ no_leader_is_ever_elected = must_break(
 )
 
 
+@until_caught
 @bounded(by=right.QUORUM_RECOVERS)
 def members_that_keep_their_vote_simulated() -> World:
     return simulated_run("randomized", KeepsItsVote)

@@ -13,6 +13,7 @@ from happysim.protocols.swim import (
     Status,
     Update,
 )
+from properties.support.variants import until_caught
 from properties.swim import safety as right
 from properties.swim.safety import (
     back_from_the_dead,
@@ -265,5 +266,7 @@ healthy_members_stay_dead_simulated = must_break(
     right.a_majority_agrees_on_the_members.over(simulated_run, kind=NeverRaises)
 )
 two_sides_never_meet_again_simulated = must_break(
-    right.a_majority_agrees_on_the_members.over(simulated_run, kind=LeavesTheDeadAlone)
+    right.a_majority_agrees_on_the_members.over(
+        until_caught(simulated_run), kind=LeavesTheDeadAlone
+    )
 )

@@ -120,5 +120,5 @@ def test_rejected_requests_do_not_exhaust_the_search():
         return World(tables, tables.first[:-2], *tables.first[-2:])
 
     stale_read = leases.a_lease_outlasts_a_term.over(initial_state)
-    found = (check(stale_read, by=guided(seed, runs=5000, workers=1)) for seed in range(1, 9))
-    assert any(each.broken for each in found)
+    # It takes tens of thousands of runs, and the first violation ends them.
+    assert check(stale_read, by=guided(runs=500_000, workers=1)).broken

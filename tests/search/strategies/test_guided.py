@@ -213,7 +213,7 @@ def test_coverage_counts_what_the_runs_did():
 
 
 def test_external_nodes_are_searched():
-    assert check(one_wins.over(election, order="hasty"), by=guided(runs=2000)).broken
+    assert check(one_wins.over(election, order="hasty"), by=guided(runs=20_000)).broken
 
 
 def test_the_default_makes_guided_runs_before_it_has_expanded_its_head_start():

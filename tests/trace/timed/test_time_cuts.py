@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -217,10 +217,10 @@ def test_a_fault_at_work_still_follows_a_step() -> None:
 
 
 def test_the_faults_of_a_swarm_move() -> None:
-    by = swarm(3, until=200, menu=(("pauses", f.Pause("sender")),), loss_max=0, workers=1)
-    broken = check(silent_once_at_most, by=by)
-    assert isinstance(broken, Broken)
-    assert steps(shrunk(broken)) <= 12 < steps(broken)
+    by = swarm(until=200, menu=(("pauses", f.Pause("sender")),), loss_max=0, workers=1)
+    runs = (check(silent_once_at_most, by=replace(by, seed=seed)) for seed in range(50))
+    long = next(each for each in runs if isinstance(each, Broken) and steps(each) > 12)
+    assert steps(shrunk(long)) <= 12
 
 
 class Store(Node):
