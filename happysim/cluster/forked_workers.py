@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import gc
 import logging
+import math
 import multiprocessing
 import os
 import signal
@@ -107,13 +108,19 @@ def _started(
     stack: ExitStack, start: Callable[[range], LocalWorker], numbers: range, size: int
 ) -> list[LocalWorker]:
     """Share `numbers` among at most `size` new workers, which are stopped when `stack` closes."""
-    workers = []
-    with ExitStack() as started:
-        for first in range(min(size, len(numbers))):
-            workers.append(start(numbers[first::size]))
-            started.callback(workers[-1].stop)
+    workers: list[LocalWorker] = []
+    with ExitStack() as started, interruptible(math.inf):
+        started.callback(_stop_all, workers)
+        workers.extend(start(numbers[first::size]) for first in range(min(size, len(numbers))))
         stack.enter_context(started.pop_all())
     return workers
+
+
+def _stop_all(workers: list[LocalWorker]) -> None:
+    # The watchdog interrupts again at each poll after a budget has run out, and would leak workers.
+    with interruptible(math.inf):
+        for each in workers:
+            each.stop()
 
 
 def _fork_all(
@@ -177,8 +184,7 @@ def _until_raised(numbers: range, workers: list[LocalWorker]) -> Iterator[Any]:
         if isinstance(made, Ended):
             end_with(*made)
         if isinstance(made, Raised):
-            for each in workers:
-                each.stop()
+            _stop_all(workers)
             return
         yield made
 

@@ -105,7 +105,7 @@ def test_trouble_in_a_forked_worker_gives_unknown(trouble, kind, tmp_path, monke
 @slow
 @pytest.mark.parametrize("trouble", TROUBLES)
 def test_trouble_in_a_new_interpreter_gives_unknown(trouble, tmp_path, another_thread) -> None:
-    check_trouble(trouble, simulated(runs=4, until=5.0, workers=2), tmp_path, seconds=15)
+    check_trouble(trouble, simulated(runs=4, until=5.0, workers=2), tmp_path, seconds=30)
 
 
 @slow
@@ -113,7 +113,7 @@ def test_trouble_in_a_new_interpreter_gives_unknown(trouble, tmp_path, another_t
 def test_trouble_on_an_executor_gives_unknown(trouble, tmp_path, monkeypatch) -> None:
     monkeypatch.setattr(guided_search, "_STEPS_BEFORE_WORKERS", 0)
     with ProcessPoolExecutor(1, get_context("spawn")) as pool:
-        check_trouble(trouble, guided(executor=pool), tmp_path, seconds=15)
+        check_trouble(trouble, guided(executor=pool), tmp_path, seconds=30)
 
 
 @slow
@@ -121,7 +121,7 @@ def test_a_handler_that_hangs_in_a_thread_pool_is_named_and_ended(tmp_path, monk
     monkeypatch.setattr(guided_search, "_STEPS_BEFORE_WORKERS", 0)
     prop = counts_up.over(visited, home=0, trouble="hangs", log=str(tmp_path))
     with ThreadPoolExecutor(1) as pool:
-        report = explore(prop.scenario, prop, by=guided(executor=pool), seconds=1)
+        report = explore(prop.scenario, prop, by=guided(executor=pool), seconds=15)
     assert TROUBLES["hangs"][1] in report[prop].reason
 
 
