@@ -5,6 +5,7 @@
 PYTHON ?= python3
 VENV ?= .venv
 SAMPLES ?= small
+SHARD ?= 1/1
 PROPERTIES ?= properties/main_invariants.py
 
 RUN := $(VENV)/bin/python
@@ -24,7 +25,7 @@ unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
-.PHONY: help check test test-rust lint docs lock bench corpus verify mutate soak clean
+.PHONY: help check quick test test-rust lint docs lock bench corpus verify mutate soak clean
 
 help: ## List these targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-9s %s\n", $$1, $$2 }' Makefile
@@ -39,9 +40,21 @@ check: $(NEEDS) ## Find and shrink a bug, then check Raft, the lock and the CRDT
 	@$(MAKE) --silent $(BUILT)
 	@$(VENV)/bin/happysim check --summary $(PROPERTIES)
 
-test: $(READY) test-rust ## Run the tests on all CPU cores, with small random samples
+# Selected by paths, because collecting all tests takes longer than running these.
+QUICK := $(addprefix tests/,content invariants model step worlds test_layers.py test_strategies.py)
+
+quick: $(READY) ## Run the tests of the core, and each strategy once from a bug to its replay
+	@HAPPYSIM_SAMPLES=small $(RUN) -m pytest -q $(QUICK)
+
+test: $(READY) test-rust ## Run the tests that are not marked slow, with small samples
 	@$(RUN) -m compileall -q -x /native/ happysim
 	@HAPPYSIM_SAMPLES=$(SAMPLES) $(RUN) -m pytest -q -rs --numprocesses auto --dist worksteal
+
+# `--dist load` keeps the properties of a scenario on one worker, so that they share their search.
+soak: $(READY) ## Run all tests with full samples; it resumes, and SHARD=k/n runs a part
+	@$(RUN) -m compileall -q -x /native/ happysim
+	@HAPPYSIM_SAMPLES=full $(RUN) -m pytest -q -rsfE -m "" --numprocesses auto --dist load \
+		-p tests.support.soak --shard=$(SHARD)
 
 test-rust: $(READY) ## Run the unit tests of the native kernel, if Rust is installed
 	@$(RUN) .ci/rust.py test
@@ -88,6 +101,7 @@ small_simulate := --quick
 small_smt := 1 fencing
 small_spawn := writes --writes 300
 small_startup := 3
+small_suites := phi_accrual
 small_transactions := 10000
 
 bench: $(addprefix bench-,$(BENCHMARKS)) ## Run each benchmark on small inputs; bench-NAME runs one
@@ -107,10 +121,6 @@ verify: $(READY) ## Show the states explored and the verdicts for each scenario
 
 mutate: $(READY) ## Run mutation testing on the protocols and list the surviving mutants
 	@PYTHONPATH=. $(RUN) benchmarks/mutation.py
-
-soak: $(READY) ## Run the tests with full samples, then the long searches
-	@$(MAKE) --silent test SAMPLES=full
-	@$(RUN) -m pytest -q -m slow
 
 clean: ## Remove the virtual environment, build products and caches
 	@test ! -f $(VENV)/pyvenv.cfg || rm -rf $(VENV)
