@@ -1,10 +1,6 @@
 """The three invariants that `make check` reports, each under a crash and a partition."""
 
-import pytest
-
 from happysim import Faults, suites
-
-pytestmark = pytest.mark.slow
 
 FAULTS = Faults(crashes=1, partitions=1)
 

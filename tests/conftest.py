@@ -2,6 +2,7 @@
 
 import gc
 import os
+import signal
 import sys
 import threading
 from collections.abc import Iterator
@@ -12,7 +13,6 @@ from hypothesis import settings
 from happysim.cluster import forked_workers
 from properties.support.sizes import sized
 from tests.quality import bugs
-from tests.support import long_searches
 
 # Use the same examples on every run and machine, so that failures are reproducible. There is no
 # deadline, because an example's duration depends on the machine.
@@ -21,6 +21,10 @@ settings.load_profile("happysim")
 
 # With the default threshold, garbage collection takes a tenth of the test time.
 gc.set_threshold(500_000)
+
+# A shell starts background jobs with Ctrl-C ignored, and some tests send it to themselves.
+if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
+    signal.signal(signal.SIGINT, signal.default_int_handler)
 
 if "PYTEST_XDIST_WORKER" in os.environ:
     # xdist already uses every CPU. Tests that need several workers set the number themselves.
@@ -31,9 +35,7 @@ if "PYTEST_XDIST_WORKER" in os.environ:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
-    # Marks must be set before `-m` selects by them, and searches are shared among what is left.
-    long_searches.mark(items)
-    long_searches.thin(items)
+    # Searches are shared among the tests that `-m` and `-k` have left.
     yield
     bugs.share_searches(items)
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from properties.support.sizes import sized, thinned
+from properties.support.sizes import sized
 
 ROOT = Path(__file__).resolve().parents[1]
 
@@ -263,7 +263,7 @@ def expected_in_time() -> str:
 
 
 @pytest.mark.parametrize(
-    ("seed", "workers", "kernel"), thinned([("12345", "4", "reference"), ("1", "2", "")], 2)
+    ("seed", "workers", "kernel"), [("12345", "4", "reference"), ("1", "2", "")][:: sized(2, 1)]
 )
 def test_no_number_of_workers_and_no_kernel_changes_a_byte(
     monkeypatch: pytest.MonkeyPatch, expected_in_time: str, seed: str, workers: str, kernel: str

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 import happysim
-from properties.support.sizes import thinned
+from properties.support.sizes import sized
 
 ROOT = Path(__file__).resolve().parents[1]
 
@@ -50,22 +50,18 @@ def test_a_first_file_imports_no_simulation_solver_or_protocol() -> None:
     assert not loaded & {"happysim.spec.linearizability", "happysim.spec.objects"}
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize(
     "code",
-    thinned(
-        [
-            "import happysim; print(happysim.protocols.raft.RaftNode is happysim.RaftNode)",
-            "import happysim.smt.prove; print(happysim.smt is happysim.smt.prove.smt)",
-            "import happysim; print(happysim.smt is happysim.smt.prove.smt)",
-            "from happysim import smt; import happysim.smt.quorums as q; print(smt.quorums is q)",
-            "import happysim; print(hasattr(happysim, 'smt') and not hasattr(happysim, 'nothing'))",
-            "import happysim as h; print(h.spec.property.linearizable is h.linearizable)",
-            "from happysim import *; print(callable(check) and callable(smt))",
-            "import happysim; print({*happysim.__all__} < {*dir(happysim)})",
-        ],
-        2,
-    ),
+    [
+        "import happysim; print(happysim.protocols.raft.RaftNode is happysim.RaftNode)",
+        "import happysim.smt.prove; print(happysim.smt is happysim.smt.prove.smt)",
+        "import happysim; print(happysim.smt is happysim.smt.prove.smt)",
+        "from happysim import smt; import happysim.smt.quorums as q; print(smt.quorums is q)",
+        "import happysim; print(hasattr(happysim, 'smt') and not hasattr(happysim, 'nothing'))",
+        "import happysim as h; print(h.spec.property.linearizable is h.linearizable)",
+        "from happysim import *; print(callable(check) and callable(smt))",
+        "import happysim; print({*happysim.__all__} < {*dir(happysim)})",
+    ][:: sized(2, 1)],
 )
 def test_every_way_to_import_a_name_works(code: str) -> None:
     assert run(code) == "True"

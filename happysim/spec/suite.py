@@ -90,15 +90,31 @@ class Suite:
             raise PropertyError(f"the suite {self.name} has no invariant {name!r}; it has {known}")
         return Suite(self.name, (e for e in self if invariant_of(e.name) not in invariants))
 
-    def marked(self, *marks: Any) -> Suite:
-        """Return the suite with pytest marks on each member: `suite.marked(pytest.mark.slow)`."""
+    def marked(self, *marks: Any, except_in: str | Iterable[str] = ()) -> Suite:
+        """Return the suite with pytest marks on each member: `suite.marked(pytest.mark.slow)`.
+
+        The members in the scenarios that `except_in` names get no marks.
+        """
+        spared = {except_in} if isinstance(except_in, str) else set(except_in)
+        scenarios = dict.fromkeys(map(_scenario_of, self._members))
+        for name in sorted(spared - set(scenarios)):
+            known = ", ".join(filter(None, scenarios))
+            raise PropertyError(f"the suite {self.name} has no scenario {name!r}; it has {known}")
         own = [getattr(each, "mark", each) for each in marks]
-        return Suite(self.name, (replace(e, pytestmark=[*e.pytestmark, *own]) for e in self))
+        members = (
+            e if _scenario_of(e.name) in spared else replace(e, pytestmark=[*e.pytestmark, *own])
+            for e in self
+        )
+        return Suite(self.name, members)
 
 
 def invariant_of(name: str) -> str:
     """Return the name of a suite's member without its scenario: `safe` for `safe[3_nodes]`."""
     return name.rpartition("[")[0] or name
+
+
+def _scenario_of(name: str) -> str:
+    return name.removeprefix(invariant_of(name))[1:-1]
 
 
 def members_in(name: str, value: object) -> Iterator[tuple[str, Property, Suite | None]]:

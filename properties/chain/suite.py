@@ -1,8 +1,10 @@
 """The suite of chain replication and CRAQ, for the shipped code."""
 
-from happysim import suites
-from properties.support.suites import slow_except
+import pytest
 
-chain = slow_except(
-    suites.chain(), "2_nodes", "random_faults", "2_nodes_removal", "2_nodes_many_epochs"
+from happysim import suites
+
+chain = suites.chain().marked(
+    pytest.mark.slow,
+    except_in=["2_nodes", "random_faults", "2_nodes_removal", "2_nodes_many_epochs"],
 )

@@ -1,13 +1,16 @@
 """The suite of leader election, for the shipped code."""
 
-from happysim import suites
-from properties.support.suites import slow_except
+import pytest
 
-suite = slow_except(
-    suites.election(),
-    "ring_churn",
-    "randomized_swarm",
-    "bully_3_nodes_failover",
-    "ring_5_nodes_failover",
-    "randomized_3_nodes_failover",
+from happysim import suites
+
+suite = suites.election().marked(
+    pytest.mark.slow,
+    except_in=[
+        "ring_churn",
+        "randomized_swarm",
+        "bully_3_nodes_failover",
+        "ring_5_nodes_failover",
+        "randomized_3_nodes_failover",
+    ],
 )

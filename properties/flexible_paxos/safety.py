@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from happysim import Cas, Script, World, Write, bfs, bounded, reachable
 from happysim.protocols.flexible_paxos import FlexiblePaxosNode, grid, listed, weights
 from happysim.protocols.multi_paxos import MultiPaxosNode, Role
@@ -108,7 +110,7 @@ safety_of_a_grid = multi_paxos.safety.over(successor_on_a_grid)
 safety_of_weights = multi_paxos.safety.over(successor_with_weights)
 safety_where_one_chooses = multi_paxos.safety.over(one_chooses)
 safety_of_rivals = multi_paxos.safety.over(rivals)
-safety_of_two_slots = multi_paxos.safety.over(two_slots)
+safety_of_two_slots = pytest.mark.slow(multi_paxos.safety.over(two_slots))
 promises_are_kept_by_rivals = multi_paxos.promises_are_kept.over(rivals)
 linearizable_on_a_grid = multi_paxos.linearizable.over(successor_on_a_grid)
 

@@ -1,6 +1,9 @@
 """The suite of Flexible Paxos, for the shipped code."""
 
-from happysim import suites
-from properties.support.suites import slow_except
+import pytest
 
-suite = slow_except(suites.flexible_paxos(), "fault_free", "leader_chooses_duel")
+from happysim import suites
+
+suite = suites.flexible_paxos().marked(
+    pytest.mark.slow, except_in=["fault_free", "leader_chooses_duel"]
+)

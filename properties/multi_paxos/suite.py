@@ -1,13 +1,10 @@
 """The suite of Multi-Paxos, for the shipped code."""
 
-from happysim import suites
-from properties.support.suites import slow_except
+import pytest
 
-suite = slow_except(
-    suites.multi_paxos(),
-    "churn",
-    "deaf_leader",
-    "fault_free",
-    "fault_free_patient",
-    "1_nodes_guided",
+from happysim import suites
+
+suite = suites.multi_paxos().marked(
+    pytest.mark.slow,
+    except_in=["churn", "deaf_leader", "fault_free", "fault_free_patient", "1_nodes_guided"],
 )

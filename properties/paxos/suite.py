@@ -1,6 +1,7 @@
 """The suite of Paxos, for the shipped code."""
 
-from happysim import suites
-from properties.support.suites import slow_except
+import pytest
 
-suite = slow_except(suites.paxos(), "churn", "1_nodes_clients_guided")
+from happysim import suites
+
+suite = suites.paxos().marked(pytest.mark.slow, except_in=["churn", "1_nodes_clients_guided"])

@@ -1,6 +1,7 @@
 """The suite of the phi accrual failure detector, for the shipped code."""
 
-from happysim import suites
-from properties.support.suites import slow_except
+import pytest
 
-phi_accrual = slow_except(suites.phi_accrual(), "any_arrivals")
+from happysim import suites
+
+phi_accrual = suites.phi_accrual().marked(pytest.mark.slow, except_in=["any_arrivals"])

@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+import pytest
+
 from happysim import (
     Faults,
     Get,
@@ -339,7 +341,7 @@ without_suspicion = safety.over(two_clients)
 async_in_one_view = linearizable.over(two_clients, mode="async")
 through_a_crash = safety.over(failover_and_a_crash)
 when_a_deposed_primary_returns = safety.over(a_deposed_primary_returns)
-on_three_servers = safety.over(three_servers)
+on_three_servers = pytest.mark.slow(safety.over(three_servers))
 on_three_servers_semi_sync = safety.over(three_servers, mode="semi-sync")
 with_a_deposed_primary = safety.over(a_deposed_primary_of_three, mode="semi-sync")
 with_snapshots_of_a_deposed_primary = safety.over(

@@ -1,6 +1,7 @@
 """The suite of primary-backup replication, for the shipped code."""
 
-from happysim import suites
-from properties.support.suites import slow_except
+import pytest
 
-primary_backup = slow_except(suites.primary_backup(), "2_nodes_many_views")
+from happysim import suites
+
+primary_backup = suites.primary_backup().marked(pytest.mark.slow, except_in=["2_nodes_many_views"])

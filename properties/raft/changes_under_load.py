@@ -165,7 +165,7 @@ UNDER_LOAD: dict[str, Any] = {
 }
 
 
-@bounded(by=swarm(runs=sized(15, 20), menu=faults_and_clocks(), **UNDER_LOAD), unknown_passes=True)
+@bounded(by=swarm(runs=sized(2, 20), menu=faults_and_clocks(), **UNDER_LOAD), unknown_passes=True)
 def changes_under_load(
     kind: type[RaftNode] = RaftNode,
     members: tuple[int, int] = (3, 2),

@@ -1,8 +1,10 @@
 """The suite of SWIM, for the shipped code."""
 
-from happysim import suites
-from properties.support.suites import slow_except
+import pytest
 
-swim = slow_except(
-    suites.swim(), "any_gossip", "5_nodes_crash", "4_nodes_split_at_start", "4_nodes_leave"
+from happysim import suites
+
+swim = suites.swim().marked(
+    pytest.mark.slow,
+    except_in=["any_gossip", "5_nodes_crash", "4_nodes_split_at_start", "4_nodes_leave"],
 )

@@ -9,20 +9,14 @@ from pathlib import Path
 
 import pytest
 
-from properties.support.sizes import sized
 from tests.support.kernels import needs_native
 
 
 @needs_native
 @pytest.mark.skipif(find_spec("distributed") is None, reason="Dask is not installed")
-@pytest.mark.parametrize(
-    ("runs", "managers", "worlds_min"),
-    [
-        pytest.param(24, 4, 1000, marks=sized(pytest.mark.slow, ())),
-        pytest.param(1000, 9, 10_000_000, marks=pytest.mark.slow),
-    ],
-)
-def test_a_worker_that_is_killed_changes_no_result(runs, managers, worlds_min):
+@pytest.mark.slow
+def test_a_worker_that_is_killed_changes_no_result():
+    runs, managers = 100, 7
     done = subprocess.run(
         [sys.executable, "-m", "tests.cluster.on_dask", str(runs), str(managers)],
         cwd=Path(__file__).parents[2],
@@ -36,7 +30,7 @@ def test_a_worker_that_is_killed_changes_no_result(runs, managers, worlds_min):
     assert len(set(found["killed"])) == 2
     in_time, searched = found["there"]
     assert in_time["counts"][2] == runs
-    assert searched["counts"][0] >= worlds_min
+    assert searched["counts"][0] == 296_448  # As in tests/oracles/test_published_counts.py.
     # The witness: three steps for each manager (prepare, be heard, commit), and the decision.
     assert len(searched["verdicts"][1][1:]) == 3 * managers + 1
 

@@ -38,9 +38,8 @@ class AtOnce(Executor):
         return future
 
 
-@pytest.mark.parametrize("examples", [sized(5, 25), pytest.param(600, marks=pytest.mark.slow)])
-def test_it_agrees_with_the_reference_on_random_protocols(examples, monkeypatch):
-    @drawn(examples)
+def test_it_agrees_with_the_reference_on_random_protocols(monkeypatch):
+    @drawn(sized(5, 100))
     @given(cases(), some_options(), st.integers(1, 3), st.integers(1, 4))
     def agrees(case, options, workers, piece):
         monkeypatch.setattr(search, "PIECE_WORLDS", piece)

@@ -65,7 +65,7 @@ def test_etcd_is_safe_in_one_term(etcd: dict[str, Any]) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("bounds", [{"proposals": 1}, {"terms": 2, "crashes": 0}], ids=str)
+@pytest.mark.parametrize("bounds", [{"proposals": 1, "crashes": 0}, {"crashes": 1}], ids=str)
 def test_etcd_is_safe_in_larger_searches(etcd: dict[str, Any], bounds: dict[str, int]) -> None:
     names = ["one_leader_per_term", "log_matching"] + ["a_proposal_commits"] * (
         "proposals" in bounds

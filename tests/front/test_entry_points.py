@@ -140,7 +140,6 @@ def test_the_library(ballot):
             assert not check(claims.one_leader, by=by).holds, name
 
 
-@pytest.mark.thinned
 @in_each_layout("by", ["", *BUILT_IN])
 def test_the_command(ballot, by):
     options = [[f"--{name.replace('_', '-')}", *value.split()] for name, value in VALUES.items()]

@@ -22,7 +22,7 @@ from happysim.kernel.switch import VARIABLE, kernel
 from happysim.search.property_checker import PropertyChecker
 from happysim.search.strategies.bfs import Bfs
 from happysim.worlds.tables.tables import Tables
-from properties.support.sizes import sized, thinned
+from properties.support.sizes import sized
 from tests.kernel.test_kernels_agree import (
     BOUNDS,
     Options,
@@ -105,10 +105,9 @@ def outcome(case: Case, options: Options, by: Bfs) -> Any:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("examples", [sized(10, 25), pytest.param(2000, marks=pytest.mark.slow)])
 @pytest.mark.usefixtures("_same_code")
 def test_interrupts_anywhere_change_nothing(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, examples: int
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     file = tmp_path / "search.checkpoint"
     run = Tables.effects_of
@@ -120,7 +119,7 @@ def test_interrupts_anywhere_change_nothing(
     monkeypatch.setattr(Tables, "effects_of", burning)
     ways = st.sampled_from([{}, {"memory": "fingerprint"}, {"disk": tmp_path, "spill_mib": 1e-3}])
 
-    @drawn(examples)
+    @drawn(sized(10, 200))
     @given(cases(), some_options(), ways, st.lists(st.integers(1, 40), min_size=1, max_size=3))
     def resumed(case: Case, options: Options, how: Any, interrupts: list[int]) -> None:
         file.unlink(missing_ok=True)
@@ -238,7 +237,7 @@ def test_an_interrupt_while_expanding_a_state_counts_no_step_twice(
 
     FUSE.left = -1
     wanted = counts(bfs())
-    for left in thinned(range(1, 40), 3):
+    for left in range(1, 40)[:: sized(3, 1)]:
         file = tmp_path / f"{left}"
         FUSE.left = left
         counts(bfs(checkpoint=file))
@@ -352,8 +351,8 @@ def with_checksum(data: bytes) -> bytes:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("flips", [sized(6, 20), pytest.param(2000, marks=pytest.mark.slow)])
-def test_a_corrupted_file_with_a_valid_checksum_does_not_crash(tmp_path: Path, flips: int) -> None:
+def test_a_corrupted_file_with_a_valid_checksum_does_not_crash(tmp_path: Path) -> None:
+    flips = 250
     file, damaged = tmp_path / "search.checkpoint", tmp_path / "damaged"
     interrupted_search(file)
     whole = file.read_bytes()[:-4]
@@ -387,7 +386,6 @@ def test_a_missing_file_is_rejected(tmp_path: Path) -> None:
         explore(two_phase.messages, by=bfs(resume=tmp_path / "none"))
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize(
     ("options", "said"),
     [

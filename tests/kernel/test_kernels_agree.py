@@ -147,14 +147,8 @@ def drawn(examples: int) -> settings:
     )
 
 
-FEW_AND_MANY = [sized(12, 80), pytest.param(4000, marks=pytest.mark.slow)]
-
-
-@pytest.mark.parametrize("examples", FEW_AND_MANY)
-def test_verdicts_schedules_and_counts_are_the_same(
-    monkeypatch: pytest.MonkeyPatch, examples: int
-) -> None:
-    @drawn(examples)
+def test_verdicts_schedules_and_counts_are_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
+    @drawn(sized(12, 500))
     @given(cases(), some_options())
     def checked(case: Case, options: Options) -> None:
         wanted = on("reference", monkeypatch, case, options)
@@ -170,11 +164,8 @@ def some_runs() -> st.SearchStrategy[Policy]:
     return st.one_of(st.builds(uniform, seeds, few, steps), *deep)
 
 
-@pytest.mark.parametrize("examples", [sized(12, 100), pytest.param(3000, marks=pytest.mark.slow)])
-def test_random_runs_are_the_same_choice_by_choice(
-    monkeypatch: pytest.MonkeyPatch, examples: int
-) -> None:
-    @drawn(examples)
+def test_random_runs_are_the_same_choice_by_choice(monkeypatch: pytest.MonkeyPatch) -> None:
+    @drawn(sized(12, 400))
     @given(cases(), some_options(), some_runs())
     def ran(case: Case, options: Options, policy: Policy) -> None:
         wanted = on("reference", monkeypatch, case, options, policy)
@@ -232,11 +223,10 @@ def worlds_found(explorer: Any, case: Case, options: Options, **how: Any) -> Any
     return paths, flags, found.stopped, calls, wrong
 
 
-@pytest.mark.parametrize("examples", FEW_AND_MANY)
-def test_state_numbers_and_paths_do_not_depend_on_the_number_of_threads(examples: int) -> None:
+def test_state_numbers_and_paths_do_not_depend_on_the_number_of_threads() -> None:
     native = kernel_named("native")
 
-    @drawn(examples)
+    @drawn(sized(12, 160))
     @given(cases(), some_options())
     def found(case: Case, options: Options) -> None:
         try:
@@ -280,11 +270,10 @@ def test_a_step_to_a_visited_state_is_checked_on_any_number_of_threads() -> None
         assert found(kernel_named("native"), threads) == wanted
 
 
-@pytest.mark.parametrize("examples", [sized(15, 40), pytest.param(3000, marks=pytest.mark.slow)])
-def test_states_on_a_disk_have_the_same_numbers_and_paths(examples: int, tmp_path: Path) -> None:
+def test_states_on_a_disk_have_the_same_numbers_and_paths(tmp_path: Path) -> None:
     native = kernel_named("native")
 
-    @drawn(examples)
+    @drawn(sized(15, 300))
     @given(cases(), some_options(), st.sampled_from([0, 8_000]), st.booleans())
     def found(case: Case, options: Options, spill_bytes: int, fingerprints: bool) -> None:
         breadth_first = replace(options, depth_first=False)

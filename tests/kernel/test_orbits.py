@@ -100,7 +100,6 @@ def two_phase_commit(managers: int) -> World:
     return two_phase.messages(managers, symmetric=True)
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize(
     ("managers", "orbits", "worlds", "depth"),
     [

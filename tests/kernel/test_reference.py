@@ -29,7 +29,7 @@ from happysim import (
 )
 from happysim.model.byzantine import byzantine
 from happysim.worlds.tables.rows import is_ignored
-from properties.support.sizes import thinned
+from properties.support.sizes import sized
 
 
 @message
@@ -153,10 +153,9 @@ def counted_once(network: Any, faults: str, histories: bool) -> tuple[int, int, 
     return naive(start(network, declared), histories, depth, uses_up=True)
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize(
     ("histories", "network", "faults"),
-    thinned([(histories, *shape) for histories in (False, True) for shape in SHAPES], 3),
+    [(histories, *shape) for histories in (False, True) for shape in SHAPES][:: sized(3, 1)],
 )
 def test_the_kernel_has_the_counts_of_a_naive_search(
     network: Any, faults: str, histories: bool

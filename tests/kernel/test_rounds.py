@@ -29,7 +29,7 @@ from happysim.kernel import reference
 from happysim.kernel.contract import Plan
 from happysim.kernel.switch import VARIABLE
 from happysim.search.property_checker import PropertyChecker
-from properties.support.sizes import sized, thinned
+from properties.support.sizes import sized
 from tests.kernel.test_kernels_agree import kernel_named
 from tests.support.kernels import needs_native
 
@@ -146,7 +146,6 @@ QUICK = [each for each in SEARCHES if each != "symmetric"]
 SYMMETRIC = pytest.param("symmetric", marks=pytest.mark.slow)
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("search", [*QUICK, SYMMETRIC])
 def test_any_number_of_threads_matches_the_reference_kernel(search):
     planned, judged = SEARCHES[search]
@@ -192,8 +191,7 @@ class Pausing:
             self.pauses.append(explored.expanded)
 
 
-@pytest.mark.thinned
-@pytest.mark.parametrize("search", [*thinned(QUICK, 3), "depth first", SYMMETRIC])
+@pytest.mark.parametrize("search", [*[*QUICK][:: sized(3, 1)], "depth first", SYMMETRIC])
 def test_pauses_change_nothing(search):
     planned, judged = SEARCHES.get(search, ({"depth_first": True}, {}))
     plan, native = Plan(histories=False, **planned), kernel_named("native")
@@ -225,7 +223,9 @@ def test_a_search_that_is_finished_early_is_interrupted_and_keeps_its_paths(name
     assert len(explored.path(explored.worlds - 1)) == explored.depth
 
 
-@pytest.mark.parametrize("search", thinned([each for each in SEARCHES if each != "interrupted"], 3))
+@pytest.mark.parametrize(
+    "search", [each for each in SEARCHES if each != "interrupted"][:: sized(3, 1)]
+)
 def test_a_search_on_a_disk_matches_except_that_it_runs_handlers_earlier(search, tmp_path):
     planned, judged = SEARCHES[search]
     plan, native = Plan(histories=False, threads=1, **planned), kernel_named("native")

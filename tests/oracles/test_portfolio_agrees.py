@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
 from hypothesis import assume, given
 
 from happysim import bfs, explore, replay
@@ -12,11 +11,10 @@ from tests.kernel.test_kernels_agree import drawn
 from tests.oracles.test_naive_agrees import Case, cases, properties
 
 
-@pytest.mark.parametrize("examples", [sized(2, 30), pytest.param(1000, marks=pytest.mark.slow)])
-def test_verdicts_match_an_exhaustive_search_and_schedules_replay(examples: int) -> None:
+def test_verdicts_match_an_exhaustive_search_and_schedules_replay() -> None:
     drew = []
 
-    @drawn(examples)
+    @drawn(sized(2, 30))
     @given(cases())
     def compare(case: Case) -> None:
         judged = properties(case)

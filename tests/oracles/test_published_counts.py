@@ -16,6 +16,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from itertools import product
+from math import inf
 from typing import Any
 
 import pytest
@@ -61,7 +62,6 @@ class Row:
     depth: int | None = None
     history: bool = True
     within: Callable[[World], bool] | None = None
-    large: bool = False  # minutes and gigabytes on the reference kernel
     holds: tuple[Property, ...] = ()  # checked in the same search
 
     def explored(self, by: Policy) -> Report:
@@ -127,7 +127,6 @@ ROWS = [
         10_340_352,
         steps_of_messages(9, 123_558_402),
         29,
-        large=True,
         marks=slow,
     ),
     row(counters.increment, {"threads": 2}, 13),
@@ -153,7 +152,6 @@ ROWS = [
         2_729_079 - 232_728,
         61,
         within=links.clocks_at_most(6),
-        large=True,
         marks=slow,
     ),
     row(links.alternating_bit, {}, 216, 908, 9, within=links.links_at_most(2)),
@@ -182,7 +180,6 @@ ROWS = [
         41_138_199,
         194_646_243,
         33,
-        large=True,
         marks=slow,
     ),
     row(paxos.paxos, {"servers": 3, "clients": 1}, 265, 482, 14),
@@ -195,7 +192,6 @@ ROWS = [
         {"servers": 3, "clients": 6},
         9_357_525,
         18_972_647,
-        large=True,
         marks=slow,
     ),
     # A ball on its way or lost, for every length of the rally: 2^(2m+2) - 2.
@@ -216,11 +212,22 @@ ROWS = [
 ]
 
 
+# Larger rows take minutes in that way, and show no more than the smaller ones.
+_STATES_MAX = {
+    ("reference", bfs): 300_000,
+    ("reference", dfs): 100_000,
+    ("native", bfs): inf,
+    ("native", dfs): 2_000_000,
+}
+
+
 def ways_to_count() -> Iterator[Any]:
     """Yield each row for each kernel and policy. Only a large row's quickest way is not slow."""
     quickest = "native" if NATIVE_IS_BUILT else "reference", bfs
     for kernel, each, by in product(("reference", "native"), ROWS, (bfs, dfs)):
         (known,) = each.values
+        if known.unique > _STATES_MAX[kernel, by]:
+            continue
         marks = [*each.marks, *[needs_native] * (kernel == "native")]
         marks += [slow] * (known.unique > 100 and (kernel, by) != quickest)
         yield pytest.param(kernel, known, by(), marks=marks, id=f"{kernel}-{each.id}-{by.__name__}")
@@ -228,8 +235,6 @@ def ways_to_count() -> Iterator[Any]:
 
 @pytest.mark.parametrize(("kernel", "known", "by"), [*ways_to_count()], indirect=["kernel"])
 def test_counts_are_the_published_ones(known: Row, by: Policy, kernel: str) -> None:
-    if known.large and kernel == "reference":
-        pytest.skip("a search for the native kernel")
     report = known.explored(by)
     assert report.complete
     assert all(report[prop].holds for prop in known.holds)

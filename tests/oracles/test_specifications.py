@@ -17,7 +17,7 @@ import pytest
 
 from happysim import Property, Scenario, bfs, check, explore
 from happysim.search.check import group_by_scenario
-from properties.support.sizes import thinned
+from properties.support.sizes import sized
 from tests.support.kernels import one_kernel
 
 FOLDER = Path(__file__).parents[2] / "examples" / "specifications"
@@ -61,7 +61,7 @@ PUBLISHED = [
 def properties_of(module: ModuleType, scenario: Scenario) -> list[Property]:
     found = [each for each in vars(module).values() if isinstance(each, Property)]
     # The clients of an allocator are alike, so the quick run checks a sample.
-    found += thinned(getattr(module, "nobody_starves", []), 11)
+    found += [*getattr(module, "nobody_starves", [])][:: sized(11, 1)]
     return [each for each in found if each.scenario == scenario]
 
 

@@ -95,7 +95,6 @@ def test_correct_protocols_survive_all_faults_except_documented_ones(scenario: A
     assert shown(scenario, ("", *MENU)) == OUTSIDE.get(scenario, set())
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("bug", BUGS)
 def test_a_bug_is_exposed_by_its_fault_but_not_without_faults(
     bug: str,

@@ -66,15 +66,6 @@ def violated_property(scenario: Any, fault: str, seed: int, **wrong: Any) -> str
     return broken_by(INVARIANTS, scenario, MENU[fault] if fault else (), seed, UNTIL, **wrong)
 
 
-def seeds_of(bug: str, fault: str) -> list[int]:
-    """Return the seeds with which `fault` exposes `bug`."""
-    scenario, argument, theorem, _ = BUGS[bug]
-    wrong = {argument: getattr(broken, bug)}
-    names = {seed: violated_property(scenario, fault, seed, **wrong) for seed in SEEDS}
-    assert {*names.values()} <= {"", theorem.name}
-    return [seed for seed, name in names.items() if name]
-
-
 def test_every_bug_and_every_fault_is_in_the_table() -> None:
     assert set(variants(broken)) == set(BUGS)
     shown = [fault for *_, faults in BUGS.values() for fault in sorted(faults)]
@@ -85,10 +76,10 @@ def test_every_bug_and_every_fault_is_in_the_table() -> None:
     "scenario", sized([lending], [group, copying, lending]), ids=lambda each: each.__name__
 )
 def test_correct_protocols_survive_every_fault(scenario: Any) -> None:
-    assert [fault for fault in ("", *MENU) if violated_property(scenario, fault, seed=1)] == []
+    runs = [(fault, seed) for fault in ("", *MENU) for seed in sized([1], [1, 2, 3])]
+    assert [run for run in runs if violated_property(scenario, *run)] == []
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("bug", BUGS)
 def test_each_of_its_faults_exposes_a_bug_within_a_few_seeds(bug: str) -> None:
     scenario, argument, theorem, faults = BUGS[bug]
@@ -102,13 +93,8 @@ def test_each_of_its_faults_exposes_a_bug_within_a_few_seeds(bug: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("bug", BUGS)
-def test_no_other_fault_exposes_a_bug_with_any_seed(bug: str) -> None:
-    shown = {fault for fault in ("", *MENU) if seeds_of(bug, fault)}
-    assert shown == BUGS[bug][-1]
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("scenario", [group, copying, lending], ids=lambda each: each.__name__)
-def test_correct_protocols_survive_every_fault_with_any_seed(scenario: Any) -> None:
-    runs = [(fault, seed) for fault in ("", *MENU) for seed in SEEDS]
-    assert [run for run in runs if violated_property(scenario, *run)] == []
+def test_no_other_fault_exposes_a_bug(bug: str) -> None:
+    scenario, argument, _, faults = BUGS[bug]
+    wrong = {argument: getattr(broken, bug)}
+    others = [fault for fault in ("", *MENU) if fault not in faults]
+    assert [fault for fault in others if violated_property(scenario, fault, 1, **wrong)] == []

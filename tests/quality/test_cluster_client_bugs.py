@@ -22,7 +22,6 @@ def test_every_bug_has_a_length() -> None:
     assert listed(cluster_client, status) == list(STEPS), ADD_LENGTH
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("bug", STEPS, ids=name_of)
 def test_the_bug_is_caught_and_shrinks(bug: Property) -> None:
     found = steps(counterexample(bug))

@@ -42,7 +42,6 @@ def test_every_bug_has_a_length() -> None:
 LONG = byzantine.two_values_are_delivered_by_forged_echoes
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize(
     "bug",
     [pytest.param(each, marks=[pytest.mark.slow] * (each is LONG)) for each in STEPS],

@@ -15,7 +15,7 @@ from happysim.front.discovery.property_files import Target, collect_properties
 from happysim.trace.file.record import home_of
 from happysim.trace.file.storage import saved
 from properties.raft.safety import single_leader_per_term
-from properties.support.sizes import thinned
+from properties.support.sizes import sized
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -32,7 +32,7 @@ def test_the_catalogue_is_complete_and_every_trace_replays_as_recorded() -> None
     out = io.StringIO()
     console = Console(file=out, width=240)
     # pytest replays every trace anyway. The last hazard has its traces in tests/models.
-    assert show_hazards(console, thinned(listed, 4), properties(), ROOT), out.getvalue()
+    assert show_hazards(console, [*listed][:: sized(4, 1)], properties(), ROOT), out.getvalue()
     for prop in (prop for each in listed for prop in each.caught_by):
         assert any(saved(home_of(prop), ROOT / each) for each in ("traces", "tests/models/traces"))
     # Each hazard has a matching property of the correct protocol.

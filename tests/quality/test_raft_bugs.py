@@ -126,7 +126,6 @@ def test_every_bug_has_a_length() -> None:
     assert listed(*MODULES) == list(STEPS), ADD_LENGTH
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("bug", STEPS, ids=name_of)
 def test_the_bug_is_caught_and_shrinks(bug: Property, monkeypatch: pytest.MonkeyPatch) -> None:
     schedule = [*begun_with(bug, monkeypatch), *counterexample(bug)]
@@ -134,7 +133,6 @@ def test_the_bug_is_caught_and_shrinks(bug: Property, monkeypatch: pytest.Monkey
     assert len(found) <= STEPS[bug], found
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("bug", KEPT, ids=name_of)
 def test_the_variant_has_no_other_bug(bug: Property) -> None:
     assert_keeps(bug, KEPT[bug])

@@ -33,7 +33,7 @@ from happysim.search.shrinking.shortest import measure
 from properties.crdt.bugs import safety as crdt
 from properties.lock.bugs import single_server as lock
 from properties.raft.bugs import safety as raft
-from properties.support.sizes import sized, thinned
+from properties.support.sizes import sized
 
 # -- bugs found by random search -----------------------------------------------------------------
 
@@ -48,8 +48,7 @@ BUGS = [
 ]
 
 
-@pytest.mark.thinned
-@pytest.mark.parametrize("prop", thinned(BUGS, 2), ids=lambda prop: prop.name)
+@pytest.mark.parametrize("prop", [*BUGS][:: sized(2, 1)], ids=lambda prop: prop.name)
 def test_a_bug_found_at_random_shrinks_to_what_a_full_search_finds(prop: Property) -> None:
     best = check(prop, by=bfs())
     assert isinstance(best, Broken)

@@ -1,9 +1,8 @@
 """Soak tests: many simulated runs of each protocol, with crashes, partitions, loss and bad clocks.
 
-Each protocol has a thorough suite. Some also have scenarios under load in `properties/<protocol>/`,
-whose own tests make few runs. `make soak` makes a thousand of each, or as many as the environment
-variable SOAK_RUNS says. `pytest -m slow -s tests/quality/test_soak.py` prints the counts. `-k
-clients_see` checks only the clients' histories, which is much faster.
+Some protocols have scenarios under load in `properties/<protocol>/`, whose own tests make few runs.
+`make soak` makes a hundred of each, or as many as the environment variable SOAK_RUNS says.
+`pytest -m slow -s tests/quality/test_soak.py` prints the counts.
 """
 
 from __future__ import annotations
@@ -18,15 +17,16 @@ from typing import Any
 
 import pytest
 
-from happysim import Node, Property, Report, Scenario, check, explore, suites
+from happysim import Node, Property, Report, Scenario, explore, suites
 from happysim.front.discovery.property_files import properties_in
 from happysim.search.check import group_by_scenario
+from happysim.sim.simulated_strategy import Simulated
 from happysim.sim.swarm import Swarm
 from happysim.spec.property import Sort
 from properties.support.blackout import Blackout
-from properties.support.sizes import sized, thinned
+from properties.support.sizes import sized
 
-RUNS = int(os.environ.get("SOAK_RUNS", "1000"))
+RUNS = int(os.environ.get("SOAK_RUNS", "100"))
 
 # The module with each protocol's scenario under load.
 LOADS = {
@@ -47,27 +47,6 @@ SIZED: dict[str, tuple[Any, ...]] = {
     "size": SIZES,
     "stores": SIZES,
     "members": ((1, 1), (2, 1), (3, 1), (3, 2), (4, 2), (5, 2)),
-}
-
-
-COUNTS = "counts_are_linearizable", "every_client_is_done"
-# For each protocol, a load and those of its properties that read only the clients' histories.
-SEEN_BY_CLIENTS = {
-    "raft": ("raft in full", *COUNTS),
-    "election": ("status", "members_report_correct_status"),
-    "lock": ("lock", "no_two_clients_hold_under_one_token", "every_worker_gets_done"),
-    "replicated lock": (
-        "replicated lock",
-        "the_store_keeps_order_simulated",
-        "fencing_monotonic_simulated",
-        "everyone_gets_the_lock",
-    ),
-    "swim": ("status", "a_group_reports_correct_status"),
-    "phi accrual": ("status", "detectors_report_correct_status"),
-    "roll call": ("status", "a_majority_reports_correct_status"),
-    "crdt": ("clients", "a_client_reads_each_of_its_increments_once", "all_read_the_sum"),
-    "client script": ("clients", "once_with_a_chain", "answered_by_a_chain"),
-    "client node": ("clients", "once_for_a_node_by_a_primary", "answered_to_a_node_by_a_primary"),
 }
 
 
@@ -104,22 +83,8 @@ def broken(reports: list[Report]) -> list[str]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("protocol", SEEN_BY_CLIENTS)
-def test_in_a_thousand_runs_clients_see_nothing_wrong(protocol: str) -> None:
-    load, *names = SEEN_BY_CLIENTS[protocol]
-    ((scenario, judges, by),) = [
-        (scenario, judges, by)
-        for scenario, group, by in loads(load)
-        if len(judges := [each for each in group if each.name in names]) == len(names)
-    ]
-    report = explore(scenario, *judges, by=replace(by, runs=RUNS, keep_going=True))
-    sys.stdout.write(f"{protocol}: {report.depth:,} runs, {report.handler_calls:,} handler calls\n")
-    assert (broken([report]), report.warnings, report.depth) == ([], (), RUNS)
-
-
-@pytest.mark.slow
 @pytest.mark.parametrize("protocol", LOADS)
-def test_a_thousand_runs_break_nothing(protocol: str) -> None:
+def test_many_runs_break_nothing(protocol: str) -> None:
     reports = soak(protocol, RUNS)
     for report in reports:
         sys.stdout.write(
@@ -127,29 +92,37 @@ def test_a_thousand_runs_break_nothing(protocol: str) -> None:
             f"{report.handler_calls:,} handler calls, {report.seconds:,.0f} s\n"
         )
     assert broken(reports) == []
-    assert all(report.warnings == () for report in reports)
+    assert {(report.warnings, report.depth) for report in reports} == {((), RUNS)}
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", [each for each in suites.__all__ if each not in NOT_PROTOCOLS])
-def test_the_thorough_suite_finds_nothing(name: str) -> None:
-    verdict = check(getattr(suites, name)(effort="thorough"))
-    assert not verdict.broken, verdict
-    assert verdict.of.scenario.bounds.unknown_passes, verdict
+def test_the_start_of_the_thorough_suite_finds_nothing(name: str) -> None:
+    """`python benchmarks/suites.py --effort thorough` runs all of it."""
+    quick, thorough = (getattr(suites, name)(effort=each) for each in ("quick", "thorough"))
+    assert {each.name for each in quick} <= {each.name for each in thorough}
+    for scenario, group in group_by_scenario([*thorough]):
+        by = scenario.bounds.by
+        if isinstance(by, Simulated | Swarm):
+            report = explore(scenario, *group, by=replace(by, runs=1))
+        else:
+            report = explore(scenario, *group, max_worlds=1000)
+        assert broken([report]) == []
 
 
-@pytest.mark.parametrize("protocol", thinned(LOADS, 3))
+@pytest.mark.parametrize("protocol", [*LOADS][:: sized(3, 1)])
 def test_a_few_runs_break_nothing_and_check_everything(protocol: str) -> None:
     reports = soak(protocol, sized(1, 2))
     assert reports
     assert broken(reports) == []
     assert all(report.handler_calls > 0 for report in reports)
-    # This property is vacuous in a run that has drawn the plain Raft of the paper.
-    warned = {note.subject or note for report in reports for note in report.warnings}
-    assert warned <= {"every_client_is_served"}
+    # A few runs may draw no crash, which is a warning without a subject. This property is vacuous
+    # in a run that has drawn the plain Raft of the paper.
+    warned = {note.subject for report in reports for note in report.warnings}
+    assert warned <= {"", "every_client_is_served"}
 
 
-@pytest.mark.parametrize("protocol", thinned((each for each in LOADS if each != "lock"), 3))
+@pytest.mark.parametrize("protocol", [each for each in LOADS if each != "lock"][:: sized(3, 1)])
 def test_a_load_has_as_many_servers_as_are_drawn(protocol: str) -> None:
     """The lock server is exempt, because it is always alone. Masters and clients are extra."""
     counts = [

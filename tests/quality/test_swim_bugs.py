@@ -43,7 +43,6 @@ def test_every_bug_has_a_length() -> None:
     assert listed(swim) == list(STEPS), ADD_LENGTH
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("bug", STEPS, ids=name_of)
 def test_the_bug_is_caught_and_shrinks(bug: Property) -> None:
     found = steps(counterexample(bug))

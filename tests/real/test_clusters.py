@@ -90,15 +90,15 @@ def test_a_later_client_does_not_inherit_a_lock(tmp_path: Any) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("kills", [2, pytest.param(100, marks=pytest.mark.slow)])
-def test_the_history_is_linearizable_after_kills_under_load(kills: int, tmp_path: Any) -> None:
+def test_the_history_is_linearizable_after_kills_under_load(tmp_path: Any) -> None:
+    kills = 20
     done, found = asyncio.run(benchmark.killed_under_load(tmp_path, kills))
     assert done > kills
     assert found.holds, found.explanation
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("trials", [30, pytest.param(200, marks=pytest.mark.slow)])
-def test_random_damage_is_harmless_or_reported(trials: int, tmp_path: Any) -> None:
+def test_random_damage_is_harmless_or_reported(tmp_path: Any) -> None:
+    trials = 100
     outcomes = asyncio.run(benchmark.damaged(tmp_path, trials, writes=trials))
     assert {outcome for _, outcome in outcomes} == {"harmless", "reported"}

@@ -23,7 +23,7 @@ from happysim import (
     uniform,
 )
 from happysim.spec.policy import Policy
-from properties.support.sizes import sized, thinned
+from properties.support.sizes import sized
 
 
 class Clock(Node):
@@ -58,11 +58,10 @@ class Listener:
         self.heard[prop], self.worlds_then = verdict(), self.worlds
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize(
     ("symmetry", "by"),
-    thinned(
-        product(
+    [
+        *product(
             [True, False],
             [
                 bfs(),
@@ -71,9 +70,8 @@ class Listener:
                 uniform(seed=1, runs=100, steps=20),
                 pct(seed=1, runs=100, steps=20),
             ],
-        ),
-        2,
-    ),
+        )
+    ][:: sized(2, 1)],
 )
 def test_the_early_report_matches_the_final_one(by: Policy, symmetry: bool) -> None:
     listener = Listener()

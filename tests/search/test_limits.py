@@ -31,7 +31,7 @@ from happysim.sandbox import watchdog as watch
 from happysim.spec.policy import Policy
 from happysim.spec.verdict import Verdict
 from happysim.worlds.client_history.history import History
-from properties.support.sizes import thinned
+from properties.support.sizes import sized
 from tests.support.kernels import one_kernel
 
 # Far longer than any of these tests takes, but finite.
@@ -102,8 +102,7 @@ POLICIES: list[Policy | None] = [
 ]
 
 
-@pytest.mark.thinned
-@pytest.mark.parametrize(("habit", "by"), thinned(product(["spin", "sleep"], POLICIES), 2))
+@pytest.mark.parametrize(("habit", "by"), [*product(["spin", "sleep"], POLICIES)][:: sized(2, 1)])
 def test_a_handler_that_never_returns_is_ended_and_named(habit: str, by: Policy | None) -> None:
     said = ended_in("Stubborn", fine(habit), by=by)
     assert "the time ran out" in said

@@ -125,7 +125,6 @@ def found(report: Report) -> Any:
     return verdicts, report.worlds, report.steps, report.depth, report.stopped
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize(
     ("name", "old", "new", "said"),
     [
@@ -174,7 +173,6 @@ def test_a_change_that_affects_earlier_results_is_rejected(
         project.search(bfs(resume=project.checkpoint))
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize(
     ("name", "old", "new"),
     [

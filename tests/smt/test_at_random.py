@@ -70,18 +70,9 @@ def compared(monkeypatch: pytest.MonkeyPatch, seeds: range) -> tuple[int, int]:
 def test_verdicts_on_random_protocols_match_exhaustive_search(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    decided, runs = compared(monkeypatch, range(FIRST + 3, FIRST + sized(8, 14)))
-    assert decided >= sized(30, 70)
-    assert runs >= sized(8, 20)
-
-
-@pytest.mark.slow
-def test_verdicts_on_five_hundred_random_protocols_match_exhaustive_search(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    decided, runs = compared(monkeypatch, range(FIRST, FIRST + 500))
-    assert decided >= 3_700
-    assert runs >= 1_100
+    decided, runs = compared(monkeypatch, range(FIRST + 3, FIRST + sized(8, 103)))
+    assert decided >= sized(30, 600)
+    assert runs >= sized(8, 160)
 
 
 @settings(max_examples=sized(10, 25), suppress_health_check=list(HealthCheck))

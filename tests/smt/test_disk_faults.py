@@ -13,7 +13,7 @@ from happysim.smt.prove import smt
 from happysim.spec.property import Property, Sort
 from happysim.spec.property_decorators import always
 from happysim.worlds.world import World
-from properties.support.sizes import thinned
+from properties.support.sizes import sized
 from tests.models import faults
 from tests.models.broken import faults as broken
 
@@ -25,8 +25,7 @@ PROPERTIES = [
 ]
 
 
-@pytest.mark.thinned
-@pytest.mark.parametrize("prop", thinned(PROPERTIES, 2), ids=lambda prop: prop.name)
+@pytest.mark.parametrize("prop", [*PROPERTIES][:: sized(2, 1)], ids=lambda prop: prop.name)
 def test_solver_and_search_agree_on_disk_faults(prop: Property) -> None:
     proved, searched = check(prop, by=smt()), check(prop, by=bfs())
     assert not proved.unknown
@@ -66,7 +65,6 @@ class Careful(Node):
         host.sync()
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize(
     ("faults", "holds"),
     [

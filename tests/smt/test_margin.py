@@ -48,7 +48,6 @@ def value(found: Margin | NoMargin) -> Any:
     return found.value
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize(
     ("prop", "parameter", "timing", "by_hand"),
     [

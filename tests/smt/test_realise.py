@@ -47,7 +47,7 @@ from happysim.smt.timing import Timing
 from properties.lock.bugs.single_server import a_stale_write_is_accepted
 from properties.raft import safety as raft
 from properties.raft.bugs.safety import same_term_double_vote
-from properties.support.sizes import sized, thinned
+from properties.support.sizes import sized
 from tests.smt.random_protocols import protocol, walk
 
 NS = 10**9
@@ -88,15 +88,12 @@ ELECTION = {"election": ("0.15", "0.3")}
 
 @pytest.mark.parametrize(
     "timing",
-    thinned(
-        [
-            Timing(latency=("0.001", "0.05")),
-            Timing(latency=(0, None), drift="0.1"),
-            Timing(latency=("0.001", "0.05"), timers={"election": ("0.2", "0.2")}, drift="0.01"),
-            Timing(latency=("0.02", "0.02"), links={("n2", "n3"): ("0.001", "0.002")}),
-        ],
-        2,
-    ),
+    [
+        Timing(latency=("0.001", "0.05")),
+        Timing(latency=(0, None), drift="0.1"),
+        Timing(latency=("0.001", "0.05"), timers={"election": ("0.2", "0.2")}, drift="0.01"),
+        Timing(latency=("0.02", "0.02"), links={("n2", "n3"): ("0.001", "0.002")}),
+    ][:: sized(2, 1)],
 )
 def test_a_realised_counterexample_replays_in_a_simulation(timing: Timing) -> None:
     verdict = found(same_term_double_vote)

@@ -24,7 +24,7 @@ from happysim.trace.replay import replay
 from happysim.trace.timed.strict import replay_trace
 from properties.lock.bugs.leases import one_client_believes_to_have_the_lock
 from properties.raft.bugs.leases import a_lease_outlasts_a_term
-from properties.support.sizes import thinned
+from properties.support.sizes import sized
 
 ROOT = Path(__file__).resolve().parents[2]
 # A local network, and clocks that are off by a ten-thousandth.
@@ -59,25 +59,22 @@ def happens(made: RealisedTrace, folder: Path, **options: Any) -> None:
 
 @pytest.mark.parametrize(
     ("name", "timing"),
-    thinned(
-        [
-            # A crash of the server, and no slow message, repeats a token.
-            ("lock/two_clients_hold_under_one_token", NEAR),
-            ("lock/tokens_are_repeated_after_a_restart", NEAR),
-            ("lock/an_inner_release_frees_the_outer_hold", NEAR),
-            # A grant that travels for the length of a lease: two rounds of 10 s.
-            ("lock/a_stale_write_is_accepted", Timing(latency=("0.001", 20))),
-            # A read from a leader that was deposed; an old answer that confirms one.
-            ("raft/a_deposed_leader_answers", NEAR),
-            ("raft/an_old_answer_confirms_a_read", NEAR),
-            # The follower starts an election while its reply is in flight: one election timeout.
-            ("raft/a_new_leader_misses_a_write", Timing(latency=("0.001", "0.31"))),
-            ("raft/same_term_double_vote", NEAR),
-            ("raft/stale_tail_counted", NEAR),
-            ("swim/an_incarnation_is_forgotten", NEAR),
-        ],
-        3,
-    ),
+    [
+        # A crash of the server, and no slow message, repeats a token.
+        ("lock/two_clients_hold_under_one_token", NEAR),
+        ("lock/tokens_are_repeated_after_a_restart", NEAR),
+        ("lock/an_inner_release_frees_the_outer_hold", NEAR),
+        # A grant that travels for the length of a lease: two rounds of 10 s.
+        ("lock/a_stale_write_is_accepted", Timing(latency=("0.001", 20))),
+        # A read from a leader that was deposed; an old answer that confirms one.
+        ("raft/a_deposed_leader_answers", NEAR),
+        ("raft/an_old_answer_confirms_a_read", NEAR),
+        # The follower starts an election while its reply is in flight: one election timeout.
+        ("raft/a_new_leader_misses_a_write", Timing(latency=("0.001", "0.31"))),
+        ("raft/same_term_double_vote", NEAR),
+        ("raft/stale_tail_counted", NEAR),
+        ("swim/an_incarnation_is_forgotten", NEAR),
+    ][:: sized(3, 1)],
 )
 def test_a_saved_counterexample_is_realisable(name: str, timing: Timing, tmp_path: Path) -> None:
     happens(realise_trace(saved(name), ROOT, timing), tmp_path)

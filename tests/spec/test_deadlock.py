@@ -175,7 +175,6 @@ REASONS = {
 POLICIES = [bfs(), dfs(), portfolio(), uniform(1), swarm(1, runs=20, menu={}, loss_max=0)]
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("by", POLICIES, ids=["bfs", "dfs", "portfolio", "uniform", "swarm"])
 @pytest.mark.parametrize("name", REASONS)
 def test_a_deadlock_is_found_explained_shrunk_and_replayed(name, by, tmp_path):

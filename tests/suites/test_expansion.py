@@ -6,7 +6,17 @@ import sys
 
 import pytest
 
-from happysim import Node, PropertyError, ScenarioError, World, action, always, check, uniform
+from happysim import (
+    Node,
+    PropertyError,
+    ScenarioError,
+    World,
+    action,
+    always,
+    check,
+    suites,
+    uniform,
+)
 from happysim.front.cli import main
 from happysim.suites import Case, Suite
 
@@ -116,6 +126,16 @@ def test_pytest_makes_a_test_of_each_member(pytester, file):
     result = pytester.runpytest("-q")
     result.assert_outcomes(passed=4, failed=2, skipped=4)
     assert all(f"FAILED {file}::{name}" in result.stdout.str() for name in BROKEN)
+
+
+def test_marks_spare_the_named_scenarios():
+    suite = suites.phi_accrual()
+    marked = suite.marked(pytest.mark.slow, except_in="any_arrivals")
+    spared = [each.name for each in marked if not each.pytestmark]
+    assert spared == [each.name for each in suite if each.name.endswith("[any_arrivals]")]
+    assert 0 < len(spared) < len(marked) == len(suite)
+    with pytest.raises(PropertyError, match=r"no scenario 'any'; it has .*any_arrivals"):
+        suite.marked(pytest.mark.slow, except_in=["any"])
 
 
 class Lamp(Node):

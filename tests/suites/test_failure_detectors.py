@@ -21,7 +21,6 @@ class UsesNaturalLogarithms(PhiAccrualDetector):
         return super().phi(now) * 2.302585
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize(
     ("variant", "member"),
     [

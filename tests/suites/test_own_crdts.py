@@ -29,7 +29,6 @@ def violations(suite):
     return found
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize(
     ("kind", "arguments"),
     [

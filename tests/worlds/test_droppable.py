@@ -65,7 +65,6 @@ def each_kernel(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch)
     monkeypatch.setenv("HAPPYSIM_KERNEL", request.param)
 
 
-@pytest.mark.thinned
 @pytest.mark.usefixtures("each_kernel")
 @pytest.mark.parametrize(
     "by", [bfs(), bfs(reduce=True), dfs(), uniform(1, 30), pct(1, 30)], ids=str

@@ -91,7 +91,6 @@ def test_only_code_that_the_nodes_use_is_mutated() -> None:
     assert names == ["module: True -> False", "f: not A -> A"]
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize(
     ("file", "change", "wanted"),
     [

@@ -43,7 +43,6 @@ EACH_BUG = [
 ]  # fmt: skip
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("name", sized(EACH_BUG[::2], [*FAILURES]))
 def test_a_trace_fails_after_each_refactoring_and_passes_after_the_fix(
     project: Project, name: str

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from properties.support.sizes import thinned
+from properties.support.sizes import sized
 from tests.support.project import Project
 
 # A watchdog whose timeout is shorter than a worker's longest pause.
@@ -108,7 +108,7 @@ CHANGES = {
 
 
 @pytest.mark.parametrize(
-    ("change", "how"), thinned(product(CHANGES, ["new", "timed", "untimed"]), 2)
+    ("change", "how"), [*product(CHANGES, ["new", "timed", "untimed"])][:: sized(2, 1)]
 )
 def test_a_trace_fails_until_the_bug_is_fixed(project: Project, change: str, how: str) -> None:
     project.write("yard.py", WATCHDOG)

@@ -61,7 +61,6 @@ def test_a_bad_step_is_an_error(shop: Project, step: str, message: str) -> None:
     assert message in said.err
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("command", ["check", "replay"])
 @pytest.mark.parametrize(
     ("target", "line"),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from properties.support.sizes import thinned
+from properties.support.sizes import sized
 from tests.front.plugin.conftest import Runner
 from tests.support.project import COUNTER, Project
 
@@ -33,25 +33,21 @@ def marked(mark: str) -> str:
     return MARKED % (mark, mark)
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize(
     ("mark", "outcomes"),
-    thinned(
-        [
-            ("", {"passed": 1, "failed": 2}),
-            ("@pytest.mark.slow", {"passed": 1, "failed": 2}),
-            ("@pytest.mark.skip", {"passed": 1, "skipped": 2}),
-            ("@pytest.mark.skip(reason='later')", {"passed": 1, "skipped": 2}),
-            ("@pytest.mark.skipif(True, reason='here')", {"passed": 1, "skipped": 2}),
-            ("@pytest.mark.skipif('1 > 0', reason='here')", {"passed": 1, "skipped": 2}),
-            ("@pytest.mark.skipif(False, reason='here')", {"passed": 1, "failed": 2}),
-            ("@pytest.mark.xfail", {"passed": 1, "xfailed": 2}),
-            ("@pytest.mark.xfail(raises=AssertionError)", {"passed": 1, "xfailed": 2}),
-            ("@pytest.mark.xfail(raises=KeyError)", {"passed": 1, "failed": 2}),
-            ("@pytest.mark.xfail(run=False)", {"passed": 1, "xfailed": 2}),
-        ],
-        2,
-    ),
+    [
+        ("", {"passed": 1, "failed": 2}),
+        ("@pytest.mark.slow", {"passed": 1, "failed": 2}),
+        ("@pytest.mark.skip", {"passed": 1, "skipped": 2}),
+        ("@pytest.mark.skip(reason='later')", {"passed": 1, "skipped": 2}),
+        ("@pytest.mark.skipif(True, reason='here')", {"passed": 1, "skipped": 2}),
+        ("@pytest.mark.skipif('1 > 0', reason='here')", {"passed": 1, "skipped": 2}),
+        ("@pytest.mark.skipif(False, reason='here')", {"passed": 1, "failed": 2}),
+        ("@pytest.mark.xfail", {"passed": 1, "xfailed": 2}),
+        ("@pytest.mark.xfail(raises=AssertionError)", {"passed": 1, "xfailed": 2}),
+        ("@pytest.mark.xfail(raises=KeyError)", {"passed": 1, "failed": 2}),
+        ("@pytest.mark.xfail(run=False)", {"passed": 1, "xfailed": 2}),
+    ][:: sized(2, 1)],
 )
 def test_a_mark_does_to_a_property_what_it_does_to_a_test(
     project: Project, run: Runner, mark: str, outcomes: dict[str, int]
@@ -67,7 +63,6 @@ def test_a_mark_does_to_a_property_what_it_does_to_a_test(
     assert ("2 failed as expected" in checked.out) == (not fails and not is_skipped)
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize(
     ("mark", "code", "said"),
     [

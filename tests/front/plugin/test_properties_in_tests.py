@@ -75,7 +75,6 @@ COLLECTED = {
 }  # fmt: skip
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize(("rest", "wanted"), COLLECTED.values(), ids=COLLECTED)
 def test_what_is_collected(project, run, rest, wanted):
     project.count("test_p.py", f"{HEAD}{BROKEN}\n{rest}\n")
@@ -103,7 +102,6 @@ USES = {
 }  # fmt: skip
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("rest", USES.values(), ids=USES)
 def test_a_property_that_the_module_uses_is_left_to_it_and_named(project, run, rest):
     project.count("test_p.py", f"{HEAD}{BROKEN}\n{rest}\n")

@@ -79,7 +79,6 @@ def test_a_project_without_properties_is_left_alone(project: Project, run: Runne
     run().assert_outcomes(passed=1)
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize(
     ("text", "said"),
     [
@@ -333,7 +332,6 @@ def test_a_trace_is_a_test_that_its_property_holds_now(
     )
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize(
     ("change", "said"),
     [

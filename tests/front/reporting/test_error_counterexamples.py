@@ -98,7 +98,6 @@ def test_a_property_error_is_a_counterexample(project: Project, judged: str, sai
     assert f"happysim: p.py, counting(): property p {said}" in checked.err
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize(
     ("by", "steps"), [("bfs", 0), ("bfs", 2), ("uniform", 2), ("simulated", 2), ("swarm", 2)]
 )

@@ -215,7 +215,6 @@ def test_a_deadlock_is_called_a_deadlock(project: Project) -> None:
     assert "deadlock: program ann" in project.run("graph", "blocked.py").out
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("policy", ["bfs", "uniform", "simulated"])
 def test_a_witness_is_drawn_and_saved_on_request(lock: Project, policy: str) -> None:
     words = "check", "properties/lock.py::both_clients_write", "--by", policy

@@ -72,7 +72,6 @@ KINDS = {
 }
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("kind", KINDS.values(), ids=KINDS)
 def test_a_set_of_objects_has_one_order(kind) -> None:
     async def main():

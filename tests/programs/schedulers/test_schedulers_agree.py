@@ -146,14 +146,12 @@ class Idle(Node):
     pass
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("beside", [(), (Idle("idle"),)], ids=["alone", "beside a node"])
 @pytest.mark.parametrize("case", CASES)
 def test_in_a_search(case, beside) -> None:
     assert_holds(verdict_on(*CASES[case](), *beside))
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize("case", CASES)
 def test_in_a_simulation(case, seed) -> None:

@@ -107,7 +107,6 @@ def outside():
     return sys.stdout, sys.stderr, *sys.path, *warnings.filters, *log.handlers, levels
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("way", [each for name, each in globals().items() if name[:3] == "by_"])
 def test_logs_are_captured_in_every_order_and_nothing_is_left_behind(way, caplog) -> None:
     before, given = outside(), caplog if "caplog" in way.__name__ else None

@@ -101,7 +101,6 @@ async def counts(counter, most):
     assert counter() <= most, "too many"
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("counter", COUNTERS.values(), ids=COUNTERS)
 def test_each_run_counts_for_itself_and_the_count_is_part_of_its_state(counter) -> None:
     assert_holds(verdict_on(*(program(name, counts, counter, 2) for name in "ab")))

@@ -76,7 +76,6 @@ LOOKUPS = {
 }
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("how", LOOKUPS)
 def test_a_loaded_module_that_is_found_by_name_is_isolated(shop, how) -> None:
     importlib.import_module("late_shop.late")

@@ -7,7 +7,7 @@ import pytest
 from happysim import Link, Network, Simulation, World, constant, datacenter_network
 from happysim.protocols.swim import MembershipProtocol, Status
 from happysim.suites.protocols.swim.invariants import wrong_views
-from properties.support.sizes import sized, thinned
+from properties.support.sizes import sized
 from properties.swim.bugs.safety import (
     LeavesTheDeadAlone,
     MissesItsAcks,
@@ -189,7 +189,7 @@ def test_the_invariants_hold_in_a_simulation_too() -> None:
     assert wrong_views(simulation.world) == ""
 
 
-@pytest.mark.parametrize("seed", thinned(range(10), 3))
+@pytest.mark.parametrize("seed", range(10)[:: sized(3, 1)])
 def test_a_member_that_believes_all_others_dead_pings_each_of_them(seed: int) -> None:
     """One has crashed permanently. The other two were partitioned until each had no peers left."""
     simulation = group(3, seed)

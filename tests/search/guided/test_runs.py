@@ -31,7 +31,6 @@ def schedules(made, count):
         yield made.model.schedule(made.runs.steps())
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("network", NETWORKS)
 @pytest.mark.parametrize("faults", FAULTS)
 @one_kernel
@@ -94,7 +93,6 @@ CASES = {
 }
 
 
-@pytest.mark.thinned
 @needs_native
 @pytest.mark.parametrize("case", CASES)
 @one_kernel

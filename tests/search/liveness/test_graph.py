@@ -8,8 +8,6 @@ from itertools import combinations
 from random import Random
 from typing import NamedTuple
 
-import pytest
-
 from happysim.search.liveness.explorer import new_graph
 from happysim.search.liveness.graph import ASKED, BEYOND, FAULT, HELD, HOT, OWED, STRONG, Graph
 from properties.support.sizes import sized
@@ -103,8 +101,8 @@ def shortest_stem(case: Case) -> int | None:
     return None
 
 
-@pytest.mark.parametrize("cases", [sized(250, 3000), pytest.param(50_000, marks=pytest.mark.slow)])
-def test_a_valid_lasso_is_found_exactly_if_brute_force_finds_one(cases: int) -> None:
+def test_a_valid_lasso_is_found_exactly_if_brute_force_finds_one() -> None:
+    cases = sized(250, 15_000)
     seen: Counter[str] = Counter()
     for seed in range(cases):
         case = drawn(seed, 5)

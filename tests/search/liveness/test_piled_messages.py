@@ -70,7 +70,6 @@ def are_few(world: World) -> bool:
     return len(world.in_flight) <= 3
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("network", [unordered, ordered])
 @pytest.mark.parametrize("is_cut", [False, True])
 def test_retries_go_on_forever_unless_the_fault_has_to_end(is_cut: bool, network: Any) -> None:

@@ -43,6 +43,7 @@ from happysim.search.programs.mixed_scheduler import MixedScheduler, Profile
 from happysim.search.programs.until_raised import until_raised
 from happysim.spec.scenario import Bounds, scenario_of
 from happysim.spec.stop_reason import stop_in
+from properties.support.sizes import sized
 from tests.support.redis import connect, needs_redis
 
 
@@ -243,7 +244,7 @@ def assert_repeats(scenario, names, read, count):
     assert len(set(ends)) > 1
 
 
-@pytest.mark.parametrize("count", [6, pytest.param(100, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("count", [sized(6, 60)])
 @pytest.mark.parametrize("name", WORLDS)
 def test_the_search_repeats_every_live_run(name, count):
     names = ["n0", "n1"] if name in ("network faults", "pauses") else ["p"]
@@ -257,7 +258,7 @@ def counts_in_redis():
 
 
 @needs_redis
-@pytest.mark.parametrize("count", [6, pytest.param(60, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("count", [sized(6, 60)])
 @pytest.mark.parametrize("faults", [Faults(), Faults(pauses=1, drops=1)], ids=["calm", "faulty"])
 def test_the_search_repeats_live_runs_even_if_only_it_makes_a_reply_a_step(faults, count):
     def scenario():

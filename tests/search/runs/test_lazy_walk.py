@@ -68,7 +68,6 @@ def both():
     return World.of(program("p", rolls), Cheap("b"), faults=Faults(crashes=1))
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("kind", [always, quiescent])
 @pytest.mark.parametrize("scenario", [nodes, programs, both])
 def test_runs_reach_exactly_the_states_of_a_search(scenario, kind):

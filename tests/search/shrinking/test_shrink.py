@@ -55,7 +55,7 @@ from happysim.search.schedule import Run, follow, initial_world
 from happysim.search.shrinking.delta_debugger import DeltaDebugger
 from happysim.search.shrinking.shortest import measure
 from happysim.spec.property import no_handler_raises
-from properties.support.sizes import sized, thinned
+from properties.support.sizes import sized
 from tests.support.kernels import one_kernel
 
 # -- protocols with every kind of choice ---------------------------------------------------------
@@ -220,8 +220,7 @@ def assert_is_minimal(broken: Broken) -> None:
 # -- the result ------------------------------------------------------------------------------
 
 
-@pytest.mark.thinned
-@pytest.mark.parametrize("prop", thinned(EVERY, 2))
+@pytest.mark.parametrize("prop", [*EVERY][:: sized(2, 1)])
 @one_kernel
 def test_the_result_breaks_the_property_and_no_choice_can_be_left_out(prop: Property) -> None:
     for broken in long_ones(prop, sized(1, 2)):
@@ -232,7 +231,6 @@ def test_the_result_breaks_the_property_and_no_choice_can_be_left_out(prop: Prop
         assert schedule_of(shrink(small, prove_worlds=0)) == schedule_of(small)
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("kind", NEEDS, ids=lambda kind: kind.value)
 def test_a_kind_of_choice_that_the_violation_needs_is_kept(kind: Kind) -> None:
     (broken,) = long_ones(never(kind))

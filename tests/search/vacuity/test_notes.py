@@ -295,7 +295,6 @@ def dispatch(node):
     node.on_event(None)
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("by", [None, SAMPLE, SIMULATION])
 def test_methods_that_nothing_calls(by):
     notes = explore(counter(Sloppier), _small, by=by).warnings

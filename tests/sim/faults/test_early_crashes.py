@@ -38,7 +38,7 @@ from happysim.trace.file.storage import read, save
 from happysim.trace.replay import replay
 from happysim.trace.timed.guided import trips_of
 from happysim.trace.timed.variations import Variation
-from properties.support.sizes import sized, thinned
+from properties.support.sizes import sized
 from tests.oracles.test_naive_agrees import torn_handlers
 from tests.support.crash_points import (
     NETWORKS,
@@ -109,7 +109,7 @@ def test_a_run_without_new_outcomes_is_not_changed_by_looking_for_them(network: 
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("disk", "network"),
-    thinned(product([Disk(loses_unsynced=True, tears=True), Disk()], NETWORKS), 2),
+    [*product([Disk(loses_unsynced=True, tears=True), Disk()], NETWORKS)][:: sized(2, 1)],
     ids=str,
 )
 def test_a_search_and_both_replays_take_the_same_steps(network: str, disk: Disk) -> None:

@@ -14,7 +14,7 @@ from happysim.smt.local.bounded_unrolling import edges_within_reach, steps_min, 
 from happysim.smt.local.closure import RAISED, Closure, build_closure
 from happysim.smt.local.step_bounds import EndVertices, LowerBound
 from happysim.smt.local.unrolling import UnrolledGraph
-from properties.support.sizes import sized, thinned
+from properties.support.sizes import sized
 from tests.smt.random_protocols import lively, walk
 from tests.support.nodes import Ping
 
@@ -75,7 +75,7 @@ def test_bounded_unrolling_keeps_every_random_run(
     """This also holds if the run's end is one of several, and if bounds are merged."""
     monkeypatch.setattr(sys.modules["happysim.smt.local.step_bounds"], "_VECTORS_MAX", vectors)
     steps_seen = left_out = 0
-    for seed in thinned(SEEDS, 2):
+    for seed in [*SEEDS][:: sized(2, 1)]:
         start = lively(seed, "unordered")
         slots = range(len(start.cells))
         closure = build_closure(start)

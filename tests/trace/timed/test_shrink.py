@@ -43,7 +43,6 @@ def check_happens(broken: Broken) -> None:
     assert run.schedule == broken.schedule
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize(
     ("prop", "fault", "needed"),
     [

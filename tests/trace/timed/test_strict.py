@@ -38,7 +38,6 @@ def timed() -> list[Path]:
 IMPOSSIBLE = {"a_message_crosses_a_partition", "one_end_heals_another_partition"}
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("path", timed(), ids=lambda path: path.stem)
 def test_a_saved_trace_replays_in_virtual_time(path: Path) -> None:
     trace = read(path)
@@ -68,7 +67,6 @@ def recorded(prop: Any, **options: Any) -> Trace:
     return loads(dumps(trace_of(verdict)))
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize(
     ("prop", "options"),
     [

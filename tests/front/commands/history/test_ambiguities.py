@@ -96,7 +96,6 @@ CASES = {
 }  # fmt: skip
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("case", CASES)
 def test_a_file_gets_its_verdict(project: Project, case: str) -> None:
     text, options, code, said = CASES[case]

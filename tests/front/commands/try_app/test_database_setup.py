@@ -134,7 +134,7 @@ def test_a_missing_table_or_a_bad_setup_is_not_a_broken_app(project, options, me
 )
 def test_a_setup_fills_the_private_postgres_server(project, options, code, message) -> None:
     project.write("shop.py", HEAD + POSTGRES)
-    command = [sys.executable, "-m", "happysim", "try", "shop:app", "--postgres", "--seconds", "5"]
+    command = [sys.executable, "-m", "happysim", "try", "shop:app", "--postgres", "--seconds", "60"]
     done = subprocess.run([*command, *options], capture_output=True, text=True, check=False)
     assert (done.returncode, message in done.stdout + done.stderr) == (code, True), done
 

@@ -12,7 +12,6 @@ from happysim.front.commands.try_app import time_budget
 from happysim.front.commands.try_app.example_values import ExampleValues, Style
 from happysim.front.commands.try_app.volatile_fields import VolatileFields
 from happysim.programs.http_clients import Request
-from properties.support.sizes import sized
 
 pytest.importorskip("fastapi")
 
@@ -214,18 +213,18 @@ def tried(tmp_path, monkeypatch, capsys):
         pytest.param(
             LOGIN,
             r"POST /points, twice at once:\n  after POST /users .*\n  after POST /login",
-            marks=sized(pytest.mark.slow, ()),
+            marks=pytest.mark.slow,
         ),
         pytest.param(
             TABLE,
             r"PUT /birthday/77, twice at once:(.|\n)*,21\]\], expected 200 .*,22\]\]",
-            marks=sized(pytest.mark.slow, ()),
+            marks=pytest.mark.slow,
         ),
         (STEPS, r"POST /ship, twice at once:\n  after POST /pay\n"),
         pytest.param(
             FIELDS,
             r'/notes/n7 {"title": "."} and PATCH /notes/n7 {"colour": "."}, at once',
-            marks=sized(pytest.mark.slow, ()),
+            marks=pytest.mark.slow,
         ),
     ],
     ids=["foreign key", "login", "listing", "earlier write", "different fields"],

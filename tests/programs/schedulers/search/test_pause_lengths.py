@@ -21,7 +21,6 @@ def overtakes(naps):
     return order == ["main", "slow"]
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize(
     ("naps", "faults", "is_found"),
     [

@@ -49,7 +49,6 @@ async def fails_for_some_seeds():
     assert random.Random().random() > 0.1
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("others", [(), (Bystander("n"),)])
 @pytest.mark.parametrize(
     "main", [fails_in_a_tenth, fails_for_some_floats, fails_in_its_fifth_draw, fails_for_some_seeds]

@@ -81,7 +81,6 @@ def both_count(world):
     return not (world["ann"].is_done and world["bob"].is_done) or world["cell"].value == 2
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize(
     "by",
     [
@@ -115,7 +114,6 @@ async def as_a_program(value):
     return await call("cell", Read())
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("network", [unordered(), ordered(), duplicating()], ids=lambda n: n.kind)
 def test_programs_are_answered_as_scripts_are(network) -> None:
     def outcomes(make, function, answers, **options):

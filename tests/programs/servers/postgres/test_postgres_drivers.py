@@ -81,7 +81,6 @@ WITH_ENGINES = [(by_engine, each) for each in ENGINES]
 WITH_ENGINES += [(by_async_engine, each) for each in ASYNC_ENGINES]
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("deposit", sized(DRIVERS[:3], DRIVERS))
 def test_a_lost_update_is_found_with_each_driver(deposit):
     worker = deposit, URL, ""
@@ -250,7 +249,6 @@ async def asyncpg_protocol():
     return "".join(parts).replace("\n", ""), fetched, fetched, large == [LARGE, LARGE]
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("worker", [psycopg_protocol, psycopg2_protocol, asyncpg_protocol])
 def test_copy_cursors_prepared_statements_and_large_messages_work(worker):
     assert outcomes(worker, allows_history=True) == {(("abcd", "abcd", "abcd", True),)}

@@ -64,7 +64,6 @@ def has_write_skew(level):
     return any(total == (-2,) for *_, total in outcomes(*workers, sql=TOTAL))
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("level", sized(LEVELS[1:], LEVELS))
 @pytest.mark.parametrize(
     ("has_anomaly", "allowed_at"),

@@ -77,7 +77,6 @@ def test_a_deadlock_is_detected_one_second_after_a_wait_begins(delay, expected):
     assert outcomes(ann, bob) == {expected}
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize(
     ("statements", "expected"),
     [
@@ -295,7 +294,6 @@ HIDDEN = {
 }
 
 
-@pytest.mark.thinned
 @pytest.mark.parametrize("kind", HIDDEN)
 def test_state_that_no_reply_has_shown_keeps_states_apart(kind):
     keeps, shows = HIDDEN[kind]
