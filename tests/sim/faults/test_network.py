@@ -73,7 +73,9 @@ def test_a_swizzle_clogs_one_by_one_and_opens_in_another_order() -> None:
     for second in (0.5, 1.5, 2.5, 3.5):
         simulation.run_until(second)
         found.append(clogged())
-    assert found == [[True, False], [True, True], [True, False], [False, False]]
+    first = found[0]  # Either node may be drawn first.
+    assert sum(first) == 1
+    assert found == [first, [True, True], first, [False, False]]
     simulation.run_until(30)
     assert simulation.world["n1"].seen == [1, 2, 3, 4, 5]
 

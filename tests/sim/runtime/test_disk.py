@@ -409,20 +409,21 @@ def test_a_record_that_no_disk_can_hold_is_rejected() -> None:
 # -- which protocols survive ---------------------------------------------------------------------
 
 
-def breaks(scenario: Any, faults: Any, prop: Any = None, seeds: int = 40) -> int:
-    """Return the number of runs that violate `prop`."""
+def breaks(scenario: Any, faults: Any, prop: Any = None, seeds: int = 40) -> bool:
+    """Return whether one of `seeds` runs violates `prop`."""
     prop = protocols.at_most_one_is_elected if prop is None else prop
-    runs = [
+    runs = (
         Simulation(scenario, seed=seed, properties=[prop], faults=faults).run(2)
         for seed in range(seeds)
-    ]
-    return sum(run.broken is not None for run in runs)
+    )
+    return any(run.broken is not None for run in runs)
 
 
 def test_a_vote_that_is_not_synced_is_cast_twice_and_one_that_is_synced_is_not() -> None:
     crashes = [at(t / 10_000, Crash(f"v{1 + t % 3}"), lasting=0.0001) for t in range(1, 30)]
     lossy = [at(0, LoseUnsynced(name)) for name in protocols.VOTERS]
-    assert breaks(broken.votes_are_not_synced(), [*lossy, *crashes])
+    # About one run in twenty votes twice.
+    assert breaks(broken.votes_are_not_synced(), [*lossy, *crashes], seeds=400)
     assert not breaks(protocols.writes_may_be_lost(), [*lossy, *crashes])
 
 
@@ -437,7 +438,7 @@ def test_a_majority_does_not_survive_a_voter_that_forgets_and_all_voters_do(
         else [at(0.05, Wipe("v1"), lasting=0.001)]
     )
     worlds = [protocols.election(needs, faults=EVERYTHING, network=slow) for needs in (2, 3)]
-    assert [breaks(world, victim) > 0 for world in worlds] == [True, False]
+    assert [breaks(world, victim) for world in worlds] == [True, False]
 
 
 @message
@@ -510,7 +511,7 @@ def test_ignoring_a_full_disk_loses_confirmed_orders(kind: type[Clerk], survives
         at(1, FillDisk("clerk"), lasting=1),
         randomly(Crash("clerk"), every=0.7, lasting=0.1),
     ]
-    assert (breaks(shop(kind), faults, what_is_confirmed_is_in_the_book) == 0) == survives
+    assert breaks(shop(kind), faults, what_is_confirmed_is_in_the_book) != survives
 
 
 @pytest.mark.parametrize(
