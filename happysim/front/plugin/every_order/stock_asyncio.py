@@ -19,13 +19,13 @@ import sys
 import tempfile
 import threading
 import time
+import warnings
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any, NoReturn
 
 from happysim.front.plugin.every_order.inside_runs import ENDED, ON_STOCK
 from happysim.programs.compiled_code_guard import COMPILED_DRIVERS
-from happysim.sandbox.forking import can_fork
 
 # A test that passes by chance seldom does so in each of these runs.
 _RUNS = 3
@@ -44,14 +44,18 @@ _LOOKUPS = ("socket.getaddrinfo", "socket.gethostbyname", "socket.gethostbyaddr"
 def passes_on_stock(main: Callable[[], Any], folder: Path | None) -> bool:
     """Return True if the test `main` passes several times on the real asyncio event loop.
 
-    It may write below `folder`. Return False if this process cannot fork safely.
+    It may write below `folder`.
     """
-    return can_fork() and all(_passes_once(main, folder) for _ in range(_RUNS))
+    return hasattr(os, "fork") and all(_passes_once(main, folder) for _ in range(_RUNS))
 
 
 def _passes_once(main: Callable[[], Any], folder: Path | None) -> bool:
     reader, writer = os.pipe()
-    if not (child := os.fork()):
+    # Unlike a worker, this child is forked beside other threads too, as under xdist, because a
+    # test's fixtures cannot be sent. If it hangs or crashes, the test counts as not passing.
+    with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
+        child = os.fork()
+    if not child:
         try:
             if _run(main, folder):
                 os.write(writer, b"1")

@@ -61,8 +61,7 @@ def test_a_difference_in_emulation_is_not_the_tests_bug(pytester) -> None:
     precious.touch()
     with socket.create_server(("127.0.0.1", 0)) as decoy:
         pytester.makepyfile(TESTS.format(port=decoy.getsockname()[1]))
-        # A new process, because this one may have threads and then does not fork.
-        result = pytester.runpytest_subprocess("-p", "no:cacheprovider", "--every-order", "-rfs")
+        result = pytester.runpytest("-p", "no:cacheprovider", "--every-order", "-rfs")
         assert not select.select([decoy], [], [], 0)[0]
     assert precious.exists()
     result.assert_outcomes(skipped=3, failed=5)
