@@ -6,12 +6,13 @@ crash has undone them. Searches and simulations both use this module, each with 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections import Counter
+from collections.abc import Callable, Collection, Iterator, Sequence
 from functools import partial
 from itertools import count
 from typing import Any, NamedTuple
 
-from happysim.content.freeze import freeze_attributes
+from happysim.content.freeze import Frozen, freeze_attributes
 from happysim.model.crash_point import RETURN
 from happysim.model.host import Host
 from happysim.model.node import Node
@@ -19,18 +20,18 @@ from happysim.model.node import Node
 # `RECORD` is an entry in the clients' history or a forged message. `STOP` is a sync, or the end of
 # the handler.
 SEND, RECORD, STOP = range(3)
-# One of those, with a copy of the node's fields at that moment, or None if they add nothing
-# to the past or cannot be copied.
-Moment = tuple[int, Any]
+# One of those; a copy of the node's fields at that moment, or None if they cannot be copied; and
+# the message of a `SEND`.
+Moment = tuple[int, Any, Any]
 
 
 class Announced(NamedTuple):
-    """A node's fields at each effect that survived its crash, and where its handler stopped.
+    """A node's fields and message at each effect that survived its crash, and its `last` fields.
 
     `is_unsynced` is true if it stopped at a sync, and the effect before that sync survived.
     """
 
-    states: list[Any]
+    states: list[tuple[Any, Any]]
     last: Any
     is_unsynced: bool
 
@@ -43,16 +44,34 @@ def announced(
     `moments` cover the whole handler, and `sync` is as in a `CrashPoint`. `surviving` has the
     indexes of the sends that left, by default all.
     """
-    stop = [at for at, (sort, _) in enumerate(moments) if sort == STOP][sync - 1]
+    stop = [at for at, (sort, _, _) in enumerate(moments) if sort == STOP][sync - 1]
     states, sends, has_left = [], count(), False
-    for sort, fields in moments[:stop]:
+    for sort, fields, message in moments[:stop]:
         is_lost = sort == SEND and surviving is not None and next(sends) not in surviving
         has_left = sort != STOP and not is_lost
         if has_left and fields is not None:
-            states.append(fields)
+            states.append((fields, message))
     last = moments[stop][1]
     is_unsynced = has_left and sync != RETURN
     return Announced(states, last, is_unsynced) if states and last is not None else None
+
+
+def carries(message: Frozen, before: Frozen, after: Frozen) -> bool:
+    """Return whether `message` announces a field's change from `before` to `after`.
+
+    It does if the field has gained numbers or texts, and the message contains all of them. So
+    `send(Decided(value)); self.decided = value` is an announcement, like the reverse order.
+    """
+    gained = Counter(_atoms(after)) - Counter(_atoms(before))
+    return bool(gained) and gained.keys() <= {*_atoms(message)}
+
+
+def _atoms(frozen: Frozen) -> Iterator[int | str | bytes]:
+    if type(frozen) is tuple:
+        for each in frozen:
+            yield from _atoms(each)
+    elif type(frozen) is not bool and isinstance(frozen, int | str | bytes):
+        yield frozen
 
 
 class MomentLog:
@@ -66,11 +85,12 @@ class MomentLog:
         self._node = node
         return partial(_LoggingHost, self)
 
-    def note(self, sort: int) -> None:
+    def note(self, sort: int, message: Frozen = None) -> None:
         """Log a `SEND`, a `RECORD` or a `STOP`, with the node's frozen fields."""
         values, names = vars(self._node), self._node.happysim_fields
         is_whole = all(name in values for name in names)
-        self.moments.append((sort, freeze_attributes(values, names) if is_whole else None))
+        fields = freeze_attributes(values, names) if is_whole else None
+        self.moments.append((sort, fields, message))
 
 
 class _LoggingHost(Host):
@@ -98,5 +118,5 @@ class _Sends(list[Any]):
         self._log = log
 
     def append(self, sent: Any) -> None:
-        self._log.note(SEND)
+        self._log.note(SEND, sent[1])
         super().append(sent)

@@ -23,7 +23,7 @@ from happysim.invariants import agreement, single_leader_per_term
 
 @message
 class News:
-    pass
+    value: int | None = None
 
 
 class Ear(Node):
@@ -43,6 +43,10 @@ class Judge(Node):
                 self.decided = value
             elif word == "send":
                 host.send("ear", News())
+            elif word == "send_value":
+                host.send("ear", News(value))
+            elif word == "send_other":
+                host.send("ear", News(value + 10))
             elif word == "record":
                 host.invoke(value)
             else:
@@ -71,8 +75,13 @@ def test_a_decision_counts_if_the_disk_is_full_after_it_is_announced():
     assert verdict_on("write sync send", fills=1, crashes=1).holds
 
 
-def test_known_limit_a_value_that_is_assigned_after_the_send_only_gives_a_note():
-    verdict = verdict_on("send write sync")
+def test_a_message_that_contains_the_decision_announces_it_before_it_is_assigned():
+    assert verdict_on("send_value write sync").reason == "j decided 1, and later 2"
+
+
+@pytest.mark.parametrize("send", ["send", "send_other"])
+def test_known_limit_any_other_message_before_the_assignment_only_gives_a_note(send):
+    verdict = verdict_on(f"{send} write sync")
     assert verdict.holds
     assert any("a value that j assigned after a send" in note for note in verdict.notes)
 
@@ -85,6 +94,7 @@ def test_simulated_runs_count_it_too(strategy):
     ]
     by = strategy(1, 5000, until=3, faults=faults, workers=1)
     assert verdict_on("write send sync", by).broken
+    assert verdict_on("send_value write sync", by).broken
 
 
 class SteppingDown(Node):

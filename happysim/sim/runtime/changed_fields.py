@@ -90,19 +90,20 @@ class ChangedFields:
                     found.add(name)
         return found
 
-    def copy_if_changed(self) -> dict[str, Any] | None:
-        """Copy all fields during a handler, if it has changed the status or a watched field.
+    def copy_now(self) -> dict[str, Any] | None:
+        """Copy the fields during a handler, or return None if it has left one that cannot be.
 
-        Also return None if the handler has left a field that cannot be copied.
+        If it has changed neither the status nor a watched field, only those are in the result.
         """
         live, values = self.live, self.live.values
         names = live.kind.happysim_fields
         with suppress(FreezeError):
-            is_same = live.status == self._status and all(
+            if live.status == self._status and all(
                 values.get(name) is old or self._copier(name).is_same(old, values.get(name))
                 for name, old in self._copies.items()
-            )
-            if not is_same and all(name in values for name in names):
+            ):
+                return dict(self._copies)
+            if all(name in values for name in names):
                 return {name: self._copier(name).copy(values[name]) for name in names}
         return None
 

@@ -129,10 +129,10 @@ class LiveHost(Host):
         self.picks, self.readings, self.spent, self.was_used = [], [], 0, False
         self.moments = []
 
-    def note_moment(self, sort: int) -> None:
+    def note_moment(self, sort: int, message: Any = None) -> None:
         """Add to `moments`, if a `Past` needs them and the running handler may be cut short."""
         if self.copy_fields and (self.held is not None or (self.disk and self.disk.full)):
-            self.moments.append((sort, self.copy_fields()))
+            self.moments.append((sort, self.copy_fields(), message))
             self.was_used = True
 
     def effects_so_far(self) -> object:
@@ -213,7 +213,7 @@ class LiveHost(Host):
     def _post(self, to: str, route: Route, message: Any) -> None:
         at = self._event_queue.now + self.spent + self.lag
         self._effects += 1
-        self.note_moment(SEND)
+        self.note_moment(SEND, message)
         if self.held is None:
             route.send(message, None, at)
         else:

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from happysim.content.freeze import Frozen
+from happysim.content.freeze import Frozen, freeze
 from happysim.sim.runtime.changed_fields import STATUS, TIMERS, ChangedFields
 from happysim.sim.runtime.world import LiveWorld, Reads
-from happysim.step.announcements import Announced
+from happysim.step.announcements import Announced, carries
 from happysim.step.local_step import UP
 from happysim.worlds.past import Past
 
@@ -36,7 +36,7 @@ class LivePasts:
             live = fields.live
             kinds = self._world.node_classes[live.name]
             if any(past.covers(kind) for past in self._world.pasts for kind in kinds):
-                live.host.copy_fields = fields.copy_if_changed
+                live.host.copy_fields = fields.copy_now
             self.update(slot, {STATUS})
 
     def update(self, slot: int, changed: set[str]) -> bool:
@@ -66,9 +66,15 @@ class LivePasts:
 
     def _announce(self, slot: int, sent_in: Announced) -> tuple[Frozen, ...]:
         world, fields = self._world, self._fields[slot]
+        # A copy lacks only fields that no past would read from it.
+        final, states = fields.live.values | fields.restore(sent_in.last), []
+        for copies, message in sent_in.states:
+            then, sent = fields.restore(copies), freeze(message)
+            kept = (n for n in then if not carries(sent, freeze(then[n]), freeze(final[n])))
+            states += final | then, final | {name: then[name] for name in kept}
         *views, last = (
-            world.view_of(fields.live, {**fields.restore(copies), STATUS: UP, TIMERS: ()})
-            for copies in (*sent_in.states, sent_in.last)
+            world.view_of(fields.live, {**values, STATUS: UP, TIMERS: ()})
+            for values in (*states, final)
         )
         return tuple(
             past.after_announcing(value, views, last) if past.covers(fields.live.kind) else value

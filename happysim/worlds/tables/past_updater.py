@@ -10,7 +10,7 @@ from happysim.content.freeze import Frozen, thaw
 from happysim.model.node import Node
 from happysim.model.note import assumption
 from happysim.model.program_node import members_of
-from happysim.step.announcements import Announced
+from happysim.step.announcements import Announced, carries
 from happysim.step.local_step import UP, NodeState
 from happysim.step.process import NodeProcess, Process
 from happysim.worlds.past import Past
@@ -48,7 +48,8 @@ class PastUpdater:
         for node, past in sorted(self._uncounted):
             yield assumption(
                 f"{past} does not count a value that {node} assigned after a send and lost in a "
-                "crash before its sync; if that message announces the value, assign it first"
+                "crash before its sync, because the message does not contain it; if the message "
+                "announces it anyway, assign it first"
             )
 
     def started(self, slot: int, state: Any, earlier: Sequence[Past[Any]] = ()) -> Any:
@@ -109,9 +110,13 @@ class PastUpdater:
     ) -> Frozen:
         if not past.covers(self._kind(slot, crashed)):
             return value
+        states = []
+        for fields, message in sent_in.states:
+            pairs = zip(fields, sent_in.last, strict=True)
+            states += fields, tuple(b if a != b and carries(message, a, b) else a for a, b in pairs)
         *views, last = (
             self._view(slot, crashed._replace(status=UP, fields=fields))
-            for fields in (*sent_in.states, sent_in.last)
+            for fields in (*states, sent_in.last)
         )
         value = past.after_announcing(value, views, last)
         if sent_in.is_unsynced:
