@@ -92,7 +92,9 @@ def test_times_are_in_proportion_to_the_protocols_own_timers() -> None:
     assert pace_of(club()) == 0.1
     assert pace_of(lock_under_load()) == lock_simulation.LEASE_SECONDS
     assert round(pace_of(raft_under_load.cluster_under_load()), 3) == 0.3
-    slow, fast = (swarm(seed=1).drawn(1, pace, True, False) for pace in (10.0, 0.1))
+    drawn = swarm(seed=1).drawn
+    seed = next(seed for seed in range(100) if drawn(seed, 10.0, True, False).faults)
+    slow, fast = (drawn(seed, pace, True, False) for pace in (10.0, 0.1))
     pairs = list(zip(slow.faults, fast.faults, strict=True))
     assert pairs
     assert all(one.every == pytest.approx(100 * other.every, rel=0.02) for one, other in pairs)

@@ -54,13 +54,13 @@ def lit(world):
 DARK = 'assert not True, where True = world["a"].lit'
 
 
-@pytest.mark.parametrize("by", [bfs(), uniform(1), swarm(1, runs=1), smt()], ids=str)
+@pytest.mark.parametrize("by", [bfs(), uniform(1), swarm(1, runs=20), smt()], ids=str)
 def test_a_failed_assert_is_a_violation_under_every_policy(by):
     verdict = check(always(lamps)(dark), by=by)
     assert (verdict.broken, verdict.reason) == (True, DARK)
 
 
-@pytest.mark.parametrize("by", [bfs(), swarm(1, runs=1)], ids=str)
+@pytest.mark.parametrize("by", [bfs(), swarm(1, runs=20)], ids=str)
 def test_every_sort_of_safety_property_may_assert(by):
     @step_always(lamps)
     def stays(before, after):
