@@ -138,7 +138,12 @@ class Runner:
     def pytest_collection_modifyitems(
         self, config: pytest.Config, items: list[pytest.Item]
     ) -> None:
-        left = {each for each in items if each.nodeid in self.passed or not self.shard.holds(each)}
+        mine = [each for each in items if self.shard.holds(each)]
+        todo = {each for each in mine if each.nodeid not in self.passed}
+        # A search depends on all of its properties, so it is repeated with all of them.
+        searches = {_unit(each) for each in todo if hasattr(each, "prop")}
+        todo.update(each for each in mine if hasattr(each, "prop") and _unit(each) in searches)
+        left = {*items} - todo
         config.hook.pytest_deselected(items=[each for each in items if each in left])
         items[:] = [each for each in items if each not in left]
 
