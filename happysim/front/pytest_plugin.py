@@ -285,14 +285,25 @@ def pytest_configure(config: pytest.Config) -> None:
 def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
     """Redirect database drivers to the private servers that the `--every-order` options ask for.
 
-    This has to happen before `conftest.py` imports the drivers.
+    This has to happen before `conftest.py` imports the drivers, or the rest of happysim.
     """
+    _skip_assertion_rewriting(early_config)
     given = early_config.known_args_namespace
     if getattr(given, "every_order", False):
         lines = [*early_config.getini("every_order_options"), *given.every_order_option]
         options = _loaded("plugin.every_order.order_options").of_lines(lines)
         if not _SERVERS.isdisjoint(options):
             _loaded("plugin.every_order.real_servers").redirect(options, early_config)
+
+
+def _skip_assertion_rewriting(config: pytest.Config) -> None:
+    """Keep pytest from recompiling all of happysim, as it does with the package of any plugin.
+
+    That takes seconds, in every run if bytecode cannot be written. pytest has no public way.
+    """
+    hook = config.pluginmanager.rewrite_hook
+    getattr(hook, "_must_rewrite", set()).discard("happysim")
+    getattr(hook, "_marked_for_rewrite_cache", {}).clear()
 
 
 _checked = pytest.StashKey[bool]()

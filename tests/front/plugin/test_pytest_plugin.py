@@ -430,3 +430,14 @@ def test_afterwards():
 """,
     )
     run("p.py").assert_outcomes(passed=2)
+
+
+def test_pytest_rewrites_the_assertions_of_tests_but_not_those_of_happysim(pytester) -> None:
+    pytester.makepyfile("""
+        import happysim.model.latency as ours
+        def test_loaders():
+            assert type(__loader__) is not type(ours.__loader__)
+    """)
+    # pytest does this for a wheel, but not for every editable install.
+    pytester.makepyfile(as_wheel="import pytest; pytest.register_assert_rewrite('happysim')")
+    pytester.runpytest_subprocess("-p", "as_wheel").assert_outcomes(passed=1)
