@@ -49,7 +49,7 @@ import math, sys, pytest
 from happysim.front import pytest_plugin
 from happysim.front.reporting import progress, search_listener
 search_listener.PATIENCE = progress._FIRST_SECONDS = pytest_plugin._LONG = math.inf
-sys.exit(pytest.main())
+sys.exit(pytest.main([*sys.argv[1:], "-Wignore::pytest.PytestAssertRewriteWarning"]))
 """
 
 ENVIRONMENT = os.environ | {"COLUMNS": "100", "NO_COLOR": "1", "PYTHONDONTWRITEBYTECODE": "1"}

@@ -43,12 +43,16 @@ from happysim.sandbox.watchdog import (
     without_thread,
 )
 
+__all__ = ["processors", "results"]
+
 _T = TypeVar("_T")
 _LOG = logging.getLogger("happysim")
 # Fewer runs than this are not worth starting a process for.
 _WORTHWHILE = 4
 # By default, new interpreters start only after this many seconds of runs, if as many are left.
 _SECONDS_BEFORE_SPAWNING = 2.0
+# They can take seconds to start, which a search with less time left would lose.
+_SECONDS_LEFT_MIN = 10.0
 # The wait for a result is this short, so that the watchdog can interrupt it in any thread.
 _POLL_SECONDS = 0.2
 
@@ -148,7 +152,9 @@ def _without_fork(
         if done == count:
             return
         is_due = is_asked or lasted * min(1, (count - done) / done) >= _SECONDS_BEFORE_SPAWNING
-        if is_due and budget_left().seconds != 0 and "spawn" not in failed_attempts():
+        left = budget_left().seconds
+        has_time = left is None or left >= _SECONDS_LEFT_MIN
+        if is_due and has_time and "spawn" not in failed_attempts():
             break
     try:
         with ExitStack() as stack:

@@ -7,6 +7,7 @@ in `sys.modules` only while it runs.
 from __future__ import annotations
 
 import io
+import marshal
 import pickle
 import sys
 import zlib
@@ -15,7 +16,7 @@ from contextlib import contextmanager
 from importlib.abc import Loader
 from importlib.machinery import ModuleSpec
 from pathlib import Path
-from types import ModuleType
+from types import CodeType, ModuleType
 from typing import Any, NamedTuple
 
 from happysim.cluster.errors import ClusterError
@@ -43,6 +44,8 @@ def packed(job: Any, without: Any) -> bytes:
 
     class Pickler(cloudpickle.Pickler):  # type: ignore[misc]
         def reducer_override(self, value: Any) -> Any:
+            if type(value) is CodeType:  # cloudpickle would drop its file, which verdicts name.
+                return marshal.loads, (marshal.dumps(value),)
             return (type(None), ()) if value is without else super().reducer_override(value)
 
     pickled = io.BytesIO()

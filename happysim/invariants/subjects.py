@@ -48,7 +48,10 @@ class Subjects(Accessors):
         if any(self.covers(kind) for kinds in world.node_classes.values() for kind in kinds):
             return [*super().nodes(world), *programs]
         if all(map(self._lack, programs)):
-            raise ScenarioError(f"{self._lack(programs[0])}, and no other program or node fits")
+            raise ScenarioError(
+                f"{self._lack(programs[0])}, and no other program or node fits; if the program "
+                "sets it later, give it a first value in `__init__` or on its class"
+            )
         return programs
 
     def is_up(self, node: Any, *, if_ended: bool = True) -> bool:

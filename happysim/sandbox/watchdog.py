@@ -64,6 +64,10 @@ class OutOfBudget(KeyboardInterrupt):
     """Ends a search as Ctrl-C does, so that it is not treated as an error of the user's code."""
 
 
+class Hang(str):
+    """A `Watchdog.during` that describes a call which seems never to return."""
+
+
 class Budget(NamedTuple):
     """The arguments of a `Watchdog`."""
 
@@ -204,7 +208,7 @@ class Watchdog:
             return False
         self.ended, self.during = over, self._place()
         if call is not None and (lasted >= _POLL_SECONDS / 2 or (is_urgent and lasted)):
-            self.during = f"{call.text} had run for {lasted:.1f} s"
+            self.during = (Hang if goes_on else str)(f"{call.text} had run for {lasted:.1f} s")
         return True
 
     def _poll_memory(self) -> bool:

@@ -21,7 +21,7 @@ from happysim.content.garbage_collection import rare_collection
 from happysim.errors import FreezeError, ScenarioError
 from happysim.model.external_control import children_stopped
 from happysim.model.program_control import WrongMerge
-from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible
+from happysim.sandbox.watchdog import Hang, OutOfBudget, Watchdog, interruptible
 from happysim.search.checked_search import Progress
 from happysim.search.coverage import coverage_of, handlers_run, tracing_handlers
 from happysim.search.exhaustive import OBJECTS_PER_COLLECTION
@@ -368,7 +368,10 @@ def _with_stop_cause(report: Report, watchdog: Watchdog) -> Report:
         return replace(verdict, reason=stop.reason)
 
     verdicts = {prop: reworded(verdict) for prop, verdict in report.verdicts.items()}
-    return replace(report, verdicts=verdicts, stopped=watchdog.ended)
+    # These are not the end of a sample, so a pass by `unknown_passes` must mention them.
+    warnings = ["a worker process died"] * (cause == "worker")
+    warnings += ["a call did not return"] * isinstance(watchdog.during, Hang)
+    return replace(report, verdicts=verdicts, stopped=cause, warnings=(*report.warnings, *warnings))
 
 
 def _is_rejected(prop: Property, by: Policy | None) -> bool:

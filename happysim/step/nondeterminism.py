@@ -24,7 +24,9 @@ def describe_difference(handler: str, kind: type[Node], first: Outcome, second: 
     ):
         if one != two:
             path, was, now = differences(field, one, two)[0]
-            shown = f"{was:.60} and {now:.60}"
+            same = next((at for at, each in enumerate(was) if each != now[at : at + 1]), len(was))
+            cut = same - 30 if same > 50 else 0
+            shown = " and ".join(f"{'...' * bool(cut)}{each[cut:]:.60}" for each in (was, now))
             return f"{where}: field `{path}` became {shown} in two identical runs; {ADVICE}"
     timers = (first.state, first.delays) != (second.state, second.delays)
     part = "its timers" if timers else "the messages it sent"

@@ -16,6 +16,7 @@ import pytest
 from happysim import Node, World, action, always, explore, guided, simulated
 from happysim.cluster.forked_workers import results
 from happysim.kernel.memory import used_mib
+from happysim.model.note import NoteKind
 from happysim.sandbox.forking import can_fork
 from happysim.search.guided import guided_search
 from properties.support.sizes import sized
@@ -84,6 +85,8 @@ def check_trouble(trouble: str, policy, folder: Path, seconds: float) -> None:
     assert report.stopped == stopped
     assert all(each.unknown for each in report.verdicts.values())
     assert text in report[prop].reason
+    if trouble in ("hangs", "dies"):
+        assert NoteKind.WARNING in [note.kind for note in report.warnings]
 
 
 @pytest.mark.parametrize("trouble", [pytest.param("hangs", marks=slow), "grows", "dies", "fails"])

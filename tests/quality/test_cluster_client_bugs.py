@@ -7,6 +7,7 @@ import pytest
 from happysim import Property
 from properties.clients.bugs import retries as cluster_client
 from properties.clients.bugs import status
+from properties.support.sizes import sized
 from tests.quality.bugs import ADD_LENGTH, counterexample, listed, name_of, steps
 
 # Deliveries and timers of the counterexample.
@@ -22,7 +23,7 @@ def test_every_bug_has_a_length() -> None:
     assert listed(cluster_client, status) == list(STEPS), ADD_LENGTH
 
 
-@pytest.mark.parametrize("bug", STEPS, ids=name_of)
+@pytest.mark.parametrize("bug", [*STEPS][:: sized(2, 1)], ids=name_of)
 def test_the_bug_is_caught_and_shrinks(bug: Property) -> None:
     found = steps(counterexample(bug))
     assert len(found) <= STEPS[bug], found

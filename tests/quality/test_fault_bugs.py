@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from happysim import Property
+from properties.support.sizes import sized
 from tests.models.broken import bad_disks, byzantine, faults
 from tests.quality.bugs import ADD_LENGTH, counterexample, listed, name_of, steps
 
@@ -44,7 +45,9 @@ LONG = byzantine.two_values_are_delivered_by_forged_echoes
 
 @pytest.mark.parametrize(
     "bug",
-    [pytest.param(each, marks=[pytest.mark.slow] * (each is LONG)) for each in STEPS],
+    [pytest.param(each, marks=[pytest.mark.slow] * (each is LONG)) for each in STEPS][
+        :: sized(3, 1)
+    ],
     ids=name_of,
 )
 def test_the_bug_is_caught_and_shrinks(bug: Property) -> None:

@@ -12,6 +12,7 @@ from properties.raft.bugs import reads as raft_reads
 from properties.raft.bugs import safety as raft
 from properties.raft.bugs import snapshots as raft_snapshots
 from properties.raft.bugs import transfer as raft_transfer
+from properties.support.sizes import sized
 from tests.quality.bugs import (
     ADD_LENGTH,
     assert_keeps,
@@ -126,13 +127,13 @@ def test_every_bug_has_a_length() -> None:
     assert listed(*MODULES) == list(STEPS), ADD_LENGTH
 
 
-@pytest.mark.parametrize("bug", STEPS, ids=name_of)
+@pytest.mark.parametrize("bug", [*STEPS][:: sized(3, 1)], ids=name_of)
 def test_the_bug_is_caught_and_shrinks(bug: Property, monkeypatch: pytest.MonkeyPatch) -> None:
     schedule = [*begun_with(bug, monkeypatch), *counterexample(bug)]
     found = [choice for choice in steps(schedule) if is_between_servers(choice)]
     assert len(found) <= STEPS[bug], found
 
 
-@pytest.mark.parametrize("bug", KEPT, ids=name_of)
+@pytest.mark.parametrize("bug", [*KEPT][:: sized(3, 1)], ids=name_of)
 def test_the_variant_has_no_other_bug(bug: Property) -> None:
     assert_keeps(bug, KEPT[bug])

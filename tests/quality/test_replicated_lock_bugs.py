@@ -6,6 +6,7 @@ import pytest
 
 from happysim import Property
 from properties.lock.bugs import safety as broken
+from properties.support.sizes import sized
 from tests.quality.bugs import ADD_LENGTH, cases, counterexample, listed, name_of, steps
 
 # The most deliveries and timers that each counterexample may have.
@@ -36,7 +37,7 @@ def test_every_bug_has_a_length() -> None:
     assert set(listed(broken)) == {*STEPS, *ENDLESS}, ADD_LENGTH
 
 
-@pytest.mark.parametrize("bug", cases(STEPS), ids=name_of)
+@pytest.mark.parametrize("bug", cases(STEPS)[:: sized(3, 1)], ids=name_of)
 def test_the_bug_is_caught_and_shrinks(bug: Property) -> None:
     found = steps(counterexample(bug))
     assert len(found) <= STEPS[bug], found

@@ -9,6 +9,7 @@ from properties.chain.bugs import craq
 from properties.chain.bugs import safety as chain
 from properties.multi_leader.bugs import safety as multi_leader
 from properties.primary_backup.bugs import safety as primary_backup
+from properties.support.sizes import sized
 from tests.quality.bugs import ADD_LENGTH, ANY_LENGTH, cases, counterexample, listed, name_of, steps
 
 # Deliveries and timers of the counterexample, from where its scenario begins.
@@ -75,7 +76,7 @@ def test_every_bug_has_a_length() -> None:
     assert listed(primary_backup, chain, craq, multi_leader) == list(STEPS), ADD_LENGTH
 
 
-@pytest.mark.parametrize("bug", cases(STEPS), ids=name_of)
+@pytest.mark.parametrize("bug", cases(STEPS)[:: sized(3, 1)], ids=name_of)
 def test_the_bug_is_caught_and_shrinks(bug: Property) -> None:
     found = steps(counterexample(bug))
     assert len(found) <= STEPS[bug], found

@@ -117,7 +117,7 @@ def test_a_property_that_never_returns_is_ended_and_named(by: Policy | None) -> 
             pass
         return True
 
-    assert "while property undecided (test_limits.py" in ended_in("property", undecided, by=by)
+    ended_in("while property undecided (test_limits.py", undecided, by=by)
 
 
 class Buried:

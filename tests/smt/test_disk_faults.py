@@ -76,7 +76,7 @@ class Careful(Node):
         (Faults(fills=1, frees=0, crashes=1), True),
         (Faults(fills=2, down_max=0), False),
         (Faults(fills=1, crashes=1, down_max=0), True),
-    ],
+    ][:: sized(3, 1)],
 )
 def test_solver_and_search_agree_on_full_disks(faults: Faults, holds: bool) -> None:
     def pair() -> World:

@@ -153,7 +153,7 @@ def test_a_sequence_needs_more_than_positions():
 
 @pytest.mark.slow
 def test_a_sequence_with_four_operations():
-    assert check(suites.op_crdt(own.RGA, updates=insert, operations=4)).holds
+    assert check(suites.op_crdt(own.RGA, updates=insert, replicas=2, operations=4)).holds
 
 
 def test_two_replicas_have_no_vacuous_member():

@@ -10,6 +10,7 @@ import pytest
 from happysim import check, show, shrink, uniform
 from happysim.search.liveness.lassos import lasso_of
 from happysim.search.schedule import follow
+from properties.support.sizes import sized
 from tests.models import livelocks
 from tests.models.broken import livelocks as broken
 from tests.search.liveness import test_piled_messages, test_timer_resets
@@ -56,7 +57,7 @@ def test_the_diagram_links_the_end_of_the_cycle_to_its_start() -> None:
         ("outbidding", "cycle: 8"),
         ("stuck", "cycle: 0"),
         ("hot", "hot: 1000"),
-    ],
+    ][:: sized(2, 1)],
 )
 def test_a_saved_lasso_replays_and_shrinks_to_itself(
     project: Project, name: str, header: str

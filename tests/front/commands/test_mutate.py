@@ -10,6 +10,7 @@ import pytest
 
 from happysim.front.commands.mutate.forking import Job, run_forked
 from happysim.front.commands.mutate.selection import wanted_mutants
+from properties.support.sizes import sized
 from tests.support.project import Project
 
 PROTOCOL = """from happysim import Node, action
@@ -102,7 +103,7 @@ def test_only_code_that_the_nodes_use_is_mutated() -> None:
         ("lamp.py", ('"on"', '"red"'), "without mutation, shines: Broken"),
         ("lamp.py", ("import Lamp", "import Lump"), "cannot be imported"),
         ("lamp.py", ('Lamp("a")', "1 / 0"), "ZeroDivisionError"),
-    ],
+    ][:: sized(3, 1)],
 )
 def test_bad_input_is_named(lamp: Project, file: str, change: tuple[str, str], wanted: str) -> None:
     lamp.write("bad.py", "def")

@@ -10,6 +10,7 @@ import pytest
 from happysim.front import time_slicing
 from happysim.front.cli import main
 from happysim.kernel.contract import Exploration
+from properties.support.sizes import sized
 from tests.front.plugin.conftest import Runner
 from tests.support.project import COUNTER, LOCK, Project, fresh_imports
 
@@ -342,7 +343,7 @@ def test_a_trace_is_a_test_that_its_property_holds_now(
         (("    n: int = 0", "    n: float = 0.0"), "tiny is violated, but not as recorded"),
         (("def go", "def went"), "a no longer has the action go; it has went"),
         (("def tiny", "def huge"), "no longer has a property 'tiny'; it has huge"),
-    ],
+    ][:: sized(3, 1)],
 )
 def test_the_trace_of_an_expected_violation_must_break_as_recorded(
     project: Project, run: Runner, trace: Path, change: tuple[str, str], said: str

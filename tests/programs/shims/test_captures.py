@@ -12,6 +12,7 @@ import pytest
 
 from happysim import program
 from happysim.programs.errors import ProgramError
+from properties.support.sizes import sized
 from tests.support.programs import assert_holds, verdict_on
 
 log = logging.getLogger("captured")
@@ -107,7 +108,9 @@ def outside():
     return sys.stdout, sys.stderr, *sys.path, *warnings.filters, *log.handlers, levels
 
 
-@pytest.mark.parametrize("way", [each for name, each in globals().items() if name[:3] == "by_"])
+@pytest.mark.parametrize(
+    "way", [each for name, each in globals().items() if name[:3] == "by_"][:: sized(3, 1)]
+)
 def test_logs_are_captured_in_every_order_and_nothing_is_left_behind(way, caplog) -> None:
     before, given = outside(), caplog if "caplog" in way.__name__ else None
 

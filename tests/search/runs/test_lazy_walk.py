@@ -23,6 +23,7 @@ from happysim import (
     replay,
     uniform,
 )
+from properties.support.sizes import sized
 
 
 @message
@@ -69,7 +70,7 @@ def both():
 
 
 @pytest.mark.parametrize("kind", [always, quiescent])
-@pytest.mark.parametrize("scenario", [nodes, programs, both])
+@pytest.mark.parametrize("scenario", [nodes, programs, both][:: sized(2, 1)])
 def test_runs_reach_exactly_the_states_of_a_search(scenario, kind):
     def seen_by(policy):
         seen = set()

@@ -240,7 +240,7 @@ def test_the_time_limit_holds_before_workers_start(monkeypatch):
 def test_the_portfolios_workers_apply_to_monitors_too(monkeypatch):
     asked = []
 
-    def results(job, count, workers, worthwhile):
+    def results(job, count, workers, **options):
         asked.append(workers)
         raise KeyboardInterrupt
 

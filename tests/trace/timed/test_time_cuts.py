@@ -46,6 +46,7 @@ from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import read, save
 from happysim.trace.replay import replay
 from happysim.trace.timed.clock_changes import retimed
+from properties.support.sizes import sized
 
 SECOND = 10**9
 QUICK = Link(uniform_latency(0.001, 0.02))
@@ -149,7 +150,7 @@ def faults_in(broken: Broken) -> list[tuple[str, int | None]]:
         f.FillDisk("sender"),
         f.Degrade(QUICK.with_(loss=1.0), "sender", "watcher"),
         f.Degrade(Link(constant(4)), "sender", "watcher"),
-    ],
+    ][:: sized(3, 1)],
     ids=lambda fault: type(fault).__name__,
 )
 def test_the_healthy_rounds_before_a_random_fault_disappear(fault: Fault) -> None:

@@ -51,6 +51,7 @@ from happysim import (
 from happysim.errors import HappysimError
 from happysim.trace.file.record import trace_of
 from happysim.trace.replay import replay
+from properties.support.sizes import sized
 from tests.programs.net.test_network import Store, asks_in_time
 from tests.support.programs import assert_holds, verdict_on
 
@@ -91,7 +92,7 @@ def both_count(world):
         pct(1),
         simulated(runs=20, workers=1),
         swarm(1, workers=1),
-    ],
+    ][:: sized(3, 1)],
     ids=lambda by: type(by).__name__,
 )
 def test_a_race_at_a_node_is_found_shrunk_drawn_and_replayed(by) -> None:
