@@ -157,7 +157,7 @@ endef
 # Does an editable install with the given extras. Warnings are hidden, because the build backend
 # prints one for every editable install.
 define install
-@! command -v cargo >/dev/null || echo "building the native kernel; the first build takes minutes" >&2
+@! command -v cargo >/dev/null || echo "building the native kernel; the first build takes a minute or two" >&2
 @PYTHONWARNINGS=ignore $(PIP) install --constraint $(LOCK) --editable '.$(1)'
 @$(RUN) -c 'import happysim.kernel._native' 2>/dev/null || \
 	echo "the native kernel needs Rust (cargo); searches will use the slower reference kernel" >&2

@@ -13,6 +13,7 @@ use std::collections::BinaryHeap;
 use pyo3::gc::{PyTraverseError, PyVisit};
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
+use crate::sorting::Sorting;
 
 struct Entry {
     time: i128,
@@ -95,7 +96,7 @@ impl Queue {
     /// Every entry, in order.
     fn entries(&self, py: Python<'_>) -> Vec<Py<PyTuple>> {
         let mut found: Vec<&Entry> = self.heap.iter().collect();
-        found.sort_by_key(|each| each.key());
+        found.order_by_key(|each| each.key());
         found.into_iter().map(|each| each.tuple.clone_ref(py)).collect()
     }
 

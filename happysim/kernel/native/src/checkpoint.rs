@@ -50,6 +50,7 @@ struct Summed<T> {
 }
 
 impl<T: Write> Summed<T> {
+    #[inline(never)]
     fn put(&mut self, bytes: &[u8]) -> io::Result<()> {
         for &byte in bytes {
             self.sum = self.sum >> 8 ^ CRC[((self.sum ^ byte as u32) & 255) as usize];
@@ -57,13 +58,20 @@ impl<T: Write> Summed<T> {
         self.inner.write_all(bytes)
     }
 
+    #[inline(never)]
     fn number(&mut self, number: u64) -> io::Result<()> {
         self.put(&number.to_le_bytes())
+    }
+
+    #[inline(never)]
+    fn numbers(&mut self, numbers: &[u64]) -> io::Result<()> {
+        numbers.iter().try_for_each(|&number| self.number(number))
     }
 }
 
 /// Writes a file, whole or not at all.
-fn whole(path: &Path, write: impl FnOnce(BufWriter<File>) -> io::Result<()>) -> io::Result<()> {
+#[inline(never)]
+fn whole(path: &Path, write: &dyn Fn(BufWriter<File>) -> io::Result<()>) -> io::Result<()> {
     let mut name = path.as_os_str().to_os_string();
     name.push(".part");
     let part = PathBuf::from(name);
@@ -75,7 +83,37 @@ fn whole(path: &Path, write: impl FnOnce(BufWriter<File>) -> io::Result<()>) -> 
     written
 }
 
+/// Writes all that comes before the states.
+#[inline(never)]
+fn save_head(out: &mut Summed<BufWriter<File>>, head: &[u8], search: &Search, context: &Context) -> io::Result<()> {
+    out.put(FIRST_LINE)?;
+    out.number(head.len() as u64)?;
+    out.put(head)?;
+    for number in context.layout.as_numbers() {
+        out.number(number)?;
+    }
+    for &largest in &context.tables.largest {
+        out.number(largest as u64)?;
+    }
+    for slot in 0..context.tables.slots {
+        let cells = context.tables.cells(slot);
+        out.number(cells.len() as u64)?;
+        for cell in cells {
+            out.number(cell.len() as u64)?;
+            for number in cell.iter() {
+                out.put(&number.to_le_bytes())?;
+            }
+        }
+    }
+    for number in search.counts() {
+        out.number(number)?;
+    }
+    out.number(search.parents.kept as u64)?;
+    search.parents.each(|bytes| out.put(bytes))
+}
+
 /// Writes a checkpoint.
+#[inline(never)]
 pub fn save<const W: usize, E: Entry<W>>(
     path: &Path,
     head: &[u8],
@@ -83,43 +121,20 @@ pub fn save<const W: usize, E: Entry<W>>(
     context: &Context,
     store: &Store<W, E>,
 ) -> io::Result<()> {
-    whole(path, |file| {
+    whole(path, &|file| {
         let mut out = Summed { inner: file, sum: u32::MAX };
-        out.put(FIRST_LINE)?;
-        out.number(head.len() as u64)?;
-        out.put(head)?;
-        for number in context.layout.as_numbers() {
-            out.number(number)?;
-        }
-        for &largest in &context.tables.largest {
-            out.number(largest as u64)?;
-        }
-        for slot in 0..context.tables.slots {
-            let cells = context.tables.cells(slot);
-            out.number(cells.len() as u64)?;
-            for cell in cells {
-                out.number(cell.len() as u64)?;
-                for number in cell.iter() {
-                    out.put(&number.to_le_bytes())?;
-                }
-            }
-        }
-        for number in search.counts() {
-            out.number(number)?;
-        }
-        out.number(search.parents.kept as u64)?;
-        search.parents.each(|bytes| out.put(bytes))?;
+        save_head(&mut out, head, search, context)?;
         out.number(store.met())?;
         let mut bytes = vec![0; size_of::<E>()];
-        store.each_met(|entry| {
+        store.each_met(&mut |entry| {
             entry.write(&mut bytes);
             out.put(&bytes)
         })?;
         out.number(store.queue.len() as u64)?;
         let (mut keys, mut at) = (Vec::new(), 0);
         while store.queue.chunk(at, &mut keys)? {
-            for word in keys.iter().flatten() {
-                out.number(*word)?;
+            for key in &keys {
+                out.numbers(&key[..context.layout.words])?;
             }
             at += 1;
         }
@@ -158,6 +173,7 @@ impl Saved {
         Ok(Saved { file: BufReader::with_capacity(BUFFER, file) })
     }
 
+    #[inline(never)]
     fn number(&mut self) -> io::Result<u64> {
         let mut bytes = [0; 8];
         self.file.read_exact(&mut bytes)?;
@@ -207,6 +223,7 @@ impl Saved {
     }
 
     /// The counts, how each world was met, all of them, and those that wait.
+    #[inline(never)]
     pub fn search<const W: usize, E: Entry<W>>(
         &mut self,
         search: &mut Search,
@@ -243,7 +260,7 @@ impl Saved {
         let mut numbers = Vec::new();
         for index in 0..self.number()? {
             let mut key = [0; W];
-            for word in &mut key {
+            for word in &mut key[..context.layout.words] {
                 *word = self.number()?;
             }
             context.layout.unpack(&key, &mut numbers);
@@ -262,6 +279,7 @@ impl Saved {
         Ok(())
     }
 
+    #[inline(never)]
     fn look<const W: usize, E: Entry<W>>(
         &self,
         search: &mut Search,

@@ -3,7 +3,7 @@
 //! A claimed world is put into the table at once, so that its place there is fetched only once. Nothing
 //! else goes there until the round is over, so that claims can be taken back, the last one first.
 
-use crate::seen::{part_of, prefetch, Entry, OutOfMemory, Part};
+use crate::seen::{part_of, prefetch, OutOfMemory, Part, Record};
 
 const FREE: u32 = u32::MAX;
 /// In the place of who claims a world: a deferred one has met it.
@@ -11,7 +11,7 @@ const MET: u32 = u32::MAX;
 
 /// The claims on worlds of one part of the table.
 #[repr(align(64))]
-pub struct PartClaims<const W: usize, E> {
+pub struct PartClaims<E> {
     /// A new world, and the place in the round of the one that claims it.
     claims: Vec<(E, u32)>,
     /// The first so many are in the table.
@@ -20,7 +20,7 @@ pub struct PartClaims<const W: usize, E> {
     index: Vec<u32>,
 }
 
-impl<const W: usize, E: Entry<W>> PartClaims<W, E> {
+impl<E: Record> PartClaims<E> {
     /// Makes room for so many claims.
     pub fn reserve(&mut self, most: usize) -> Result<(), OutOfMemory> {
         Ok(self.claims.try_reserve(most)?)
@@ -28,7 +28,7 @@ impl<const W: usize, E: Entry<W>> PartClaims<W, E> {
 
     /// False where the world was met before the round, or is claimed already.
     #[inline(always)]
-    pub fn claim(&mut self, table: &mut Part<W, E>, entry: E, by: u32) -> Result<bool, OutOfMemory> {
+    pub fn claim(&mut self, table: &mut Part<E>, entry: E, by: u32) -> Result<bool, OutOfMemory> {
         let hash = entry.its_hash();
         let Err(free) = table.find(&entry, hash) else { return Ok(false) };
         if table.is_full() {
@@ -44,7 +44,7 @@ impl<const W: usize, E: Entry<W>> PartClaims<W, E> {
 
     /// In the larger table too the claimed worlds have to be the last that came.
     #[cold]
-    fn grow(&mut self, table: &mut Part<W, E>) -> Result<(), OutOfMemory> {
+    fn grow(&mut self, table: &mut Part<E>) -> Result<(), OutOfMemory> {
         self.take_back(table);
         table.reserve(self.claims.len() + 1)?;
         table.extend(self.claims.iter().map(|(entry, _)| *entry))?;
@@ -52,12 +52,13 @@ impl<const W: usize, E: Entry<W>> PartClaims<W, E> {
         Ok(())
     }
 
-    fn take_back(&mut self, table: &mut Part<W, E>) {
+    fn take_back(&mut self, table: &mut Part<E>) {
         self.claims[..self.entered].iter().rev().for_each(|(entry, _)| table.remove_newest(entry));
         self.entered = 0;
     }
 
     /// Lets claims be found by their worlds.
+    #[inline(never)]
     pub fn make_index(&mut self) -> Result<(), OutOfMemory> {
         let places = (4 * self.claims.len() + 4).next_power_of_two();
         self.index.clear();
@@ -88,7 +89,8 @@ impl<const W: usize, E: Entry<W>> PartClaims<W, E> {
 
     /// Leaves in the table the worlds that were met, and forgets all claims. `deferred` ends with the
     /// last world that was expanded.
-    pub fn settle(&mut self, table: &mut Part<W, E>, deferred: &[bool]) -> Result<(), OutOfMemory> {
+    #[inline(never)]
+    pub fn settle(&mut self, table: &mut Part<E>, deferred: &[bool]) -> Result<(), OutOfMemory> {
         let is_met = |&(_, by): &(E, u32)| by == MET || deferred.get(by as usize) == Some(&false);
         if !self.claims.iter().all(is_met) {
             self.take_back(table);
@@ -105,8 +107,8 @@ fn home(hash: u64) -> usize {
     (hash ^ hash >> 32) as u32 as usize
 }
 
-pub struct Claims<const W: usize, E> {
-    pub parts: Vec<PartClaims<W, E>>,
+pub struct Claims<E> {
+    pub parts: Vec<PartClaims<E>>,
     /// The index of the first world of the round.
     pub first: usize,
     /// For each world of the round: it is expanded by the loop of one thread, and its claims are void.
@@ -114,13 +116,14 @@ pub struct Claims<const W: usize, E> {
     pub deferred: Vec<bool>,
 }
 
-impl<const W: usize, E: Entry<W>> Claims<W, E> {
+impl<E: Record> Claims<E> {
+    #[inline(never)]
     pub fn new(parts: usize) -> Self {
         let parts = (0..parts).map(|_| PartClaims { claims: Vec::new(), entered: 0, index: Vec::new() }).collect();
         Claims { parts, first: 0, deferred: Vec::new() }
     }
 
-    fn part(&mut self, hash: u64) -> &mut PartClaims<W, E> {
+    fn part(&mut self, hash: u64) -> &mut PartClaims<E> {
         let at = part_of(hash, self.parts.len());
         &mut self.parts[at]
     }
@@ -152,6 +155,7 @@ impl<const W: usize, E: Entry<W>> Claims<W, E> {
     }
 
     /// A deferred world has met a new one.
+    #[inline(never)]
     pub fn meet(&mut self, entry: E, hash: u64) -> Result<(), OutOfMemory> {
         let part = self.part(hash);
         if let Some(by) = part.find(&entry, hash) {

@@ -23,7 +23,7 @@ impl Context {
     #[inline(always)]
     pub fn inputs<'a, const W: usize, E: Entry<W>>(
         &'a self,
-        seen: Option<&'a Seen<W, E>>,
+        seen: Option<&'a Seen<E>>,
         quiet: Quiet,
     ) -> Inputs<'a, W, E> {
         Inputs { tables: &self.tables, layout: &self.layout, seen, quiet }
@@ -35,14 +35,14 @@ impl Context {
     }
 
     /// What was judged of a world, as far as it is remembered.
-    #[inline(always)]
+    #[inline(never)]
     pub fn recall<const W: usize>(&self, key: &Key<W>) -> Verdict {
         let recalled = self.worlds_judged.recall(&self.parts, #[inline(always)] |at| self.layout.place(&self.tables, key, at));
         recalled.unwrap_or(Verdict::Unknown)
     }
 
     /// True where a step is remembered to be fine.
-    #[inline(always)]
+    #[inline(never)]
     pub fn recalls_step<const W: usize>(&self, before: &Key<W>, after: &Key<W>) -> bool {
         let number = of_step(&self.layout, &self.tables, before, after);
         matches!(self.steps_judged.recall(&self.parts, number), Ok(Verdict::Fine))

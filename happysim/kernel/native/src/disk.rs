@@ -3,23 +3,25 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use crate::pool::Pool;
 use crate::search::Stop;
-use crate::seen::{part_of, Entry, OutOfMemory, Part, Seen};
+use crate::seen::{part_of, OutOfMemory, Part, Record, Seen};
 use crate::spool::Spool;
 
-pub struct PartFile<const W: usize, E> {
+pub struct PartFile<E> {
     spool: Spool,
     /// The worlds of the file that are in the table too.
-    loaded: Part<W, E>,
+    loaded: Part<E>,
     record: Vec<u8>,
 }
 
-impl<const W: usize, E: Entry<W>> PartFile<W, E> {
+impl<E: Record> PartFile<E> {
     fn each<F: From<io::Error>>(&self, mut each: impl FnMut(E) -> Result<(), F>) -> Result<(), F> {
         self.spool.each(|bytes| bytes.chunks_exact(size_of::<E>()).try_for_each(|entry| each(E::read(entry))))
     }
 
     /// True for a world of the table that is not in the file.
+    #[inline(never)]
     fn lacks(&self, entry: &E) -> bool {
         self.loaded.find(entry, entry.its_hash()).is_err()
     }
@@ -32,7 +34,8 @@ impl<const W: usize, E: Entry<W>> PartFile<W, E> {
     }
 
     /// Moves all of a part of the table to the file. On an error nothing has changed.
-    pub fn unload(&mut self, table: &mut Part<W, E>) -> Result<(), Stop> {
+    #[inline(never)]
+    pub fn unload(&mut self, table: &mut Part<E>) -> Result<(), Stop> {
         let (empty, before) = ((Part::new()?, Part::new()?), self.spool.len());
         for entry in table.iter() {
             if self.lacks(&entry) {
@@ -45,7 +48,8 @@ impl<const W: usize, E: Entry<W>> PartFile<W, E> {
 
     /// Copies the worlds of the file that are `wanted` to an empty part of the table, which gets room
     /// for the others. On an error nothing has changed.
-    pub fn load(&mut self, wanted: Part<W, E>, table: &mut Part<W, E>) -> Result<(), Stop> {
+    #[inline(never)]
+    pub fn load(&mut self, wanted: Part<E>, table: &mut Part<E>) -> Result<(), Stop> {
         let (mut found, room) = (Vec::new(), wanted.len());
         if room == 0 {
             return Ok(());
@@ -64,16 +68,17 @@ impl<const W: usize, E: Entry<W>> PartFile<W, E> {
     }
 }
 
-pub struct Disk<const W: usize, E> {
+pub struct Disk<E> {
     pub folder: PathBuf,
     /// Bytes that the search may take in memory, about.
     pub memory: usize,
-    pub files: Vec<PartFile<W, E>>,
+    pub files: Vec<PartFile<E>>,
     /// Worlds before this index lead to none that is in a file and not in the table.
     pub loaded_until: usize,
 }
 
-impl<const W: usize, E: Entry<W>> Disk<W, E> {
+impl<E: Record> Disk<E> {
+    #[inline(never)]
     pub fn new(folder: &Path, memory: usize, parts: usize) -> Result<Self, OutOfMemory> {
         let file = |_| {
             let spool = Spool::new(folder, size_of::<E>(), memory);
@@ -84,7 +89,8 @@ impl<const W: usize, E: Entry<W>> Disk<W, E> {
     }
 
     /// The number of worlds that are here or in the table.
-    pub fn len(&self, seen: &Seen<W, E>) -> u64 {
+    #[inline(never)]
+    pub fn len(&self, seen: &Seen<E>) -> u64 {
         seen.len() as u64 + self.files.iter().map(|file| file.spool.len() - file.loaded.len() as u64).sum::<u64>()
     }
 
@@ -94,8 +100,22 @@ impl<const W: usize, E: Entry<W>> Disk<W, E> {
         self.files[at].add(entry)
     }
 
+    /// Moves all of `seen` to the files.
+    #[inline(never)]
+    pub fn unload(&mut self, pool: &mut Pool, seen: &mut Seen<E>) -> Result<(), Stop> {
+        pool.each(self.files.iter_mut().zip(&mut seen.parts), |(file, table)| file.unload(table))
+    }
+
+    /// Takes the parts of `wanted` from `from` on, and copies their entries that are in a file to `seen`.
+    #[inline(never)]
+    pub fn load(&mut self, pool: &mut Pool, from: usize, wanted: &mut Seen<E>, seen: &mut Seen<E>) -> Result<(), Stop> {
+        let parts = self.files[from..].iter_mut().zip(&mut seen.parts[from..]);
+        pool.each(wanted.parts.drain(from..).zip(parts), |(wanted, (file, table))| file.load(wanted, table))
+    }
+
     /// Calls `each` with every world that is here or in the table.
-    pub fn each<F: From<io::Error>>(&self, seen: &Seen<W, E>, mut each: impl FnMut(E) -> Result<(), F>) -> Result<(), F> {
+    #[inline(never)]
+    pub fn each<F: From<io::Error>>(&self, seen: &Seen<E>, mut each: &mut dyn FnMut(E) -> Result<(), F>) -> Result<(), F> {
         for (file, table) in self.files.iter().zip(&seen.parts) {
             file.each(&mut each)?;
             table.iter().filter(|entry| file.lacks(entry)).try_for_each(&mut each)?;

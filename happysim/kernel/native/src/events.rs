@@ -8,6 +8,7 @@ use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyFloat, PyInt, PyList, PySequence, PyString, PyTuple};
 
 use crate::order_search::numbering::{number, packed};
+use crate::sorting::Sorting;
 
 type Any<'py> = Bound<'py, PyAny>;
 
@@ -118,13 +119,13 @@ struct Order {
 /// The events of calls, given the clients by name and that of each call by number.
 fn order_events(names: Vec<String>, clients: Vec<u32>, starts: &[i64], stops: &[i64]) -> Order {
     let mut by_start: Vec<u32> = (0..starts.len() as u32).collect();
-    by_start.sort_by_key(|&call| starts[call as usize]);
+    by_start.order_by_key(|&call| starts[call as usize]);
     let (lanes, names, ranks) = find_lanes(names, clients, starts, stops, &by_start);
     let rank = |call: u32| ranks[lanes[call as usize] as usize];
 
     let answered = (0..starts.len() as u32).filter(|&call| stops[call as usize] != NEVER);
     let mut by_stop: Vec<u32> = answered.collect();
-    by_stop.sort_by_key(|&call| stops[call as usize]);
+    by_stop.order_by_key(|&call| stops[call as usize]);
     // An event comes after so many of the other kind, and by that and its client it has its place.
     let mut order: Vec<(u32, u32, u32)> = Vec::with_capacity(starts.len());
     let mut after = 0;
@@ -199,7 +200,7 @@ fn find_lanes(
         lanes[call as usize] = lane as u32;
     }
     let mut by_name: Vec<u32> = (0..names.len() as u32).collect();
-    by_name.sort_by_key(|&lane| &names[lane as usize]);
+    by_name.order_by_key(|&lane| &names[lane as usize]);
     let mut ranks = vec![0; names.len()];
     for (rank, &lane) in by_name.iter().enumerate() {
         ranks[lane as usize] = rank as u32;

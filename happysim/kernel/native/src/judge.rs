@@ -221,13 +221,14 @@ impl Memo {
     }
 
     /// Remembers a verdict that depended on the parts `reads`, asking the judge for their marks.
+    #[inline(never)]
     pub fn remember(
         &mut self,
         parts: &mut Parts,
         mut on: Asking<'_, '_>,
         reads: &[u32],
         verdict: Verdict,
-        number: impl Fn(usize) -> u32 + Copy,
+        number: &dyn Fn(usize) -> u32,
     ) -> PyResult<()> {
         loop {
             match self.insert(parts, reads, verdict, number) {

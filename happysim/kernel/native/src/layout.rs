@@ -6,6 +6,7 @@
 //! a bit to spare, so that no world is all ones. When a number outgrows its field, every world is
 //! packed anew with wider fields: a few times in a long search.
 
+use crate::sorting::Sorting;
 use crate::tables::Tables;
 
 /// A world in `W` words.
@@ -60,7 +61,7 @@ fn bits(largest: u32) -> u32 {
 /// First fit of the widths, the widest first: the places, and the words that they take.
 fn pack(widths: &[u32]) -> (Vec<Field>, usize) {
     let mut order: Vec<usize> = (0..widths.len()).collect();
-    order.sort_by_key(|&place| (std::cmp::Reverse(widths[place]), place));
+    order.order_by_key(|&place| (std::cmp::Reverse(widths[place]), place));
     let mut used: Vec<u32> = vec![1];
     let mut fields = vec![Field::default(); widths.len()];
     for place in order {
@@ -99,7 +100,7 @@ impl Layout {
             widths = roomy;
         }
         let mut largest_first: Vec<usize> = (0..widths.len()).collect();
-        largest_first.sort_by_key(|&place| std::cmp::Reverse(largest[place]));
+        largest_first.order_by_key(|&place| std::cmp::Reverse(largest[place]));
         for place in largest_first {
             let before = widths[place];
             widths[place] = wider(before);

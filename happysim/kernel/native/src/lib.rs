@@ -36,6 +36,7 @@ mod search;
 mod seen;
 mod stable_fields;
 mod sleep_sets;
+mod sorting;
 mod spool;
 mod store;
 mod tables;
@@ -64,27 +65,24 @@ use parents::Parents;
 /// The version of the contract that this kernel was built for; see `contract.VERSION`.
 const CONTRACT: u32 = 20;
 
-/// Worlds of any width, kept whole (`W`) or as fingerprints (`F`).
+/// Worlds of any width, kept whole (`W`) or as fingerprints (`F`), in the first store that is wide enough.
 macro_rules! worlds {
-    ($($words:literal $whole:ident $print:ident),*) => {
+    ($($name:ident $words:literal $entry:ty),*) => {
         enum Worlds {
-            $($whole(Store<$words, Whole<$words>>), $print(Store<$words, Fingerprint>),)*
+            $($name(Store<$words, $entry>),)*
         }
 
         impl Worlds {
             fn new(words: usize, prints: bool, near: bool, threads: usize) -> Result<Self, OutOfMemory> {
-                Ok(match (words, prints) {
-                    $(
-                        ($words, false) => Worlds::$whole(Store::new(near, threads)?),
-                        ($words, true) => Worlds::$print(Store::new(near, threads)?),
-                    )*
-                    _ => unreachable!("a layout has one of layout::WORDS"),
-                })
+                $(if words <= $words && prints == <$entry as seen::Record>::MIXED {
+                    return Ok(Worlds::$name(Store::new(words, near, threads)?));
+                })*
+                unreachable!("a layout has one of layout::WORDS")
             }
 
             fn sink(&mut self) -> &mut dyn Sink {
                 match self {
-                    $(Worlds::$whole(store) => store, Worlds::$print(store) => store,)*
+                    $(Worlds::$name(store) => store,)*
                 }
             }
         }
@@ -93,14 +91,20 @@ macro_rules! worlds {
         macro_rules! with_store {
             ($worlds:expr, $store:ident => $body:expr) => {
                 match $worlds {
-                    $(Worlds::$whole($store) => $body, Worlds::$print($store) => $body,)*
+                    $(Worlds::$name($store) => $body,)*
                 }
             };
         }
     };
 }
 
-worlds!(1 W1 F1, 2 W2 F2, 3 W3 F3, 4 W4 F4, 6 W6 F6, 8 W8 F8, 16 W16 F16, 32 W32 F32);
+// The search is compiled once for each. A fingerprint's size does not depend on the width, so a few
+// widths are enough for those.
+worlds!(
+    W1 1 Whole<1>, W2 2 Whole<2>, W3 3 Whole<3>, W4 4 Whole<4>,
+    W6 6 Whole<6>, W8 8 Whole<8>, W16 16 Whole<16>, W32 32 Whole<32>,
+    F2 2 Fingerprint, F8 8 Fingerprint, F32 32 Fingerprint
+);
 
 // Declared here because it uses `with_store!`.
 mod resumable;
@@ -177,7 +181,7 @@ impl Paths {
         let mut worlds = Worlds::new(self.context.layout.words, false, false, 1)
             .map_err(|_| PyMemoryError::new_err("no memory to find the way to a world"))?;
         with_store!(&mut worlds, store => {
-            let mut batch = successors::Batch::new();
+            let mut batch = store.batch();
             let key = self.context.layout.pack(&world);
             loop {
                 batch.clear();

@@ -416,8 +416,7 @@ impl OrderSearch {
         let bits = calls.width.max(calls.open_operations.len());
         Ok(OrderSearch(match bits.div_ceil(64) {
             0 | 1 => Box::new(Search::<1>::new(py, calls, judge)?),
-            2 => Box::new(Search::<2>::new(py, calls, judge)?),
-            3 | 4 => Box::new(Search::<4>::new(py, calls, judge)?),
+            2..=4 => Box::new(Search::<4>::new(py, calls, judge)?),
             5..=16 => Box::new(Search::<16>::new(py, calls, judge)?),
             17..=64 => Box::new(Search::<64>::new(py, calls, judge)?),
             _ => return Err(PyOverflowError::new_err("too many calls are open at once")),

@@ -39,6 +39,8 @@ struct Shelf {
 
 pub struct Queue<const W: usize> {
     chunks: VecDeque<Chunk<W>>,
+    /// The words of a key that its layout uses. The others are zero, and are not packed.
+    words: usize,
     /// Worlds of the first chunk that were taken.
     taken: usize,
     length: usize,
@@ -51,10 +53,10 @@ pub struct Queue<const W: usize> {
 
 /// For each word a byte that says which of its bytes differ from those of the world before, and
 /// these bytes.
-fn pack<const W: usize>(keys: &[Key<W>]) -> Box<[u8]> {
-    let (mut packed, mut before, mut end) = (vec![0; keys.len() * W * WORD_MAX], [0; W], 0);
+fn pack<const W: usize>(keys: &[Key<W>], words: usize) -> Box<[u8]> {
+    let (mut packed, mut before, mut end) = (vec![0; keys.len() * words * WORD_MAX], [0; W], 0);
     for key in keys {
-        for (word, old) in key.iter().zip(before) {
+        for (word, old) in key.iter().zip(&before).take(words) {
             // Without a branch: which bytes differ is nothing that a processor could guess.
             let (into, mut which, mut length) = (&mut packed[end..end + WORD_MAX], 0, 1);
             for (at, byte) in (word ^ old).to_le_bytes().into_iter().enumerate() {
@@ -70,10 +72,10 @@ fn pack<const W: usize>(keys: &[Key<W>]) -> Box<[u8]> {
     packed[..end].into()
 }
 
-fn unpack<const W: usize>(mut packed: &[u8], into: &mut Vec<Key<W>>) {
+fn unpack<const W: usize>(mut packed: &[u8], words: usize, into: &mut Vec<Key<W>>) {
     let mut key = [0; W];
     while !packed.is_empty() {
-        for word in &mut key {
+        for word in key.iter_mut().take(words) {
             let (which, mut length) = (packed[0], 1);
             for at in 0..8 {
                 let differs = which >> at & 1;
@@ -90,8 +92,8 @@ impl<const W: usize> Queue<W> {
     /// A place in the file holds a chunk in which every byte differs.
     const PLACE: u64 = (WORLDS_A_CHUNK_MAX * WORD_MAX * W) as u64;
 
-    pub fn new(unpacked_max: usize) -> Self {
-        Queue { chunks: VecDeque::new(), taken: 0, length: 0, bytes: 0, bytes_max: 0, unpacked_max, shelf: None }
+    pub fn new(words: usize, unpacked_max: usize) -> Self {
+        Queue { chunks: VecDeque::new(), words, taken: 0, length: 0, bytes: 0, bytes_max: 0, unpacked_max, shelf: None }
     }
 
     pub fn len(&self) -> usize {
@@ -108,12 +110,15 @@ impl<const W: usize> Queue<W> {
     }
 
     #[cold]
+    #[inline(never)]
     fn grow(&mut self) -> Result<(), Stop> {
         if self.chunks.len() > AT_HAND && (self.bytes > self.unpacked_max || self.shelf.is_some()) {
             self.put_away(self.chunks.len() - 1)?;
         }
         // A queue of n worlds has at most an eighth of them to spare.
         let size = (self.length / 8).next_power_of_two().clamp(WORLDS_A_CHUNK_MIN, WORLDS_A_CHUNK_MAX);
+        // Unused words must not cost memory.
+        let size = size * self.words / W;
         let mut chunk = Vec::new();
         chunk.try_reserve_exact(size).map_err(|_| OutOfMemory)?;
         self.chunks.try_reserve(1).map_err(|_| OutOfMemory)?;
@@ -130,6 +135,7 @@ impl<const W: usize> Queue<W> {
         }
     }
 
+    #[inline(never)]
     fn replace(&mut self, at: usize, chunk: Chunk<W>) {
         self.bytes = self.bytes + Self::bytes_of(&chunk) - Self::bytes_of(&self.chunks[at]);
         self.bytes_max = self.bytes_max.max(self.bytes);
@@ -137,9 +143,10 @@ impl<const W: usize> Queue<W> {
     }
 
     /// Packs a full chunk, and moves it to the disk, where there is one.
+    #[inline(never)]
     fn put_away(&mut self, at: usize) -> io::Result<()> {
         let (packed, count) = match &mut self.chunks[at] {
-            Chunk::Here(keys) => (pack(keys), keys.len()),
+            Chunk::Here(keys) => (pack(keys, self.words), keys.len()),
             Chunk::Packed(bytes, count) => (std::mem::take(bytes), *count),
             Chunk::Away(..) => return Ok(()),
         };
@@ -215,6 +222,7 @@ impl<const W: usize> Queue<W> {
     }
 
     /// Copies up to `most` worlds of those at hand.
+    #[inline(never)]
     pub fn copy(&self, most: usize, into: &mut Vec<Key<W>>) {
         into.clear();
         let mut skip = self.taken;
@@ -230,6 +238,7 @@ impl<const W: usize> Queue<W> {
     }
 
     /// Copies what waits in a chunk; false where there is no such chunk.
+    #[inline(never)]
     pub fn chunk(&self, at: usize, into: &mut Vec<Key<W>>) -> io::Result<bool> {
         into.clear();
         match (self.chunks.get(at), &self.shelf) {
@@ -237,11 +246,11 @@ impl<const W: usize> Queue<W> {
             (Some(Chunk::Here(chunk)), _) => {
                 into.extend_from_slice(&chunk[if at == 0 { self.taken } else { 0 }..]);
             }
-            (Some(Chunk::Packed(packed, _)), _) => unpack(packed, into),
+            (Some(Chunk::Packed(packed, _)), _) => unpack(packed, self.words, into),
             (Some(&Chunk::Away(place, length, _)), Some(shelf)) => {
                 let mut packed = vec![0; length];
                 read_at(&shelf.file, place * Self::PLACE, &mut packed)?;
-                unpack(&packed, into);
+                unpack(&packed, self.words, into);
             }
             (Some(Chunk::Away(..)), None) => unreachable!("a chunk is away in a file"),
         }
@@ -262,6 +271,7 @@ impl<const W: usize> Queue<W> {
     }
 
     #[cold]
+    #[inline(never)]
     fn next_chunk(&mut self) -> Result<(), Stop> {
         // The second chunk is at hand. The one behind it is brought here, before anything changes.
         if !matches!(self.chunks.get(AT_HAND), None | Some(Chunk::Here(_))) {
@@ -284,6 +294,7 @@ impl<const W: usize> Queue<W> {
     }
 
     /// Uses a disk from now on.
+    #[inline(never)]
     pub fn spill(&mut self, folder: &Path) -> io::Result<()> {
         if self.shelf.is_none() {
             self.shelf = Some(Shelf { file: nameless(folder)?, places: 0, free: Vec::new() });

@@ -197,6 +197,7 @@ impl Search {
     }
 
     /// Expands worlds until none is left, a limit is met, the search is paused, or a number outgrows its field.
+    #[inline(never)]
     pub fn run<const W: usize, E: Entry<W>>(
         &mut self,
         context: &mut Context,

@@ -33,21 +33,27 @@ pub fn push<T>(values: &mut Vec<T>, value: T) -> Result<(), OutOfMemory> {
 }
 
 /// What the table keeps of a world: words, of which the first one is never all ones.
-pub trait Entry<const W: usize>: Copy + Eq + Hash + Send + Sync {
+///
+/// It has no parameter for the width, so that the table of fingerprints is compiled only once.
+pub trait Record: Copy + Eq + Hash + Send + Sync {
     const EMPTY: Self;
     /// True where fingerprints must be kept up step by step.
     const MIXED: bool;
     /// Lines of the processor's cache in a part of the table to begin with.
     const LINES: usize = if Self::MIXED { 8 } else { 16 };
-    fn hash_of(key: &Key<W>, mix: u64) -> u64;
-    fn of(key: &Key<W>, hash: u64) -> Self;
     fn its_hash(&self) -> u64;
-    /// The world, where all of it is kept.
-    fn key(&self) -> Option<Key<W>>;
     fn is_empty(&self) -> bool;
     /// The entry as bytes, and back.
     fn write(&self, into: &mut [u8]);
     fn read(bytes: &[u8]) -> Self;
+}
+
+/// The record of a state of `W` words.
+pub trait Entry<const W: usize>: Record {
+    fn hash_of(key: &Key<W>, mix: u64) -> u64;
+    fn of(key: &Key<W>, hash: u64) -> Self;
+    /// The world, where all of it is kept.
+    fn key(&self) -> Option<Key<W>>;
 }
 
 /// The world itself. No layout fills the first word with ones.
@@ -55,9 +61,6 @@ pub trait Entry<const W: usize>: Copy + Eq + Hash + Send + Sync {
 pub struct Whole<const W: usize>(pub Key<W>);
 
 impl<const W: usize> Entry<W> for Whole<W> {
-    const EMPTY: Self = Whole([u64::MAX; W]);
-    const MIXED: bool = false;
-
     #[inline(always)]
     fn hash_of(key: &Key<W>, _mix: u64) -> u64 {
         let mut mixed = fold(key[0] ^ 0x9e37_79b9_7f4a_7c15, 0xa076_1d64_78bd_642f);
@@ -72,12 +75,17 @@ impl<const W: usize> Entry<W> for Whole<W> {
         Whole(*key)
     }
 
-    fn its_hash(&self) -> u64 {
-        Self::hash_of(&self.0, 0)
-    }
-
     fn key(&self) -> Option<Key<W>> {
         Some(self.0)
+    }
+}
+
+impl<const W: usize> Record for Whole<W> {
+    const EMPTY: Self = Whole([u64::MAX; W]);
+    const MIXED: bool = false;
+
+    fn its_hash(&self) -> u64 {
+        Self::hash_of(&self.0, 0)
     }
 
     #[inline(always)]
@@ -101,9 +109,6 @@ impl<const W: usize> Entry<W> for Whole<W> {
 pub struct Fingerprint(u64);
 
 impl<const W: usize> Entry<W> for Fingerprint {
-    const EMPTY: Self = Fingerprint(u64::MAX);
-    const MIXED: bool = true;
-
     #[inline(always)]
     fn hash_of(_key: &Key<W>, mix: u64) -> u64 {
         mix.min(u64::MAX - 1)
@@ -114,12 +119,17 @@ impl<const W: usize> Entry<W> for Fingerprint {
         Fingerprint(hash)
     }
 
-    fn its_hash(&self) -> u64 {
-        self.0
-    }
-
     fn key(&self) -> Option<Key<W>> {
         None
+    }
+}
+
+impl Record for Fingerprint {
+    const EMPTY: Self = Fingerprint(u64::MAX);
+    const MIXED: bool = true;
+
+    fn its_hash(&self) -> u64 {
+        self.0
     }
 
     #[inline(always)]
@@ -164,13 +174,13 @@ pub fn part_of(hash: u64, parts: usize) -> usize {
 
 /// On a line of the processor's cache of its own: another thread may be filling the next part.
 #[repr(align(64))]
-pub struct Part<const W: usize, E> {
+pub struct Part<E> {
     entries: Aligned<E>,
     filled: usize,
     room: usize,
 }
 
-impl<const W: usize, E: Entry<W>> Part<W, E> {
+impl<E: Record> Part<E> {
     const A_LINE: usize = match LINE / size_of::<E>() {
         0 | 1 => 1,
         2 | 3 => 2,
@@ -194,6 +204,12 @@ impl<const W: usize, E: Entry<W>> Part<W, E> {
         self.entries.iter().copied().filter(|entry| !entry.is_empty())
     }
 
+    #[inline(never)]
+    pub fn each<F>(&self, each: &mut dyn FnMut(E) -> Result<(), F>) -> Result<(), F> {
+        self.iter().try_for_each(each)
+    }
+
+    #[inline(never)]
     fn sized(lines: usize) -> Result<Self, OutOfMemory> {
         let entries = Aligned::filled(E::EMPTY, lines * Self::A_LINE).ok_or(OutOfMemory)?;
         Ok(Part { entries, filled: 0, room: Self::room_in(lines) })
@@ -245,16 +261,23 @@ impl<const W: usize, E: Entry<W>> Part<W, E> {
     #[inline(always)]
     pub fn insert_at(&mut self, mut at: usize, entry: E, hash: u64) -> Result<(), OutOfMemory> {
         if self.is_full() {
-            self.reserve(1)?;
-            at = self.find(&entry, hash).unwrap_or_else(|at| at);
+            at = self.grow_for(entry, hash)?;
         }
         self.entries[at] = entry;
         self.filled += 1;
         Ok(())
     }
 
+    /// Grows the table, and returns the place where `entry` now belongs.
+    #[cold]
+    #[inline(never)]
+    fn grow_for(&mut self, entry: E, hash: u64) -> Result<usize, OutOfMemory> {
+        self.reserve(1)?;
+        Ok(self.find(&entry, hash).unwrap_or_else(|at| at))
+    }
+
     /// Adds an entry; false where it is there already.
-    #[inline(always)]
+    #[inline(never)]
     pub fn insert(&mut self, entry: E, hash: u64) -> Result<bool, OutOfMemory> {
         match self.find(&entry, hash) {
             Ok(_) => Ok(false),
@@ -269,6 +292,7 @@ impl<const W: usize, E: Entry<W>> Part<W, E> {
     }
 
     /// Takes out the entry that came last, and since the part last grew: the way to no other leads over it.
+    #[inline(never)]
     pub fn remove_newest(&mut self, entry: &E) {
         let at = self.find(entry, entry.its_hash()).expect("it was added");
         self.entries[at] = E::EMPTY;
@@ -318,11 +342,12 @@ impl<const W: usize, E: Entry<W>> Part<W, E> {
     }
 }
 
-pub struct Seen<const W: usize, E> {
-    pub parts: Vec<Part<W, E>>,
+pub struct Seen<E> {
+    pub parts: Vec<Part<E>>,
 }
 
-impl<const W: usize, E: Entry<W>> Seen<W, E> {
+impl<E: Record> Seen<E> {
+    #[inline(never)]
     pub fn new(parts: usize) -> Result<Self, OutOfMemory> {
         // Where memory counts, parts of different sizes grow at different times, so that they are
         // not all at their emptiest together.
@@ -331,7 +356,7 @@ impl<const W: usize, E: Entry<W>> Seen<W, E> {
     }
 
     #[inline(always)]
-    fn part(&mut self, hash: u64) -> &mut Part<W, E> {
+    fn part(&mut self, hash: u64) -> &mut Part<E> {
         let at = part_of(hash, self.parts.len());
         &mut self.parts[at]
     }
@@ -358,10 +383,12 @@ impl<const W: usize, E: Entry<W>> Seen<W, E> {
     }
 
     /// The number of entries.
+    #[inline(never)]
     pub fn len(&self) -> usize {
         self.parts.iter().map(|part| part.filled).sum()
     }
 
+    #[inline(never)]
     pub fn bytes(&self) -> usize {
         self.parts.iter().map(|part| part.entries.len() * size_of::<E>()).sum()
     }

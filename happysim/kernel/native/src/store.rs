@@ -9,7 +9,8 @@ use crate::disk::Disk;
 use crate::layout::{Key, Layout};
 use crate::queue::Queue;
 use crate::search::Stop;
-use crate::seen::{parts_for, push, Entry, OutOfMemory, Part, Seen};
+use crate::seen::{parts_for, push, Entry, OutOfMemory, Seen};
+use crate::successors::Batch;
 
 /// Bytes of whole worlds that wait as they are. One thread packs the rest, which takes as long as all
 /// else that it does alone in a round. Fingerprints are there to save memory: with them all is packed.
@@ -31,14 +32,14 @@ pub struct Near<const W: usize, E> {
 }
 
 pub struct Store<const W: usize, E> {
-    pub seen: Seen<W, E>,
+    pub seen: Seen<E>,
     /// During a round: the worlds that are new in it. Of these `seen` says nothing certain.
-    pub claims: Claims<W, E>,
+    pub claims: Claims<E>,
     pub queue: Queue<W>,
     pub stack: Vec<Waiting<W>>,
     pub near: Option<Near<W, E>>,
     /// Once the worlds are on a disk, `seen` has the newest, and those that will be met again soon.
-    pub disk: Option<Disk<W, E>>,
+    pub disk: Option<Disk<E>>,
     stack_max: usize,
 }
 
@@ -56,16 +57,22 @@ pub trait Sink {
 }
 
 impl<const W: usize, E: Entry<W>> Store<W, E> {
-    pub fn new(near: bool, threads: usize) -> Result<Self, OutOfMemory> {
+    #[inline(never)]
+    pub fn new(words: usize, near: bool, threads: usize) -> Result<Self, OutOfMemory> {
         Ok(Store {
             seen: Seen::new(parts_for(threads))?,
             claims: Claims::new(parts_for(threads)),
-            queue: Queue::new(if E::MIXED { 0 } else { UNPACKED_MAX }),
+            queue: Queue::new(words, if E::MIXED { 0 } else { UNPACKED_MAX }),
             stack: Vec::new(),
             near: near.then(|| Near { index: HashMap::new(), worlds: Vec::new() }),
             disk: None,
             stack_max: 0,
         })
+    }
+
+    /// An empty batch of the same width.
+    pub fn batch(&self) -> Batch<W> {
+        Batch::new()
     }
 
     pub fn push(&mut self, key: &Key<W>, index: u32, depth: u32) -> Result<(), Stop> {
@@ -75,6 +82,7 @@ impl<const W: usize, E: Entry<W>> Store<W, E> {
     }
 
     /// Hands all worlds on, packed by `old`, to a store whose worlds are packed by `new`.
+    #[inline(never)]
     pub fn pour(&mut self, old: &Layout, sink: &mut dyn Sink, new: &Layout) -> Result<(), Stop> {
         let mut numbers = Vec::new();
         if let Some(disk) = &self.disk {
@@ -95,9 +103,9 @@ impl<const W: usize, E: Entry<W>> Store<W, E> {
             Ok::<(), Stop>(())
         };
         match &self.disk {
-            Some(disk) => disk.each(&self.seen, see)?,
+            Some(disk) => disk.each(&self.seen, &mut see)?,
             // Each part gives its memory back at once.
-            None => self.seen.parts.drain(..).try_for_each(|part| part.iter().try_for_each(&mut see))?,
+            None => self.seen.parts.drain(..).try_for_each(|part| part.each(&mut see))?,
         }
         sink.see(new, &several, &hashes)?;
         let (mut keys, mut at) = (Vec::new(), 0);
@@ -108,7 +116,7 @@ impl<const W: usize, E: Entry<W>> Store<W, E> {
             }
             at += 1;
         }
-        self.queue = Queue::new(0);
+        self.queue = Queue::new(W, 0);
         for each in &self.stack {
             old.unpack(&each.key, &mut numbers);
             sink.pile(new, &numbers, each.index, each.depth)?;
@@ -136,14 +144,15 @@ impl<const W: usize, E: Entry<W>> Store<W, E> {
     }
 
     /// Calls `each` with every world that was met.
-    pub fn each_met<F: From<io::Error>>(&self, each: impl FnMut(E) -> Result<(), F>) -> Result<(), F> {
+    pub fn each_met<F: From<io::Error>>(&self, each: &mut dyn FnMut(E) -> Result<(), F>) -> Result<(), F> {
         match &self.disk {
             Some(disk) => disk.each(&self.seen, each),
-            None => self.seen.parts.iter().flat_map(Part::iter).try_for_each(each),
+            None => self.seen.parts.iter().try_for_each(|part| part.each(each)),
         }
     }
 
     /// Adds a world that was met.
+    #[inline(never)]
     pub fn add_met(&mut self, entry: E) -> Result<(), Stop> {
         match &mut self.disk {
             Some(disk) => Ok(disk.add(entry)?),
@@ -152,6 +161,7 @@ impl<const W: usize, E: Entry<W>> Store<W, E> {
     }
 
     /// Uses a disk from now on.
+    #[inline(never)]
     pub fn spill(&mut self, folder: &Path, memory: usize) -> Result<(), Stop> {
         let disk = Disk::new(folder, memory, self.seen.parts.len())?;
         self.queue.spill(folder)?;

@@ -56,11 +56,12 @@ pub struct Inputs<'a, const W: usize, E> {
     pub tables: &'a Tables,
     pub layout: &'a Layout,
     /// Where to look for what is found soon after; `None`: nowhere.
-    pub seen: Option<&'a Seen<W, E>>,
+    pub seen: Option<&'a Seen<E>>,
     pub quiet: Quiet,
 }
 
 impl<const W: usize> Batch<W> {
+    #[inline(never)]
     pub fn new() -> Self {
         // With room to spare, so that no two batches have these on one line of the processor's cache.
         let numbers = Vec::with_capacity(NUMBERS_APART);
@@ -79,7 +80,7 @@ impl<const W: usize> Batch<W> {
     }
 
     /// Adds a world. On a miss the steps found before it stay, and the world is not added.
-    #[inline(always)]
+    #[inline(never)]
     pub fn gather<E: Entry<W>>(
         &mut self,
         on: Inputs<'_, W, E>,

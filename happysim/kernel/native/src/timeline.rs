@@ -5,6 +5,7 @@ use pyo3::exceptions::PyIndexError;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyString, PyTuple};
 use pyo3::{PyTraverseError, PyVisit};
+use crate::sorting::Sorting;
 
 /// The positions of the fields of an `Event`.
 const ORDER: usize = 0;
@@ -166,7 +167,7 @@ impl Timeline {
     fn canonical<'py>(&mut self, py: Python<'py>) -> PyResult<Bound<'py, PyBytes>> {
         let orders = self.events.iter().map(|each| bytes(each.bind(py), ORDER)).collect::<PyResult<Vec<_>>>()?;
         let mut places: Vec<usize> = (0..orders.len()).collect();
-        places[1..].sort_by_key(|&at| orders[at].as_bytes());
+        places[1..].order_by_key(|&at| orders[at].as_bytes());
         self.only(py, &places);
         let mut out = Vec::with_capacity(16 * places.len() + 8 * self.zone.len());
         for event in &self.events {

@@ -9,6 +9,7 @@ use pyo3::types::PyTuple;
 
 use crate::judge::{Asking, Memo, Parts, Verdict, DONE, FOUND, OUTSIDE};
 use crate::random::Random;
+use crate::sorting::Sorting;
 use crate::tables::{Exports, Move, Tables, NONE, RAISES};
 
 mod pickers;
@@ -231,7 +232,7 @@ impl Walks {
                 }
             }
             // A row lists the plain moves first; a world, all of them in order of content.
-            enabled[first..].sort_by_key(|&(place, _)| place);
+            enabled[first..].order_by_key(|&(place, _)| place);
         }
         let moving = !enabled.is_empty();
         for slot in 0..slots {
@@ -314,7 +315,7 @@ impl Walks {
             let verdict = if inside { Verdict::Fine } else { Verdict::Outside };
             let on = Asking { judge, tables: &self.tables, exports: &mut self.exports };
             let number = |place| at(&self.tables, world, place);
-            self.worlds_judged.remember(&mut self.parts, on, &reads, verdict, number)?;
+            self.worlds_judged.remember(&mut self.parts, on, &reads, verdict, &number)?;
         }
         if inside {
             self.worlds += 1;
@@ -336,7 +337,7 @@ impl Walks {
         if let Some(reads) = self.parts.last_read(judge)? {
             let on = Asking { judge, tables: &self.tables, exports: &mut self.exports };
             let number = |place| two(&self.tables, before, after, place);
-            self.steps_judged.remember(&mut self.parts, on, &reads, Verdict::Fine, number)?;
+            self.steps_judged.remember(&mut self.parts, on, &reads, Verdict::Fine, &number)?;
         }
         self.conclude(py, said)
     }

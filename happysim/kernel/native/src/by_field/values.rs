@@ -14,6 +14,7 @@ use pyo3::types::{PyBool, PyDict, PyList, PyTuple};
 
 use super::interner::{put, Interner, Varints};
 use cache::Cache;
+use crate::sorting::Sorting;
 
 const DEPTH_MAX: u32 = 150;
 /// An odd number is a small integer, and an even one is twice an index of `ValueTable::stored`.
@@ -147,7 +148,7 @@ impl ValueTable {
         numbered.sort_unstable();
         numbered.dedup_by_key(|&mut (number, _)| number);
         let mut places: Vec<usize> = numbered.into_iter().map(|(_, at)| at).collect();
-        places.sort_unstable_by(|one, other| other.cmp(one));
+        places.order_by(|one, other| other.cmp(one));
         Ok(places)
     }
 

@@ -3,6 +3,7 @@
 use std::array::from_fn;
 
 use super::*;
+use crate::sorting::Sorting;
 
 impl Codec {
     pub(super) fn frozen<'py>(
@@ -188,7 +189,7 @@ impl Codec {
         let keyed = |at: usize| (from_fn(|part| text_of(at + part)), from_fn(|part| contents[at + part].clone()));
         let mut sorted: Vec<([_; N], [_; N])> = (0..contents.len()).step_by(N).map(keyed).collect();
         // Python compares text by code point, and so do the bytes of UTF-8.
-        sorted.sort_by_key(|(texts, _)| *texts);
+        sorted.order_by_key(|(texts, _)| *texts);
         contents.iter_mut().zip(sorted.into_iter().flat_map(|(_, parts)| parts)).for_each(|(place, part)| *place = part);
         Ok(())
     }

@@ -5,6 +5,7 @@ use pyo3::ffi;
 use pyo3::types::PyModule;
 
 use super::*;
+use crate::sorting::Sorting;
 
 /// As `_LEFT_OUT`.
 const LEFT_OUT: [&str; 4] = ["_source_traceback", "_log_destroy_pending", "_happysim_number", "_happysim_hash"];
@@ -18,7 +19,7 @@ pub fn named(walk: &Walk<'_>, pairs: Vec<(Any<'_>, Any<'_>)>) -> PyResult<()> {
             told.push((name, held));
         }
     }
-    told.sort_unstable_by(|one, other| one.0.bytes().cmp(other.0.bytes()));
+    told.order_by(|one, other| one.0.bytes().cmp(other.0.bytes()));
     told.into_iter().try_for_each(|(name, held)| {
         walk.get().state().word(name);
         ContentWalk::tell(walk, held)

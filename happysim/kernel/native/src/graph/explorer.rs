@@ -9,6 +9,7 @@ use pyo3::types::PyTuple;
 use super::{Graph, Step, ASKED, BEYOND, HELD, HOT, PATIENT};
 use crate::flat::{fold, pair, Flat};
 use crate::judge::{Asking, Memo, Parts, Verdict, OUTSIDE};
+use crate::sorting::Sorting;
 use crate::tables::{Exports, Move, Tables, NONE, RAISES};
 
 /// Worlds, numbered in order of first sight.
@@ -88,7 +89,7 @@ impl Predicate {
             let said: u32 = judge.call_method1(intern!(py, "world"), (0, PyTuple::new(py, numbers)?))?.extract()?;
             verdict = if said & OUTSIDE == 0 { Verdict::Fine } else { Verdict::Outside };
             if let Some(reads) = self.parts.last_read(judge)? {
-                self.memo.remember(&mut self.parts, Asking { judge, tables, exports }, &reads, verdict, number)?;
+                self.memo.remember(&mut self.parts, Asking { judge, tables, exports }, &reads, verdict, &number)?;
             }
         }
         Ok(verdict == Verdict::Fine)
@@ -255,7 +256,7 @@ impl GraphExplorer {
                 let labels = self.labels_of(py, slot, cell)? + (from - row.plain) as usize;
                 self.tables.moves[from as usize..to as usize].clone_into(&mut moves);
                 if is_free {
-                    moves.sort_by_key(|moved| moved.place);
+                    moves.order_by_key(|moved| moved.place);
                 }
                 for (at, moved) in moves.iter().enumerate() {
                     let may_be_cut = self.tables.partitions && moved.source != NONE;

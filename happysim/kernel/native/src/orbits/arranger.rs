@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 
 use super::images::Images;
+use crate::sorting::Sorting;
 
 #[derive(Clone, Default)]
 pub struct Arranger {
@@ -211,7 +212,7 @@ impl Arranger {
         let mut order = std::mem::take(&mut self.order);
         order.clear();
         order.extend(0..self.moving.len());
-        order.sort_unstable_by(|&one, &other| mark(one).cmp(mark(other)));
+        order.order_by(|&one, &other| mark(one).cmp(mark(other)));
         // Not from 0: `branch` multiplies a colour to tell those apart that share it.
         let mut rank = 1;
         for at in 0..order.len() {

@@ -6,6 +6,7 @@ use pyo3::prelude::*;
 
 use super::bits::Map;
 use super::numbering::unpacked;
+use crate::sorting::Sorting;
 
 /// What an operation does to a state that is one value; the constants of the twin.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -136,7 +137,7 @@ impl Calls {
     fn find_ready(&mut self) {
         let count = self.len();
         let mut by_invocation: Vec<u32> = (0..count as u32).collect();
-        by_invocation.sort_unstable_by_key(|&call| self.invoked[call as usize]);
+        by_invocation.order_by_key(|&call| self.invoked[call as usize]);
         self.ready.reserve(2 * count);
         self.ready_from.reserve(count);
         self.slots = vec![0; count];

@@ -3,6 +3,7 @@
 
 use super::bits::Map;
 use super::calls::{Calls, Step};
+use crate::sorting::Sorting;
 
 /// A value's calls: the first to return, the last to be invoked, and the write. An open call i is !i.
 struct Cluster {
@@ -90,7 +91,7 @@ fn place(calls: &Calls, writers: &Map<u32, i32>) -> Result<Map<u32, i64>, Vec<i3
     let both = |one: &Cluster, other: &Cluster| [&one.calls[..], &other.calls[..]].concat();
 
     let mut zones: Vec<&Cluster> = clusters.iter().filter(|each| each.returned < each.invoked).collect();
-    zones.sort_by_key(|each| each.returned);
+    zones.order_by_key(|each| each.returned);
     for pair in zones.windows(2) {
         if pair[1].returned < pair[0].invoked {
             return Err(both(pair[0], pair[1]));

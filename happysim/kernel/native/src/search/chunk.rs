@@ -5,13 +5,13 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use super::*;
 use crate::orbits::Arranger;
 use crate::parents::WIDE;
-use crate::seen::{part_of, push, PARTS_MAX};
+use crate::seen::{part_of, push, Record, PARTS_MAX};
 use crate::sleep_sets::SleepSet;
 
 /// What all threads read during a round.
 pub struct View<'a, const W: usize, E> {
     pub context: &'a Context,
-    pub seen: &'a Seen<W, E>,
+    pub seen: &'a Seen<E>,
     pub sleep_sets: &'a SleepSets,
     pub orbits: Option<&'a Orbits>,
     pub judges_steps: bool,
@@ -43,6 +43,33 @@ pub struct Request<E> {
     pub won: AtomicBool,
 }
 
+pub struct Requests<E> {
+    /// By part, and in each in the order of the contract.
+    all: Vec<Request<E>>,
+    part_starts: [u32; PARTS_MAX + 1],
+}
+
+impl<E: Record> Requests<E> {
+    pub fn of(&self, part: usize) -> &[Request<E>] {
+        &self.all[self.part_starts[part] as usize..self.part_starts[part + 1] as usize]
+    }
+
+    /// Replaces the requests by blank ones, `counts[part + 1]` for each part.
+    #[inline(never)]
+    fn reset(&mut self, counts: [u32; PARTS_MAX + 1]) -> Result<(), OutOfMemory> {
+        self.part_starts = counts;
+        accumulate(&mut self.part_starts);
+        let count = self.part_starts[PARTS_MAX] as usize;
+        empty(&mut self.all, count)?;
+        self.all.resize_with(count, || request(E::EMPTY, 0));
+        Ok(())
+    }
+}
+
+fn request<E>(entry: E, from: u32) -> Request<E> {
+    Request { entry, from, won: AtomicBool::new(false) }
+}
+
 /// New worlds in their order, as the search keeps them.
 #[derive(Default)]
 pub struct News<const W: usize> {
@@ -64,9 +91,7 @@ pub struct Chunk<const W: usize, E> {
     /// The place in the round of its first world.
     first: usize,
     candidates: Vec<Candidate<W, E>>,
-    /// By part, and in each in the order of the contract.
-    requests: Vec<Request<E>>,
-    part_starts: [u32; PARTS_MAX + 1],
+    pub requests: Requests<E>,
     /// For each world, and for the end: how many steps the worlds before it have.
     pub steps_before: Vec<u64>,
     pub news: News<W>,
@@ -77,18 +102,14 @@ impl<const W: usize, E: Entry<W>> Chunk<W, E> {
         Chunk {
             first: 0,
             candidates: Vec::new(),
-            requests: Vec::new(),
-            part_starts: [0; PARTS_MAX + 1],
+            requests: Requests { all: Vec::new(), part_starts: [0; PARTS_MAX + 1] },
             steps_before: Vec::new(),
             news: News::default(),
         }
     }
 
-    pub fn requests(&self, part: usize) -> &[Request<E>] {
-        &self.requests[self.part_starts[part] as usize..self.part_starts[part + 1] as usize]
-    }
-
     /// Phase A: looks up the steps of worlds, and defers those about which something is not known.
+    #[inline(never)]
     pub fn look_up(
         &mut self,
         view: &View<'_, W, E>,
@@ -184,24 +205,21 @@ impl<const W: usize, E: Entry<W>> Chunk<W, E> {
     fn sort(&mut self) -> Result<(), OutOfMemory> {
         let mut next = [0; PARTS_MAX + 1];
         self.candidates.iter().for_each(|candidate| next[candidate.part as usize + 1] += 1);
-        (0..PARTS_MAX).for_each(|part| next[part + 1] += next[part]);
-        self.part_starts = next;
-        let request = |entry, from| Request { entry, from, won: AtomicBool::new(false) };
-        self.requests.clear();
-        self.requests.try_reserve(self.candidates.len())?;
-        self.requests.resize_with(self.candidates.len(), || request(E::EMPTY, 0));
+        self.requests.reset(next)?;
+        next = self.requests.part_starts;
         for candidate in &mut self.candidates {
             candidate.request = next[candidate.part as usize];
             next[candidate.part as usize] += 1;
-            self.requests[candidate.request as usize] = request(candidate.entry, candidate.from);
+            self.requests.all[candidate.request as usize] = request(candidate.entry, candidate.from);
         }
         Ok(())
     }
 
     /// Phase C: writes down the worlds that it has won. `index` is that of the first world of the round.
+    #[inline(never)]
     pub fn write_news(&mut self, context: &Context, index: u32) -> Result<(), OutOfMemory> {
         let Chunk { first, candidates, requests, news, steps_before, .. } = self;
-        let has_won = |candidate: &Candidate<W, E>| requests[candidate.request as usize].won.load(Relaxed);
+        let has_won = |candidate: &Candidate<W, E>| requests.all[candidate.request as usize].won.load(Relaxed);
         let mut each = candidates.iter();
         news.members.retain(|_| each.next().is_some_and(has_won));
         // Without a branch: which have won is nothing that a processor could guess.
@@ -211,25 +229,45 @@ impl<const W: usize, E: Entry<W>> Chunk<W, E> {
             kept += has_won(&candidates[at]) as usize;
         }
         candidates.truncate(kept);
-        refill(&mut news.before, std::iter::repeat_n(0, steps_before.len()))?;
-        news.unjudged.clear();
+        news.reset(steps_before.len(), kept)?;
         for (at, candidate) in candidates.iter().enumerate() {
             news.before[candidate.from as usize - *first + 1] += 1;
             if !candidate.fine && context.recall(&candidate.key) != Verdict::Fine {
                 push(&mut news.unjudged, at)?;
             }
+            news.keys.push(candidate.key);
+            news.asleep.push(candidate.asleep);
+            news.parents.push(index + candidate.from);
+            news.steps.push(candidate.step);
         }
-        (1..news.before.len()).for_each(|at| news.before[at] += news.before[at - 1]);
-        refill(&mut news.keys, candidates.iter().map(|candidate| candidate.key))?;
-        refill(&mut news.asleep, candidates.iter().map(|candidate| candidate.asleep))?;
-        refill(&mut news.parents, candidates.iter().map(|candidate| index + candidate.from))?;
-        refill(&mut news.steps, candidates.iter().map(|candidate| candidate.step))
+        accumulate(&mut news.before);
+        Ok(())
     }
 }
 
-fn refill<T>(values: &mut Vec<T>, with: impl ExactSizeIterator<Item = T>) -> Result<(), OutOfMemory> {
+impl<const W: usize> News<W> {
+    /// Fills `before` with `counts` zeros, and empties the lists of new states, with room for `states`.
+    #[inline(never)]
+    fn reset(&mut self, counts: usize, states: usize) -> Result<(), OutOfMemory> {
+        self.unjudged.clear();
+        empty(&mut self.keys, states)?;
+        empty(&mut self.asleep, states)?;
+        empty(&mut self.parents, states)?;
+        empty(&mut self.steps, states)?;
+        empty(&mut self.before, counts)?;
+        self.before.resize(counts, 0);
+        Ok(())
+    }
+}
+
+#[inline(never)]
+fn empty<T>(values: &mut Vec<T>, room: usize) -> Result<(), OutOfMemory> {
     values.clear();
-    values.try_reserve(with.len())?;
-    values.extend(with);
-    Ok(())
+    Ok(values.try_reserve(room)?)
+}
+
+/// Replaces counts by their prefix sums.
+#[inline(never)]
+fn accumulate(counts: &mut [u32]) {
+    (1..counts.len()).for_each(|at| counts[at] += counts[at - 1]);
 }

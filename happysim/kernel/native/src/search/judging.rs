@@ -41,7 +41,7 @@ impl Search {
             if let Some(reads) = reads {
                 let verdict = if is_outside { Verdict::Outside } else { Verdict::Fine };
                 let on = Asking { judge: &judge, tables, exports: &mut self.exports };
-                worlds_judged.remember(parts, on, &reads, verdict, number)?;
+                worlds_judged.remember(parts, on, &reads, verdict, &number)?;
             } else {
                 worlds_judged.partial = true;
                 if is_outside {
@@ -85,10 +85,11 @@ impl Search {
             }
             let Some(reads) = parts.last_read(&judge)? else { return Ok(()) };
             let on = Asking { judge: &judge, tables, exports: &mut self.exports };
-            steps_judged.remember(parts, on, &reads, Verdict::Fine, number)
+            steps_judged.remember(parts, on, &reads, Verdict::Fine, &number)
         })
     }
 
+    #[inline(never)]
     pub(super) fn judge_end<const W: usize>(
         &mut self,
         context: &Context,
@@ -103,6 +104,7 @@ impl Search {
         Ok(())
     }
 
+    #[inline(never)]
     pub(super) fn judge_raise(&mut self, context: &Context, index: u32, event: u32) -> PyResult<()> {
         let said: u32 = Python::attach(|py| {
             let (slot, object) = &context.tables.raising[event as usize];

@@ -1,10 +1,16 @@
 //! What is done now and then, and where a search ends.
 
+use std::path::Path;
+
 use super::*;
+
+/// `checkpoint::save` for a store of any width.
+type Save<'a> = dyn Fn(&Path, &[u8], &Search) -> io::Result<()> + 'a;
 
 impl Search {
     /// A world at the depth limit: it is judged, and not expanded. False: a number outgrew its
     /// field, and nothing was done.
+    #[inline(never)]
     pub(super) fn judge_at_limit<const W: usize, E: Entry<W>>(
         &mut self,
         context: &mut Context,
@@ -14,21 +20,12 @@ impl Search {
             Some(top) => top.key,
             None => store.queue.front()[0],
         };
-        let Context { tables, layout, .. } = context;
         let mut numbers = Vec::new();
-        layout.unpack(&key, &mut numbers);
+        context.layout.unpack(&key, &mut numbers);
         // Its steps may be most of a search, so they are only computed if somebody needs to know.
-        let moving = !self.judges_quiescence
-            || tables.look(|tables| {
-                let mut moving = false;
-                for slot in 0..tables.slots {
-                    let row = tables.row(slot, numbers[slot])?;
-                    moving |= row.plain != row.faults;
-                }
-                Ok(moving)
-            })?;
+        let moving = !self.judges_quiescence || look(context, is_moving, &numbers)?;
         if !self.cut && !self.depth_limited {
-            self.depth_limited = tables.look(|tables| leads_on(tables, &numbers))?;
+            self.depth_limited = look(context, leads_on, &numbers)?;
         }
         if !context.fits() {
             return Ok(false);
@@ -41,6 +38,7 @@ impl Search {
 
     /// After a depth-first search that was cut: some worlds were met again nearer to the start. How
     /// far is the farthest, and is one left at the limit that leads on?
+    #[inline(never)]
     pub fn look_beyond<const W: usize, E: Entry<W>>(
         &mut self,
         context: &mut Context,
@@ -52,7 +50,7 @@ impl Search {
         for &(key, depth, _) in &near.worlds {
             if Some(depth) == self.plan.depth && !self.depth_limited {
                 context.layout.unpack(&key, &mut numbers);
-                self.depth_limited = context.tables.look(|tables| leads_on(tables, &numbers))?;
+                self.depth_limited = look(context, leads_on, &numbers)?;
             }
         }
         Ok(())
@@ -64,15 +62,15 @@ impl Search {
         self.until_tick -= count;
         if self.until_tick == 0 {
             self.until_tick = WORLDS_A_TICK;
-            self.tick(store)?;
+            self.tick(self.waiting(store))?;
         }
         Ok(())
     }
 
     /// Looks at signals, the clock and the memory, and reports how far the search is.
     #[inline(never)]
-    pub fn tick<const W: usize, E: Entry<W>>(&mut self, store: &Store<W, E>) -> PyResult<()> {
-        self.paused = self.expanded(self.waiting(store)) >= self.pause_at;
+    pub fn tick(&mut self, waiting: usize) -> PyResult<()> {
+        self.paused = self.expanded(waiting) >= self.pause_at;
         if self.plan.seconds.is_some_and(|most| self.started.elapsed().as_secs_f64() > most) {
             self.stopped = Some("seconds");
         }
@@ -89,7 +87,7 @@ impl Search {
             }
             py.check_signals()?;
             if let Some(progress) = &self.progress {
-                self.report(py, self.waiting(store))?;
+                self.report(py, waiting)?;
                 progress.call1(py, (&self.found,))?;
             }
             Ok(())
@@ -161,6 +159,11 @@ impl Search {
         store: &Store<W, E>,
         ends: bool,
     ) -> PyResult<()> {
+        self.write_checkpoint_by(ends, &|path, head, search| checkpoint::save(path, head, search, context, store))
+    }
+
+    #[inline(never)]
+    fn write_checkpoint_by(&mut self, ends: bool, save: &Save<'_>) -> PyResult<()> {
         let Some(checkpointer) = &self.plan.checkpointer else { return Ok(()) };
         if !(ends || self.is_checkpoint_due()) {
             return Ok(());
@@ -168,12 +171,28 @@ impl Search {
         let head: Vec<u8> = Python::attach(|py| {
             checkpointer.object.call_method1(py, intern!(py, "head"), (self.parents.count,))?.extract(py)
         })?;
-        let said = checkpoint::save(&checkpointer.path, &head, self, context, store);
+        let said = save(&checkpointer.path, &head, self);
         let trouble = said.err().map_or(String::new(), |error| error.to_string());
         Python::attach(|py| checkpointer.object.call_method1(py, intern!(py, "written"), (trouble,)))?;
         self.saved_at = Instant::now();
         Ok(())
     }
+}
+
+/// Answers `question` about the state `numbers`, and asks the model for what is missing.
+#[inline(never)]
+fn look(context: &mut Context, question: fn(&Tables, &[u32]) -> Result<bool, Miss>, numbers: &[u32]) -> PyResult<bool> {
+    context.tables.look(|tables| question(tables, numbers))
+}
+
+/// See `Item::moving`.
+fn is_moving(tables: &Tables, numbers: &[u32]) -> Result<bool, Miss> {
+    let mut moving = false;
+    for slot in 0..tables.slots {
+        let row = tables.row(slot, numbers[slot])?;
+        moving |= row.plain != row.faults;
+    }
+    Ok(moving)
 }
 
 /// True where a world has a step, so that a depth limit left something out.

@@ -4,6 +4,7 @@ use super::*;
 
 impl Search {
     /// Takes in the first worlds.
+    #[inline(never)]
     pub fn start<const W: usize, E: Entry<W>>(
         &mut self,
         context: &mut Context,
@@ -31,6 +32,7 @@ impl Search {
     }
 
     /// Finds what stands for the worlds that steps lead to; some number may have outgrown its field.
+    #[inline(never)]
     pub(super) fn look_at_orbits<const W: usize>(&mut self, context: &mut Context, successors: &[Successor<W>]) -> PyResult<()> {
         let Some(orbits) = &mut self.orbits else { return Ok(()) };
         orbits.clear();
@@ -136,6 +138,7 @@ impl Search {
     }
 
     /// A world seen before, in a depth-first search that is cut by depth.
+    #[inline(never)]
     fn meet_again<const W: usize, E: Entry<W>>(
         &mut self,
         store: &mut Store<W, E>,

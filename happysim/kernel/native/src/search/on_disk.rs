@@ -9,8 +9,9 @@
 
 use pyo3::exceptions::PyException;
 
-use super::chunk::View;
+use super::chunk::{Requests, View};
 use super::*;
+use crate::seen::Record;
 
 /// However little memory is allowed, the files are not read for fewer worlds than this share of theirs:
 /// the time would grow with the square of their size.
@@ -21,8 +22,16 @@ const WORLDS_A_LONG_LOOK: usize = 1 << 20;
 const WORLDS_A_LOOK: usize = 1 << 15;
 
 /// What a table takes on average. Its true size depends on the number of threads; which handlers run must not.
-fn bytes_about<const W: usize, E: Entry<W>>(table: &Seen<W, E>) -> usize {
+fn bytes_about<E: Record>(table: &Seen<E>) -> usize {
     table.len() * size_of::<E>() * if E::MIXED { 9 } else { 16 } / 8
+}
+
+/// Adds the entries that `chunks` request to `wanted`.
+#[inline(never)]
+fn want<E: Record>(pool: &mut Pool, chunks: &[&Requests<E>], wanted: &mut Seen<E>) -> Result<(), OutOfMemory> {
+    pool.each(wanted.parts.iter_mut().enumerate(), |(part, table)| {
+        chunks.iter().try_for_each(|chunk| table.extend(chunk.of(part).iter().map(|request| request.entry)))
+    })
 }
 
 impl Search {
@@ -62,7 +71,7 @@ impl Search {
         batch: &mut Batch<W>,
     ) -> Result<Exit, Stop> {
         let disk = store.disk.as_mut().expect("the search is on a disk");
-        rounds.pool.each(disk.files.iter_mut().zip(&mut store.seen.parts), |(file, table)| file.unload(table))?;
+        disk.unload(&mut rounds.pool, &mut store.seen)?;
         // A world that is loaded is in memory twice.
         let bytes = (disk.memory / 2).max(self.parents.count * size_of::<E>() / SHARE_MIN);
         let mut wanted = Seen::new(store.seen.parts.len())?;
@@ -79,23 +88,23 @@ impl Search {
             // Of long files one a thread, with a look at the clock in between.
             let are_long = self.parents.count >= WORLDS_A_LONG_LOOK;
             let from = if are_long { last - last % rounds.pool.size } else { 0 };
-            let parts = disk.files[from..].iter_mut().zip(&mut store.seen.parts[from..]);
-            rounds.pool.each(wanted.parts.drain(from..).zip(parts), |(wanted, (file, table))| file.load(wanted, table))?;
+            disk.load(&mut rounds.pool, from, &mut wanted, &mut store.seen)?;
             if are_long {
-                self.tick(store)?;
+                self.tick(self.waiting(store))?;
             }
         }
         Ok(Exit::Finished)
     }
 
     /// Collects where the next worlds lead, in about so many bytes; returns the index at which they end.
+    #[inline(never)]
     fn look_ahead<const W: usize, E: Entry<W>>(
         &mut self,
         rounds: &mut Rounds<W, E>,
         context: &mut Context,
         store: &Store<W, E>,
         batch: &mut Batch<W>,
-        wanted: &mut Seen<W, E>,
+        wanted: &mut Seen<E>,
         bytes: usize,
     ) -> Result<usize, Stop> {
         let (mut index, mut chunk) = (self.cursor, 0);
@@ -106,9 +115,8 @@ impl Search {
             let view = self.view(context, wanted);
             let unjudged = View { judges_steps: false, judges_quiescence: false, judges_bounds: false, ..view };
             let deferred = rounds.look_up(&unjudged)?;
-            rounds.pool.each(wanted.parts.iter_mut().enumerate(), |(part, table)| {
-                table.extend(rounds.chunks.iter().flat_map(|chunk| chunk.requests(part)).map(|request| request.entry))
-            })?;
+            let (pool, requests) = rounds.requests();
+            want(pool, &requests, wanted)?;
             for (key, is_deferred) in rounds.keys.iter().zip(deferred) {
                 if is_deferred {
                     match self.look_ahead_asking(context, batch, key, wanted) {
@@ -129,12 +137,13 @@ impl Search {
     }
 
     /// Collects where one world leads, unless a number outgrows its field.
+    #[inline(never)]
     fn look_ahead_asking<const W: usize, E: Entry<W>>(
         &mut self,
         context: &mut Context,
         batch: &mut Batch<W>,
         key: &Key<W>,
-        wanted: &mut Seen<W, E>,
+        wanted: &mut Seen<E>,
     ) -> Result<(), Stop> {
         batch.clear();
         while let Err(miss) = batch.gather(context.inputs(Some(wanted), Quiet::NEVER), key, NOBODY) {

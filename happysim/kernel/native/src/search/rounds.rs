@@ -15,11 +15,11 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
-use super::chunk::{Chunk, View};
+use super::chunk::{Chunk, Requests, View};
 use super::*;
 use crate::claims::Claims;
 use crate::parents::Gap;
-use crate::seen::AHEAD;
+use crate::seen::{Record, AHEAD};
 
 /// Fewer worlds of one depth are not worth a round, unless a number of threads is asked for.
 pub const WORLDS_MIN: usize = 2048;
@@ -47,6 +47,7 @@ impl<const W: usize, E: Entry<W>> Rounds<W, E> {
     }
 
     /// Phase A; returns which worlds are deferred.
+    #[inline(never)]
     pub fn look_up(&mut self, view: &View<'_, W, E>) -> Result<Vec<bool>, OutOfMemory> {
         let size = self.keys.len().div_ceil(self.pool.size * CHUNKS_A_THREAD).clamp(1, WORLDS_A_CHUNK);
         self.worlds_a_chunk = size;
@@ -57,36 +58,68 @@ impl<const W: usize, E: Entry<W>> Rounds<W, E> {
         Ok(deferred)
     }
 
-    /// Phase B. The table grows here, where nothing is lost if there is no memory for that.
-    fn claim(&mut self, store: &mut Store<W, E>) -> Result<(), OutOfMemory> {
-        let pieces = store.claims.parts.iter_mut().zip(&mut store.seen.parts).enumerate();
-        self.pool.each(pieces, |(part, (claims, table))| {
-            claims.reserve(self.chunks.iter().map(|chunk| chunk.requests(part).len()).sum())?;
-            let mut ahead = self.chunks.iter().flat_map(|chunk| chunk.requests(part)).skip(AHEAD);
-            for chunk in &self.chunks {
-                for request in chunk.requests(part) {
-                    if let Some(later) = ahead.next() {
-                        table.prefetch(later.entry.its_hash());
-                    }
-                    if claims.claim(table, request.entry, request.from)? {
-                        request.won.store(true, Relaxed);
-                    }
-                }
-            }
-            claims.make_index()
-        })
+    /// The threads, and the requests of each chunk for them to work on.
+    #[inline(never)]
+    pub fn requests(&mut self) -> (&mut Pool, Vec<&Requests<E>>) {
+        (&mut self.pool, self.chunks.iter().map(|chunk| &chunk.requests).collect())
     }
 
     /// Phase C.
     fn write_news(&mut self, context: &Context, index: usize) -> Result<(), OutOfMemory> {
         self.pool.each(&mut self.chunks, |chunk| chunk.write_news(context, index as u32))
     }
+}
 
-    /// Phase D. `deferred` ends with the last world that was expanded.
-    fn settle(&mut self, store: &mut Store<W, E>, deferred: &[bool]) -> Result<(), OutOfMemory> {
-        let pieces = store.claims.parts.iter_mut().zip(&mut store.seen.parts);
-        self.pool.each(pieces, |(claims, table)| claims.settle(table, deferred))
+/// Phase B. The table grows here, where nothing is lost if there is no memory for that.
+#[inline(never)]
+fn claim<E: Record>(
+    pool: &mut Pool,
+    chunks: &[&Requests<E>],
+    claims: &mut Claims<E>,
+    seen: &mut Seen<E>,
+) -> Result<(), OutOfMemory> {
+    let pieces = claims.parts.iter_mut().zip(&mut seen.parts).enumerate();
+    pool.each(pieces, |(part, (claims, table))| {
+        claims.reserve(chunks.iter().map(|chunk| chunk.of(part).len()).sum())?;
+        let mut ahead = chunks.iter().flat_map(|chunk| chunk.of(part)).skip(AHEAD);
+        for chunk in chunks {
+            for request in chunk.of(part) {
+                if let Some(later) = ahead.next() {
+                    table.prefetch(later.entry.its_hash());
+                }
+                if claims.claim(table, request.entry, request.from)? {
+                    request.won.store(true, Relaxed);
+                }
+            }
+        }
+        claims.make_index()
+    })
+}
+
+/// Phase D. `deferred` ends with the last world that was expanded.
+#[inline(never)]
+fn settle<E: Record>(
+    pool: &mut Pool,
+    claims: &mut Claims<E>,
+    seen: &mut Seen<E>,
+    deferred: &[bool],
+) -> Result<(), OutOfMemory> {
+    pool.each(claims.parts.iter_mut().zip(&mut seen.parts), |(claims, table)| claims.settle(table, deferred))
+}
+
+#[inline(never)]
+fn is_mostly_deferred(deferred: &[bool]) -> bool {
+    2 * deferred.iter().filter(|&&is| is).count() > deferred.len()
+}
+
+/// Counts the leading states of `left` that are deferred, up to a batch, or else those that are not.
+#[inline(never)]
+fn run_length(left: &[bool]) -> usize {
+    if left[0] {
+        return left.iter().take(WORLDS_A_BATCH).take_while(|&&is| is).count();
     }
+    let blocks = left.chunks_exact(16).take_while(|block| **block == [false; 16]).count();
+    16 * blocks + left[16 * blocks..].iter().take_while(|&&is| !is).count()
 }
 
 impl Search {
@@ -103,7 +136,7 @@ impl Search {
         may && ready.min(store.queue.near(threads_from)) >= threads_from
     }
 
-    pub(super) fn view<'a, const W: usize, E>(&'a self, context: &'a Context, seen: &'a Seen<W, E>) -> View<'a, W, E> {
+    pub(super) fn view<'a, const W: usize, E>(&'a self, context: &'a Context, seen: &'a Seen<E>) -> View<'a, W, E> {
         let Search { judges_steps, judges_quiescence, judges_bounds, .. } = *self;
         let (sleep_sets, orbits) = (&self.sleep_sets, self.orbits.as_ref());
         View { context, seen, sleep_sets, orbits, judges_steps, judges_quiescence, judges_bounds }
@@ -122,25 +155,28 @@ impl Search {
         let first = self.cursor;
         store.queue.copy(ready.min(WORLDS_A_ROUND), &mut rounds.keys);
         let deferred = rounds.look_up(&self.view(context, &store.seen))?;
-        let written = rounds.claim(store).and_then(|()| rounds.write_news(context, first));
+        let (pool, requests) = rounds.requests();
+        let claimed = claim(pool, &requests, &mut store.claims, &mut store.seen);
+        let written = claimed.and_then(|()| rounds.write_news(context, first));
 
         (store.claims.first, store.claims.deferred) = (first, deferred);
         let (chunks, mut gaps) = ((&rounds.chunks[..], rounds.worlds_a_chunk), Vec::new());
         let ended = written.map_err(Stop::from).and_then(|()| self.append_round(chunks, context, store, batch, &mut gaps));
         self.parents.fill(gaps, &mut rounds.pool);
         let deferred = &std::mem::take(&mut store.claims.deferred)[..self.cursor - first];
-        if let Err(error) = rounds.settle(store, deferred) {
+        if let Err(error) = settle(&mut rounds.pool, &mut store.claims, &mut store.seen, deferred) {
             // Some worlds are missing in the table: an older checkpoint has more to say.
             self.plan.checkpointer = None;
             return ended.and(Err(error.into()));
         }
-        if deferred.len() >= WORLDS_MIN && 2 * deferred.iter().filter(|&&is| is).count() > deferred.len() {
+        if deferred.len() >= WORLDS_MIN && is_mostly_deferred(deferred) {
             rounds.paused_until = self.cursor + ROUNDS_PAUSED * deferred.len();
         }
         ended
     }
 
     /// Appends what the chunks wrote, and expands deferred worlds in between.
+    #[inline(never)]
     fn append_round<'a, const W: usize, E: Entry<W>>(
         &mut self,
         (chunks, size): (&'a [Chunk<W, E>], usize),
@@ -153,18 +189,14 @@ impl Search {
             let Claims { first, deferred, .. } = &store.claims;
             let at = self.cursor - first;
             let left = &deferred[at..deferred.len().min((at / size + 1) * size)];
+            let most = run_length(left);
             if left[0] {
-                let most = left.iter().take(WORLDS_A_BATCH).take_while(|&&is| is).count();
                 if let Exit::Outgrown = self.some_worlds(context, store, batch, self.depth, most)? {
                     return Ok(Exit::Outgrown);
                 }
-            } else {
-                let blocks = left.chunks_exact(16).take_while(|block| **block == [false; 16]).count();
-                let most = 16 * blocks + left[16 * blocks..].iter().take_while(|&&is| !is).count();
-                if !self.append(context, store, &chunks[at / size], at % size, most, gaps)? {
-                    store.claims.deferred[at] = true;
-                    continue;
-                }
+            } else if !self.append(context, store, &chunks[at / size], at % size, most, gaps)? {
+                store.claims.deferred[at] = true;
+                continue;
             }
             let is_whole = self.cursor == store.claims.first + store.claims.deferred.len();
             if is_whole || self.stopped.is_some() || self.paused || self.is_checkpoint_due() {

@@ -12,7 +12,7 @@ fn entry<const W: usize, E: Entry<W>>(number: u64) -> (E, u64) {
 }
 
 fn agrees_with_a_hash_set<const W: usize, E: Entry<W>>() {
-    let (mut seen, mut expected) = (Seen::<W, E>::new(16).unwrap(), HashSet::new());
+    let (mut seen, mut expected) = (Seen::<E>::new(16).unwrap(), HashSet::new());
     for step in 0..30_000 {
         let (entry, hash) = entry::<W, E>(scrambled(step) % 20_000);
         seen.prefetch(hash);
@@ -35,7 +35,7 @@ fn it_agrees_with_a_hash_set_for_every_number_of_entries_per_cache_line() {
 
 #[test]
 fn probing_that_starts_in_the_last_line_stays_inside_the_table() {
-    let mut part = Part::<1, Fingerprint>::new().unwrap();
+    let mut part = Part::<Fingerprint>::new().unwrap();
     let hashes = || (1..=500).map(|offset| u64::MAX - offset);
     let entry = |hash| <Fingerprint as Entry<1>>::of(&[0], hash);
     assert!(hashes().all(|hash| part.insert(entry(hash), hash).unwrap()));
@@ -44,7 +44,7 @@ fn probing_that_starts_in_the_last_line_stays_inside_the_table() {
 
 #[test]
 fn removing_the_newest_entry_keeps_the_others() {
-    let mut part = Part::<1, Whole<1>>::new().unwrap();
+    let mut part = Part::<Whole<1>>::new().unwrap();
     let entries: Vec<_> = (0..70).map(entry::<1, Whole<1>>).collect();
     part.extend(entries.iter().map(|&(entry, _)| entry)).unwrap();
     part.remove_newest(&entries[69].0);

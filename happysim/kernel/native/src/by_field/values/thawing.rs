@@ -6,6 +6,7 @@ use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict, PyInt, PyList, PyString, PyTuple};
 
 use super::{deeper, ValueTable, DICT, FLAT, FROZENSET, LIST, OBJECT, SET, TUPLE};
+use crate::sorting::Sorting;
 
 impl ValueTable {
     /// Returns the value of `number`. It shares only constants with other values.
@@ -104,7 +105,7 @@ impl ValueTable {
             keyed.push((self.constants.text(&element, make)?, element));
         }
         // Python compares text by code point, and so do the bytes of UTF-8.
-        keyed.sort_by(|one, other| one.0.cmp(&other.0));
+        keyed.order_by(|one, other| one.0.cmp(&other.0));
         Ok(PyList::new(py, keyed.into_iter().map(|(_, element)| element))?.into_any())
     }
 }
