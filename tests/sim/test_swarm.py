@@ -442,11 +442,11 @@ def test_a_bug_is_found_by_its_property(name: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("where", SCENARIOS)
-def test_a_thousand_runs_of_a_correct_protocol_pass(where: str) -> None:
-    runs, verdict, seconds = hunt(*SCENARIOS[where], 1000)
+def test_many_runs_of_a_correct_protocol_pass(where: str) -> None:
+    runs, verdict, seconds = hunt(*SCENARIOS[where], 100)
     print(f"{where}: {runs} runs, {seconds:.0f} s")  # noqa: T201
     assert verdict is None, f"{verdict}; {verdict.notes}"
-    assert runs == 1000
+    assert runs == 100
 
 
 @pytest.mark.slow

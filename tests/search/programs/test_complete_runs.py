@@ -1,6 +1,7 @@
 """Complete random runs find deep bugs, and take only steps that the state search has."""
 
 import asyncio
+import os
 import random
 import threading
 import time
@@ -309,6 +310,8 @@ def test_the_runs_do_not_depend_on_where_they_are_made(place, monkeypatch):
     monkeypatch.setattr(CompleteRuns, "_take", note_place)
     monkeypatch.setattr(complete_runs, "_WORTHWHILE_SECONDS", 1e-9)
     if place == "workers":
+        # An earlier test may have left a thread, and a new interpreter would lack these patches.
+        monkeypatch.setattr("happysim.cluster.forked_workers.can_fork", lambda: hasattr(os, "fork"))
         assert series(workers=2) == here
     else:
         spawning = ProcessPoolExecutor(2, get_context("spawn"))

@@ -348,9 +348,9 @@ def test_a_shorter_schedule_that_the_search_finds_is_reported_too() -> None:
 
 
 SEEDS = """
-from tests.search.shrinking.test_shrink import Kind, long_ones, never, shrink, thinned
+from tests.search.shrinking.test_shrink import Kind, long_ones, never, shrink, sized
 
-for prop in thinned([never(Kind.DELIVER), never(Kind.HEAL), never(Kind.CRASH)], 3):
+for prop in [never(Kind.DELIVER), never(Kind.HEAL), never(Kind.CRASH)][:: sized(3, 1)]:
     (broken,) = long_ones(prop)
     small = shrink(broken, prove_worlds=200)
     print(len(broken.schedule), small.shortest, *small.schedule, sep="; ")

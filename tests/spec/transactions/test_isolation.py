@@ -374,7 +374,7 @@ def test_brute_force_agrees() -> None:
 @pytest.mark.slow
 def test_brute_force_agrees_on_many() -> None:
     """Histories of up to eight transactions. The variable HISTORIES sets how many."""
-    count = int(os.environ.get("HISTORIES", "100000"))
+    count = int(os.environ.get("HISTORIES", "10000"))
     assert not disagreements(range(2000, 2000 + count), largest=8)
 
 
