@@ -46,10 +46,12 @@ SERVERS = {"servers.md": Redis, "postgres.md": Postgres}
 # Turns off progress output, because it depends on the speed of the machine.
 PATIENT_PYTEST = """
 import math, sys, pytest
-from happysim.front import pytest_plugin
-from happysim.front.reporting import progress, search_listener
-search_listener.PATIENCE = progress._FIRST_SECONDS = pytest_plugin._LONG = math.inf
-sys.exit(pytest.main([*sys.argv[1:], "-Wignore::pytest.PytestAssertRewriteWarning"]))
+class Patient:
+    def pytest_configure(self):
+        from happysim.front import pytest_plugin
+        from happysim.front.reporting import progress, search_listener
+        search_listener.PATIENCE = progress._FIRST_SECONDS = pytest_plugin._LONG = math.inf
+sys.exit(pytest.main(plugins=[Patient()]))
 """
 
 ENVIRONMENT = os.environ | {"COLUMNS": "100", "NO_COLOR": "1", "PYTHONDONTWRITEBYTECODE": "1"}

@@ -44,12 +44,15 @@ _Group = tuple[Scenario, list[Property]]
 class PropertyTest(Protocol):
     """The interface of a pytest item that checks a property."""
 
-    nodeid: str
     prop: Property
     arguments: dict[str, Any]
     variant: frozenset[str]
     path: Path
     fixturenames: list[str]
+
+    @property
+    def nodeid(self) -> str:
+        """The id of the test."""
 
     def iter_markers(self, name: str) -> Iterator[pytest.Mark]:
         """Yield the item's marks that are called `name`, as `pytest.Item` does."""

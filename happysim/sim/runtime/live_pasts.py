@@ -67,7 +67,8 @@ class LivePasts:
     def _announce(self, slot: int, sent_in: Announced) -> tuple[Frozen, ...]:
         world, fields = self._world, self._fields[slot]
         # A copy lacks only fields that no past would read from it.
-        final, states = fields.live.values | fields.restore(sent_in.last), []
+        final = fields.live.values | fields.restore(sent_in.last)
+        states: list[dict[str, Any]] = []
         for copies, message in sent_in.states:
             then, sent = fields.restore(copies), freeze(message)
             kept = (n for n in then if not carries(sent, freeze(then[n]), freeze(final[n])))

@@ -110,7 +110,7 @@ class PastUpdater:
     ) -> Frozen:
         if not past.covers(self._kind(slot, crashed)):
             return value
-        states = []
+        states: list[tuple[Frozen, ...]] = []
         for fields, message in sent_in.states:
             pairs = zip(fields, sent_in.last, strict=True)
             states += fields, tuple(b if a != b and carries(message, a, b) else a for a, b in pairs)

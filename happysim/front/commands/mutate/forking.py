@@ -76,6 +76,7 @@ def run_forked(jobs: Iterator[Job], processes: int) -> Generator[JobResult, None
 
 
 def _work(sending: Any, job: Job) -> None:
+    sys.dont_write_bytecode = True  # The user's folder stays as it is.
     limit = int(job.seconds) + 1
     resource.setrlimit(resource.RLIMIT_CPU, (limit, limit + 2))
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
