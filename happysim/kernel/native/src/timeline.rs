@@ -1,11 +1,11 @@
 //! The pending events of programs with their clock zone: `PlainTimeline` of
 //! `happysim/programs/schedulers/timeline.py`, which specifies it and documents the methods.
 
+use crate::sorting::Sorting;
 use pyo3::exceptions::PyIndexError;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyString, PyTuple};
 use pyo3::{PyTraverseError, PyVisit};
-use crate::sorting::Sorting;
 
 /// The positions of the fields of an `Event`.
 const ORDER: usize = 0;

@@ -13,8 +13,8 @@ use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyDict, PyList, PyTuple};
 
 use super::interner::{put, Interner, Varints};
-use cache::Cache;
 use crate::sorting::Sorting;
+use cache::Cache;
 
 const DEPTH_MAX: u32 = 150;
 /// An odd number is a small integer, and an even one is twice an index of `ValueTable::stored`.
