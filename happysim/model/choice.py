@@ -25,8 +25,8 @@ def budget_text(name: str, budget: float) -> str:
 class Kind(enum.StrEnum):
     """The type of a `Choice`. Its value is the first word of the choice's text.
 
-    `PAUSE`, `RESUME`, `SLOW`, `CUT`, `MEND`, `CLOG`, `RELEASE`, `LINK`, `CLOCK` and `DISK` occur
-    only in simulations. An untimed replay skips them.
+    `PAUSE`, `RESUME`, `SLOW`, `CLOG`, `RELEASE`, `LINK`, `CLOCK` and `DISK` occur only in
+    simulations. An untimed replay skips them, and a simulation's `CUT` and `MEND` too.
     """
 
     DELIVER = "deliver"
@@ -42,8 +42,8 @@ class Kind(enum.StrEnum):
     HEAL = "heal"
     FILL = "fill"
     FREE = "free"
-    # These occur only in simulations. A search does not need them: it delays a step by not choosing
-    # it, and loses a message by never delivering it.
+    # Simulations record these. A search needs only `CUT` and `MEND`: it delays a step by not
+    # choosing it, and loses a message by never delivering it.
     PAUSE = "pause"
     RESUME = "resume"
     SLOW = "slow"
@@ -57,7 +57,7 @@ class Kind(enum.StrEnum):
 
     @property
     def is_timed(self) -> bool:
-        """True if this kind occurs only in simulations."""
+        """True if an untimed replay skips this kind in a simulated run; see `Choice.is_timed`."""
         return self in _TIMED
 
     @property
@@ -85,6 +85,8 @@ BUDGETS = {
     "fills": Kind.FILL,
     "frees": Kind.FREE,
     "partial_sends": Kind.CRASH,
+    "cuts": Kind.CUT,
+    "mends": Kind.MEND,
 }
 BUDGET_OF = {kind: name for name, kind in reversed(BUDGETS.items())}
 # Each disk fault, with the budget of the crash or restart during which it is injected.
@@ -94,7 +96,12 @@ DISK_BUDGETS = {
     if name not in (BUDGET_OF[kind], "partial_sends")
 }
 # Budgets that a world's text lists by name, if it has any of them.
-NAMED_BUDGETS = frozenset({*DISK_BUDGETS, "fills", "frees", "partial_sends"})
+NAMED_BUDGETS = frozenset({*DISK_BUDGETS, "fills", "frees", "partial_sends", "cuts", "mends"})
+# The faults of one direction of a link, and all faults of the network that a search injects.
+OF_CUTS = frozenset({Kind.CUT, Kind.MEND})
+OF_NETWORK = OF_CUTS | {Kind.PARTITION, Kind.HEAL}
+# The kinds that end a fault.
+REPAIRS = frozenset({Kind.RESTART, Kind.HEAL, Kind.MEND, Kind.FREE})
 # The kinds that are about a message between two processes.
 OF_MESSAGES = frozenset({Kind.DELIVER, Kind.DROP, Kind.DUPLICATE})
 # Kinds in which a node runs a handler.
@@ -103,6 +110,7 @@ _TIMED_AT_A_PROCESS = frozenset({Kind.PAUSE, Kind.RESUME, Kind.SLOW, Kind.CLOCK,
 _FAULTS_OF_PROCESSES = frozenset({Kind.CRASH, Kind.RESTART, Kind.FILL, Kind.FREE})
 _OF_PROCESSES = _TIMED_AT_A_PROCESS | _FAULTS_OF_PROCESSES | {Kind.FIRE, Kind.ACT, Kind.START}
 _TIMED = _TIMED_AT_A_PROCESS | {Kind.CUT, Kind.MEND, Kind.CLOG, Kind.RELEASE, Kind.LINK}
+_LINK = re.compile(r"([^ |]+) -> ([^ |]+)")
 _KINDS = {kind.value: kind for kind in Kind}
 # Patterns for the suffixes of a choice's text. They skip string literals, which may hold anything.
 _QUOTED = r"'(?:[^'\\]|\\.)*'|\"(?:[^\"\\]|\\.)*\""
@@ -132,6 +140,7 @@ class Choice:
         crash n1, crash n1 losing 1               a node crashes, losing unsynced writes
         restart n1                                a node restarts
         partition n1 | n2 n3, heal                the network splits, or heals
+        cut n1 -> n2, mend n1 -> n2               a link fails in one direction, or heals
         act n1 move crashing at sync 2 losing 1   a node crashes inside a handler
         act n1 ask crashing at return without send 2    a partial broadcast
 
@@ -141,7 +150,7 @@ class Choice:
         kind: The type of the transition.
         node: The process that takes the step.
         source: The sender, if the step concerns a message.
-        what: The message, timer, action or partition, as text.
+        what: The message, timer, action, partition or link, as text.
         choosing: The results of the handler's `Host.choose` calls, as text.
         reading: The handler's clock readings in a simulation, in nanoseconds, as text.
         at: The virtual time of the step in a simulation, in nanoseconds. Ignored by `==`.
@@ -183,9 +192,23 @@ class Choice:
         return made if str(made) == text else None
 
     @property
+    def link(self) -> tuple[str, str] | None:
+        """The sender and the receiver, if this choice cuts or mends one direction of one link."""
+        match = _LINK.fullmatch(self.what) if self.kind in OF_CUTS else None
+        return None if match is None else (match[1], match[2])
+
+    @property
+    def is_timed(self) -> bool:
+        """True if only a simulation can take this step, so that an untimed replay skips it.
+
+        A cut or a mend with a time is such a step: it drops messages, and uses no budget.
+        """
+        return self.kind in _TIMED and (self.at is not None or self.link is None)
+
+    @property
     def is_fault(self) -> bool:
         """True if this choice uses a budget of `Faults`."""
-        return self.kind.is_fault or bool(self.crashing)
+        return (self.kind.is_fault and not self.is_timed) or bool(self.crashing)
 
     @property
     def is_crash(self) -> bool:
@@ -195,7 +218,7 @@ class Choice:
     @cached_property
     def budgets(self) -> tuple[str, ...]:
         """The names of the `Faults` budgets that this choice uses."""
-        paid = [BUDGET_OF.get(self.kind, "")]
+        paid = [] if self.is_timed else [BUDGET_OF.get(self.kind, "")]
         if self.kind in (Kind.CRASH, Kind.RESTART):
             paid.append(budget_of(self.what))
         if point := CrashPoint.parse(self.crashing):
@@ -251,9 +274,9 @@ class Faults:
     integer or `unlimited`, and is 0 unless stated otherwise. The remaining budgets are part of the
     state.
 
-    On an unordered network, a lost message looks like one that has not arrived yet. So `drops` and
-    `partitions` expose no new safety violations there. They matter for `quiescent` and liveness
-    properties, on ordered networks, and in random runs.
+    On an unordered network, a lost message looks like one that has not arrived yet. So `drops`,
+    `partitions` and `cuts` expose no new safety violations there. They matter for `quiescent` and
+    liveness properties, on ordered networks, and in random runs.
 
     A node can crash between handlers, and inside a handler at each `Host.sync`. A disk holds one
     record per durable field, or per element if the field is a list. `tears`, `lies` and
@@ -305,6 +328,11 @@ class Faults:
         droppable: The names of the nodes, programs and scripts between which `drops` can lose a
             message. Both its sender and its receiver must be listed. The default is all of them.
             A simulation loses messages as its links say, and ignores this like the budgets.
+        cuts: Asymmetric link failures. Each holds back the messages from one node to another, as a
+            partition does, and leaves the other direction working. Several make a node deaf or
+            mute, or form a partial partition. Client scripts are never cut off, and a world with
+            programs cannot have cuts.
+        mends: Cuts that heal. The default is `cuts`.
 
     Raises:
         ScenarioError: If a budget is invalid, or lacks the crashes or restarts that it needs.
@@ -335,6 +363,8 @@ class Faults:
     pauses: float = 0
     pause_max: float | None = None
     droppable: tuple[str, ...] = ()
+    cuts: float = 0
+    mends: float | None = None
 
     def __post_init__(self) -> None:
         for name in ("crashes", "fills", "pauses"):
@@ -344,6 +374,8 @@ class Faults:
             object.__setattr__(self, "restarts", self.crashes + self.fills)
         if self.heals is None:
             object.__setattr__(self, "heals", self.partitions)
+        if self.mends is None:
+            object.__setattr__(self, "mends", self.cuts)
         if self.frees is None:
             object.__setattr__(self, "frees", self.fills)
         for name in (*BUDGETS, "down_max"):
@@ -387,6 +419,11 @@ class Faults:
     def budgets(self) -> tuple[float, ...]:
         """For the engine: the budgets, in the order of `BUDGETS`."""
         return tuple(getattr(self, name) for name in BUDGETS)
+
+    @property
+    def blocks_links(self) -> bool:
+        """For the engine: true if a partition or a cut can hold messages back."""
+        return bool(self.partitions or self.cuts)
 
     @property
     def tracks_writes(self) -> bool:

@@ -135,7 +135,7 @@ class Exhaustive(CheckedSearch):
         bounds = self.bounds
         return Plan(
             depth_first,
-            bool(self.tables.faults.partitions),
+            self.tables.faults.blocks_links,
             self.history,
             bounds.max_depth,
             bounds.max_worlds,

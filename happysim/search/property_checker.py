@@ -94,9 +94,10 @@ class PropertyChecker:
         self.judges_quiescence |= bool(tables.joint)
         # A kernel does not see that a step of one program changes the local states of the others.
         self._local = 0 if tables.joint else LOCAL
-        # Nor does it see that a world is terminal if a permanent partition blocks its steps.
+        # Nor does it see that a world is terminal if a permanent partition or cut blocks it.
         faults = tables.faults
-        self._may_stay_cut = bool(self._deadlock_checks) and faults.partitions > (faults.heals or 0)
+        may_stay = faults.partitions > (faults.heals or 0) or faults.cuts > (faults.mends or 0)
+        self._may_stay_cut = bool(self._deadlock_checks) and may_stay
         self.judges_bounds = within is not None
         self.quiescent_worlds = 0
         # The number of states in which nothing can happen, but a client awaits a response.
@@ -210,7 +211,7 @@ class PropertyChecker:
             self._check_reads(self._deadlock_checks[0][0].name, ())
             self._read.append(((0, "all"),))
             result = result & ~LOCAL | (
-                self._check_deadlocks(index, world) if world.partition else 0
+                self._check_deadlocks(index, world) if world.partition or world.cut_links else 0
             )
         return result
 

@@ -13,7 +13,7 @@ from happysim.model.disk import budget_of
 from happysim.search.run_checker import RunChecker, checker_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
-from happysim.worlds.step_lookup import find, not_enabled
+from happysim.worlds.step_lookup import find, is_skipped, not_enabled
 from happysim.worlds.tables.rows import Move, is_ignored
 from happysim.worlds.timed_world import at_time
 from happysim.worlds.world import World
@@ -98,7 +98,7 @@ def follow(  # noqa: C901 - one choice after the other, with all that may become
         if wrong is not None:
             break
         parsed = wanted if isinstance(wanted, Choice) else Choice.parse(wanted)
-        if parsed is not None and parsed.kind.is_timed:
+        if parsed is not None and is_skipped(parsed, world):
             taken.append(parsed)
             worlds.append(world)
             continue

@@ -11,7 +11,7 @@ from typing import Any
 from happysim.content.names import Name, keep_names
 from happysim.errors import ScenarioError
 from happysim.model.adopting_nodes import prepare_node
-from happysim.model.choice import Faults
+from happysim.model.choice import Faults, budget_text
 from happysim.model.network import Delivery, causal, is_delivery, unordered
 from happysim.model.node import ONE_NODE, SEARCHED, Node
 from happysim.model.script import Script
@@ -64,6 +64,11 @@ def tables_of(
     if joins := [
         join for each in processes if (join := getattr(type(each), "happysim_join", None))
     ]:
+        if faults.cuts:
+            raise ScenarioError(
+                f"{budget_text('cuts', faults.cuts)}: a world with programs cannot have links that "
+                "fail in one direction; use partitions=, or simulate Partition(..., one_way=True)"
+            )
         processes, faults = joins[0](processes, faults, _allowed(allows), form)
     sets = _symmetric_sets(symmetric, processes)
     if joins and form != ONE_NODE:

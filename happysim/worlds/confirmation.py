@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable
 
 from happysim.errors import NotReproduced
 from happysim.model.choice import OF_HANDLERS, Choice
-from happysim.worlds.step_lookup import find, find_uncached, run_again
+from happysim.worlds.step_lookup import find, find_uncached, is_skipped, run_again
 from happysim.worlds.world import World
 
 
@@ -27,7 +27,7 @@ def confirm(
         return
     before = world
     with world.tables.using_up(True), world.tables.programs.confirming():
-        for choice in (each for each in schedule if not each.kind.is_timed):
+        for choice in [each for each in schedule if not is_skipped(each, world)]:
             found = find_uncached(world, choice)
             if found is None:
                 raise NotReproduced.of("its property")
@@ -41,7 +41,7 @@ def _confirm_externals(world: World, schedule: Iterable[Choice]) -> None:
     controls = world.tables.externals
     exchanges: dict[int, list[object]] = {slot: [] for slot in controls}
     with world.tables.using_up(True):
-        for wanted in (each for each in schedule if not each.kind.is_timed):
+        for wanted in [each for each in schedule if not is_skipped(each, world)]:
             found = find(world, wanted)
             if found is None:
                 raise NotReproduced.of("its property")

@@ -12,7 +12,7 @@ from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 from happysim.errors import NoClock, ScheduleError
-from happysim.model.choice import Choice, Kind
+from happysim.model.choice import OF_NETWORK, Choice, Kind
 from happysim.model.host import FULL
 from happysim.model.network import Inbox
 from happysim.model.program_node import is_searched_program
@@ -44,6 +44,14 @@ def find(world: World, choice: Choice | str) -> tuple[Choice, int, Move | int] |
         # It may hold a sampled value, or the first picks of several programs.
         return find_uncached(world, wanted)
     return found
+
+
+def is_skipped(choice: Choice, world: World) -> bool:
+    """Return whether an untimed replay in `world` skips `choice`, as a step of a simulation.
+
+    If the scenario allows no cuts, a cut is a simulation's even if its time was removed.
+    """
+    return choice.is_timed or (choice.kind.is_timed and not world.tables.faults.cuts)
 
 
 def find_uncached(world: World, wanted: Choice) -> tuple[Choice, int, Move | int] | None:
@@ -101,7 +109,7 @@ def _find_listed(world: World, wanted: Choice) -> tuple[Choice, int, Move | int]
                     return move.choice, slot, move
             if wanted.node:
                 return None
-    if wanted.kind in (Kind.PARTITION, Kind.HEAL):
+    if wanted.kind in OF_NETWORK:
         faults = tables.fault_budgets.network_faults(world.ledger)
         return next(((each, -1, after) for after, each in faults if str(each) == text), None)
     slot = tables.slot_of.get(wanted.node, -1)
@@ -137,7 +145,7 @@ def not_enabled(choice: Choice | str, world: World) -> str:
     Raises `ProtocolError` if the choice is disabled only because its handler reads a clock.
     """
     wanted = choice if isinstance(choice, Choice) else Choice.parse(choice)
-    if wanted is not None and wanted.kind.is_timed:
+    if wanted is not None and is_skipped(wanted, world):
         return (
             f"{choice}: this step exists only in a simulation; check(prop, "
             "by=replay(run.schedule)) replays a simulated run and skips such steps"

@@ -14,7 +14,8 @@ These rules are the semantics that searching, simulation, shrinking and diagrams
 5. A crash erases the timers and the fields that are not durable. Messages to a node that is down
    wait for it, but on an ordered network a crash breaks the node's links and empties them. A
    restart runs `on_start` again.
-6. A partition keeps nodes on its two sides from receiving from each other until it heals.
+6. A partition keeps nodes on its two sides from receiving from each other until it heals. A cut
+   does the same to one direction of one link until it is mended.
 7. Nothing is random and nothing takes time: a run is its list of choices, its schedule.
 
 A world consists of the nodes' states, the messages in flight, the remaining fault budgets and the
@@ -30,7 +31,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, overload
 from happysim.content.describe import digest
 from happysim.content.freeze import Frozen
 from happysim.errors import HandlerRaised, NoClock, ScenarioError, ScheduleError
-from happysim.model.choice import BUDGETS, Choice, Faults, Kind
+from happysim.model.choice import BUDGETS, OF_CUTS, Choice, Faults, Kind
 from happysim.model.network import Delivery
 from happysim.model.node import Node
 from happysim.model.program_node import ProgramNode, members_of
@@ -56,8 +57,8 @@ class World(WorldParts, NodesByName):
     """An immutable global state of a protocol. Create the initial state with `World.of`.
 
     A state consists of the fields and timers of the nodes, the messages in flight, the nodes that
-    are down, the partition, the remaining fault budgets and the clients' history. Worlds are
-    compared by value.
+    are down, the partition, the cut links, the remaining fault budgets and the clients' history.
+    Worlds are compared by value.
 
     `world[name]` returns a read-only `NodeView`, and `name in world` tests whether there is such a
     node or program. A world is not iterable and has no length: use `nodes`. To step through a
@@ -215,8 +216,8 @@ class World(WorldParts, NodesByName):
     def enabled(self) -> Iterator[tuple[Choice, int, Move | int]]:
         """For the engine: yield each enabled choice, the index of its process, and its `Move`.
 
-        A partition or a heal has the index -1, and the number of the next fault state in place of a
-        move.
+        A partition, heal, cut or mend has the index -1, and the number of the next fault state in
+        place of a move.
         """
         self._read_all()
         tables = self.tables
@@ -364,10 +365,26 @@ class World(WorldParts, NodesByName):
 
     @property
     def faults_left(self) -> dict[str, float]:
-        """The remaining fault budgets, keyed by their names in `Faults`."""
+        """The remaining fault budgets, keyed by their names in `Faults`.
+
+        `cuts` and `mends` are listed only if the scenario allows cuts.
+        """
         fault_state: FaultState = self._read(("ledger",))
-        left = dict(zip(BUDGETS, fault_state.budgets, strict=True))
+        left = {
+            name: budget
+            for (name, kind), budget in zip(BUDGETS.items(), fault_state.budgets, strict=True)
+            if kind not in OF_CUTS or self.tables.faults.cuts
+        }
         return left | self._of_programs()[0]
+
+    @property
+    def cut_links(self) -> frozenset[tuple[str, str]]:
+        """The (sender, receiver) of each link that a `cut` step has cut and no `mend` has healed.
+
+        A simulation's partitions are such steps. For those of a search, see `partition`.
+        """
+        fault_state: FaultState = self._read(("ledger",))
+        return frozenset(self.tables.fault_budgets.named_links(fault_state.links))
 
     @property
     def partition(self) -> str | None:
@@ -398,7 +415,7 @@ class World(WorldParts, NodesByName):
         """True if only faults are enabled and no client script is waiting for a response.
 
         Messages whose delivery would change nothing may still be in flight, and so may messages to
-        a node that is down. A message that a partition holds back prevents quiescence.
+        a node that is down. A message that a partition or a cut holds back prevents quiescence.
         """
         self._read_all()
         try:
@@ -417,7 +434,8 @@ class World(WorldParts, NodesByName):
         """For the engine: True if only new faults can happen, whether or not a client waits."""
         try:
             return not any(
-                choice.kind in (Kind.RESTART, Kind.HEAL) or not getattr(move, "cost", True)
+                choice.kind in (Kind.RESTART, Kind.HEAL, Kind.MEND)
+                or not getattr(move, "cost", True)
                 for choice, _, move in self.enabled()
             )
         except NoClock:

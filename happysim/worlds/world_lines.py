@@ -45,6 +45,8 @@ def lines_of(tables: Tables, cell_numbers: Sequence[int], fault_state_number: in
     found.append(f"faults left: {_budgets_text(tables.faults.budgets, fault_state.budgets)}")
     if fault_state.cut:
         found.append(f"partition: {tables.fault_budgets.cut_text(fault_state.cut)}")
+    if fault_state.links:
+        found.append(f"cut links: {_links_text(tables, fault_state)}")
     return found
 
 
@@ -66,6 +68,12 @@ def facts_of(
     yield Fact(None, FAULTS_LEFT, _budgets_text(tables.faults.budgets, fault_state.budgets))
     if fault_state.cut:
         yield Fact(None, "partition", tables.fault_budgets.cut_text(fault_state.cut))
+    if fault_state.links:
+        yield Fact(None, "cut links", _links_text(tables, fault_state))
+
+
+def _links_text(tables: Tables, fault_state: FaultState) -> str:
+    return ", ".join(map(" -> ".join, tables.fault_budgets.named_links(fault_state.links)))
 
 
 def _budgets_text(declared: Sequence[float], left: Sequence[float]) -> str:

@@ -148,7 +148,7 @@ class NativeExplorer:
             graph,
             space.labels,
             tables,
-            (len(tables.names), bool(tables.faults.partitions), space.history),
+            (len(tables.names), tables.faults.blocks_links, space.history),
             [_Predicate(space, each) for each in questions],
             space.ends_when_good,
         )

@@ -17,7 +17,7 @@ from happysim.worlds.world import World
 def can_pile_up(tables: Tables) -> bool:
     """Return whether the faults of `tables` let undeliverable copies of a message accumulate."""
     faults = tables.faults
-    is_cut = faults.crashes or faults.fills or faults.partitions
+    is_cut = faults.crashes or faults.fills or faults.blocks_links
     return bool(is_cut) and tables.network.kind != "duplicating"
 
 

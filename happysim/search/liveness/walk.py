@@ -13,7 +13,7 @@ from collections.abc import Hashable, Iterable
 from typing import NamedTuple
 
 from happysim.content.prng import Random
-from happysim.model.choice import Choice, Kind
+from happysim.model.choice import REPAIRS, Choice, Kind
 from happysim.search.liveness.graph import ASKED, HELD, HOT, OWED, FairnessObligations
 from happysim.search.liveness.product_space import Offer, ProductSpace, State
 
@@ -26,8 +26,6 @@ _FAIR_EVERY = 16
 
 # A run is abandoned after it returns to a good state this often with no bad state in between.
 _RETURNS = 4
-
-_REPAIRS = (Kind.RESTART, Kind.HEAL, Kind.FREE)
 
 
 class Lasso(NamedTuple):
@@ -292,7 +290,7 @@ class Walk:
                 continue
             if offer.is_held:
                 parts.append(f"`{offer.choice}` is patient, and messages never stop arriving")
-            elif offer.choice.kind in _REPAIRS and not offer.choice.crashing:
+            elif offer.choice.kind in REPAIRS and not offer.choice.crashing:
                 word = offer.choice.kind.value
                 parts.append(f"no {word} has to happen, unless fair=weakly_fair({word!r})")
         return "; ".join(dict.fromkeys(parts))

@@ -134,7 +134,7 @@ class RandomRuns:
             [world.numbers for world in worlds],
             checker,
             note_places,
-            bool(checker.tables.faults.partitions),
+            checker.tables.faults.blocks_links,
             search.history,
             seed_words(self.seed),
             search.bounds.max_worlds,

@@ -32,6 +32,7 @@ from happysim.search.shrinking.local_search import LocalSearch
 from happysim.search.shrinking.shortest import measure
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.verdict import Broken
+from happysim.worlds.step_lookup import is_skipped
 from happysim.worlds.world import World
 
 # Up to this length, choices that are no longer enabled are skipped instead of replaced.
@@ -111,7 +112,7 @@ class DeltaDebugger:
         is_simulated = broken.of.scenario.loose
         self.within = broken.within or (None if is_simulated else broken.of.scenario.bounds.within)
         # Deleting a choice invalidates the timestamps of a simulation.
-        untimed = [replace(each, at=None) for each in broken.schedule if not each.kind.is_timed]
+        untimed = [replace(e, at=None) for e in broken.schedule if not is_skipped(e, self.world)]
         # Snapshots of the monitor along the best run, by the number of steps.
         self.snapshots: dict[int, Any] = {}
         monitor = self.monitor_from(0)

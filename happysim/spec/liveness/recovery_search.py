@@ -8,14 +8,13 @@ from heapq import heappop, heappush
 from itertools import cycle
 from weakref import WeakKeyDictionary
 
-from happysim.model.choice import Choice, Kind
+from happysim.model.choice import REPAIRS, Choice, Kind
 from happysim.spec.property import Property, PropertyError
 from happysim.worlds.tables.rows import FAIL, Move
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 _Numbers = tuple[int, ...]
-_REPAIRS = (Kind.RESTART, Kind.HEAL, Kind.FREE)
 
 
 class RecoverySearch:
@@ -98,4 +97,6 @@ def _is_fault_free(choice: Choice, move: Move | int) -> bool:
     # A node that has failed has to crash before it can restart.
     if not choice.is_fault or (isinstance(move, Move) and move.cost == FAIL):
         return True
-    return choice.kind in _REPAIRS and not (choice.what or choice.crashing)
+    return choice.kind is Kind.MEND or (
+        choice.kind in REPAIRS and not (choice.what or choice.crashing)
+    )

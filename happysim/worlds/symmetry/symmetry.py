@@ -259,13 +259,14 @@ class Symmetry:
     def ledger(self, swap: int, fault_state: int) -> int:
         """Return the number of `fault_state` after exchanging the processes `swaps[swap]`.
 
-        Only its partition changes. Raises `ScenarioError` if the new partition is not declared.
+        Its partition and cuts change. Raises `ScenarioError` if the new partition is not declared.
         """
         known = self._known[swap].get(("ledger", fault_state))
         if known is None:
             value: FaultState = self.tables.fault_budgets.values[fault_state]
             side = frozenset(self.slot(swap, slot) for slot in value.cut)
-            image = value._replace(cut=self.tables.fault_budgets.side_like(side))
+            links = frozenset((self.slot(swap, a), self.slot(swap, b)) for a, b in value.links)
+            image = value._replace(cut=self.tables.fault_budgets.side_like(side), links=links)
             known = self.tables.fault_budgets.number(image)
             self._known[swap]["ledger", fault_state] = known
         return known

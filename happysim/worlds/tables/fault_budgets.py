@@ -1,20 +1,18 @@
-"""The fault state of a world: its remaining fault budgets, nodes down, and partition."""
+"""The fault state of a world: its remaining fault budgets, nodes down, partition and cuts."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from itertools import combinations
+from collections.abc import Iterator, Sequence
+from itertools import combinations, permutations
 
 from happysim.errors import ScenarioError
-from happysim.model.choice import BUDGETS, Choice, Faults, Kind
+from happysim.model.choice import BUDGETS, OF_NETWORK, Choice, Faults, Kind
 from happysim.step.process import NodeProcess, Process
 from happysim.worlds.tables.rows import (
     CRASHES,
     FAIL,
-    HEAL,
     IGNORED,
     PAID,
-    PARTITION,
     RESTARTS,
     FaultState,
     Numbering,
@@ -22,7 +20,7 @@ from happysim.worlds.tables.rows import (
 
 
 class FaultBudgets(Numbering):
-    """Numbers the fault states (budgets left, nodes down, partition), and computes their changes.
+    """Numbers the fault states (budgets left, nodes down, network), and computes their changes.
 
     In fault state 0, no budget has been used.
     """
@@ -36,6 +34,9 @@ class FaultBudgets(Numbering):
         self.splits = self._sides()
         self.paid: dict[tuple[int, int], int] = {}
         self.known_moves: dict[int, tuple[int, ...]] = {}
+        self._network_faults: dict[int, list[tuple[int, Choice]]] = {}
+        # The budgets of those faults. An unlimited budget does not show that it was used.
+        self._offered: set[str] = set()
 
     def pay(self, fault_state: int, cost: int) -> int:
         """Return the number of the fault state after a fault, or -1 if its budget is used up.
@@ -62,32 +63,42 @@ class FaultBudgets(Numbering):
     def was_paid(self, budget: int) -> bool:
         """Return whether a fault with index `budget` in `Faults.budgets` was ever injected."""
         name = list(BUDGETS)[budget]
+        if BUDGETS[name] in OF_NETWORK:
+            left = {each.budgets[budget] for each in self.values}
+            if left != {self.faults.budgets[budget]} or name in self._offered:
+                return True
         return any(
             name in PAID.get(cost, ()) and after >= 0 for (_, cost), after in self.paid.items()
-        ) or (
-            budget + 1 in (PARTITION, HEAL)
-            and any(
-                fault_state.budgets[budget] != self.faults.budgets[budget]
-                for fault_state in self.values
-            )
         )
 
     def network_faults(self, fault_state: int) -> list[tuple[int, Choice]]:
-        """Return the enabled partitions and heals, each as (next fault state, choice)."""
-        value: FaultState = self.values[fault_state]
-        made = []
-        if value.budgets[PARTITION - 1] and not value.cut:
+        """Return each enabled partition, heal, cut and mend as (next fault state, choice)."""
+        known = self._network_faults.get(fault_state)
+        if known is None:
+            known = []
+            for after, choice in self._changes(self.values[fault_state]):
+                left = zip(BUDGETS, after.budgets, strict=True)
+                budgets = tuple(budget - (name in choice.budgets) for name, budget in left)
+                if min(budgets) >= 0:
+                    self._offered.update(choice.budgets)
+                    known.append((self.number(after._replace(budgets=budgets)), choice))
+            self._network_faults[fault_state] = known
+        return known
+
+    def _changes(self, value: FaultState) -> Iterator[tuple[FaultState, Choice]]:
+        """Yield each way in which the network of `value` can change, whatever the budgets."""
+        if value.cut:
+            yield value._replace(cut=frozenset()), Choice(Kind.HEAL)
+        else:
             for side in self.splits:
-                after = FaultState(_less(value.budgets, PARTITION), value.down, side)
-                choice = Choice(Kind.PARTITION, what=self.cut_text(side))
-                made.append((self.number(after), choice))
-        if value.budgets[HEAL - 1] and value.cut:
-            after = FaultState(_less(value.budgets, HEAL), value.down)
-            made.append((self.number(after), Choice(Kind.HEAL)))
-        return made
+                yield value._replace(cut=side), Choice(Kind.PARTITION, what=self.cut_text(side))
+        for link in permutations(self._nodes, 2) if self.faults.cuts else ():
+            kind = Kind.MEND if link in value.links else Kind.CUT
+            text = " -> ".join(self.names[slot] for slot in link)
+            yield value._replace(links=value.links ^ {link}), Choice(kind, what=text)
 
     def moves(self, fault_state: int) -> tuple[int, ...]:
-        """Return the fault states that a partition or a heal leads to from `fault_state`."""
+        """Return the fault states that the `network_faults` lead to from `fault_state`."""
         known = self.known_moves.get(fault_state)
         if known is None:
             known = tuple(after for after, _ in self.network_faults(fault_state))
@@ -103,9 +114,15 @@ class FaultBudgets(Numbering):
         here = tuple(self.names[slot] for slot in self._nodes if slot in side)
         return here, tuple(self.names[slot] for slot in self._nodes if slot not in side)
 
+    def named_links(self, links: frozenset[tuple[int, int]]) -> tuple[tuple[str, str], ...]:
+        """Return the names of the sender and the receiver of each of `links`, in order of slots."""
+        return tuple((self.names[source], self.names[target]) for source, target in sorted(links))
+
     def blocked(self, fault_state: int, source: int, target: int) -> bool:
-        """Return whether a partition blocks messages from `source` to `target`."""
-        cut = self.values[fault_state].cut
+        """Return whether a partition or a cut blocks messages from `source` to `target`."""
+        _, _, cut, links = self.values[fault_state]
+        if links and (source, target) in links:
+            return True
         if not cut or source not in self._nodes or target not in self._nodes:
             return False
         return (source in cut) != (target in cut)
@@ -153,7 +170,3 @@ class FaultBudgets(Numbering):
             where = "is empty" if not side else "leaves no node on the other side"
             raise ScenarioError(f"Faults(splits=...): the side {names!r} {where}")
         return side
-
-
-def _less(budgets: tuple[float, ...], cost: int) -> tuple[float, ...]:
-    return tuple(budget - (at == cost - 1) for at, budget in enumerate(budgets))

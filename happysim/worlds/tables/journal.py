@@ -131,6 +131,7 @@ def fault_states_as_data(tables: Tables) -> dict[str, Any]:
     ]
     return {
         "values": values,
+        "links": [sorted(value.links) for value in fault_budgets.values],
         "paid": [[*key, after] for key, after in fault_budgets.paid.items()],
         "moves": list(fault_budgets.known_moves.items()),
     }
@@ -143,7 +144,8 @@ def fault_states_from_data(tables: Tables, data: dict[str, Any]) -> None:
         left = tuple(math.inf if each is None else each for each in budgets)
         # A checkpoint of an earlier release lacks the budgets that were added since.
         left += (0,) * (len(tables.budgets) - len(left))
-        if fault_budgets.number(FaultState(left, down, frozenset(cut))) != number:
+        links = frozenset(map(tuple, data["links"][number] if "links" in data else ()))
+        if fault_budgets.number(FaultState(left, down, frozenset(cut), links)) != number:
             raise CheckpointError("the faults of the scenario differ from those of the checkpoint")
     for fault_state, cost, after in data["paid"]:
         if fault_budgets.pay(fault_state, cost) != after:

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Any
 
 from happysim.errors import ScenarioError
-from happysim.model.choice import BUDGETS, NAMED_BUDGETS, Faults, Kind, unlimited
+from happysim.model.choice import BUDGETS, NAMED_BUDGETS, OF_NETWORK, Faults, unlimited
 from happysim.step.process import NodeProcess
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.past import Past
@@ -64,13 +64,12 @@ def loosened(tables: Tables) -> Tables:
     """Return new tables for the same scenario, with unlimited budgets for faults of single nodes.
 
     Disk faults are enabled only if `tables` declare them, because tracking them takes memory.
-    Partitions are not added, because their only effect is that messages are not delivered.
+    Partitions and cuts are not added, because their only effect is that messages are not delivered.
     """
     free: dict[str, Any] = {
         name: unlimited
         for name, kind in BUDGETS.items()
-        if kind not in (Kind.PARTITION, Kind.HEAL)
-        and (name not in NAMED_BUDGETS or getattr(tables.faults, name))
+        if kind not in OF_NETWORK and (name not in NAMED_BUDGETS or getattr(tables.faults, name))
     }
     free["down_max"] = unlimited
     faults = replace(tables.faults, **free, crashable=(), droppable=(), atlas=None)
