@@ -1,15 +1,13 @@
 """`check` and `explore`: the path from properties to their verdicts.
 
-`explore` validates the options and sets up the watchdog. `search_with_liveness` gives each monitor
-and liveness property its own search. `_search` calls the search strategy, and restarts it if its
-abstraction of states turns out to be too coarse.
+`explore` validates the options, sets up the watchdog, and adds coverage and notes to the report.
+The search itself is in `jobs.py`.
 """
 
 from __future__ import annotations
 
 import math
 import sys
-import time
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
@@ -17,21 +15,15 @@ from functools import partial
 from typing import Any
 
 from happysim.content.freeze import Frozen, freeze
-from happysim.content.garbage_collection import rare_collection
 from happysim.errors import FreezeError, ScenarioError
 from happysim.model.external_control import children_stopped
-from happysim.model.program_control import WrongMerge
 from happysim.sandbox.watchdog import Hang, OutOfBudget, Watchdog, interruptible
 from happysim.search.checked_search import Progress
 from happysim.search.coverage import coverage_of, handlers_run, tracing_handlers
-from happysim.search.exhaustive import OBJECTS_PER_COLLECTION
 from happysim.search.external_nodes import audited, errors_traced, external_nodes_used
-from happysim.search.initial_states import with_initial_states
-from happysim.search.liveness.dispatch import search_with_liveness
-from happysim.search.programs.sampling import with_samples
+from happysim.search.jobs import search
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.search.vacuity.notes import is_certain, starts_of, with_vacuity_notes
-from happysim.search.vacuity.witnesses import Witnesses
 from happysim.spec.coverage.branches import Arcs
 from happysim.spec.declarations.call_sites import warn_if_dropped
 from happysim.spec.determinism.hidden_state import ownership_of
@@ -41,11 +33,9 @@ from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario, scenario_of
 from happysim.spec.stop_reason import INTERRUPTED, stop_in
 from happysim.spec.suite import Suite
-from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
-from happysim.worlds.confirmation import confirm
+from happysim.spec.verdict import Holds, Unknown, Verdict
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
-from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp
 
 # Scenarios whose search ran out of memory. Their cached steps would leave none for the next one.
 _FILLED_MEMORY: list[Scenario] = []
@@ -216,22 +206,16 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     _renew(subject, *(prop.scenario for prop in properties))
     traced: dict[str, Arcs] = {}
     starts: list[World] = []
-
-    def search(given: Scenario, limits: Bounds, progress: Progress | None = None) -> Report:
-        # Rounds, samples and audits make many objects between the searches, too.
-        with rare_collection(OBJECTS_PER_COLLECTION if can.uses_tables else 0):
-            of_some = partial(_search_with_witnesses, given, limits, progress)
-            return with_initial_states(given, properties, limits, of_some)
-
     watchdog = Watchdog(bounds.seconds, bounds.memory_mib)
     with children_stopped(), watchdog, ExitStack() as stack:
         try:
             if coverage and can.uses_tables:
                 ownership = ownership_of(subject, _tables(subject), properties)
                 stack.enter_context(tracing_handlers(_tables(subject), ownership, traced))
-            with interruptible(math.inf), errors_traced(subject, bounds, search):
+            again = partial(search, properties=properties)
+            with interruptible(math.inf), errors_traced(subject, bounds, again):
                 with external_nodes_used() as used:
-                    report = search(subject, bounds, progress)
+                    report = search(subject, bounds, properties, progress)
                 report = audited(report, used)
             starts = starts_of(report)
         except OutOfBudget:
@@ -260,85 +244,6 @@ def _renew(*scenarios: Scenario) -> None:
 
 def _tables(scenario: Scenario) -> Tables:
     return next(iter(scenario.worlds.values())).tables
-
-
-def _search_with_witnesses(
-    scenario: Scenario, bounds: Bounds, progress: Progress | None, properties: Sequence[Property]
-) -> Report:
-    witnesses = Witnesses(scenario, properties, bounds)
-    one = partial(_search, scenario, progress=witnesses.hidden_from(progress))
-    return witnesses.applied(
-        search_with_liveness((*properties, *witnesses.companions), bounds, one)
-    )
-
-
-def _search(
-    scenario: Scenario,
-    properties: Sequence[Property],
-    bounds: Bounds,
-    progress: Progress | None,
-) -> Report:
-    """Run the search strategy, and restart it whenever its abstraction of states is too coarse.
-
-    A search starts with the coarsest states: similar states of a program are merged, and ignored
-    messages and the history are left out. Each restart undoes one of these, so the loop ends.
-    """
-    deadline = time.perf_counter() + (bounds.seconds or 0)
-    while True:
-        try:
-            report: Report = bounds.by.explore(scenario, properties, bounds, progress)
-            if not capabilities(bounds.by).confirms_schedules:
-                _confirm_all(scenario, report)
-            return _with_merges_audited(scenario, with_samples(report, bounds, progress))
-        except WrongMerge as error:
-            name, how = error.args
-            if name in scenario.kept_apart:
-                raise
-            for each in (scenario, *(prop.scenario for prop in properties)):
-                each.kept_apart[name] = how
-                each.renew()
-            left = bounds.seconds and max(1e-9, deadline - time.perf_counter())
-            bounds = replace(bounds, seconds=left)
-        except IgnoredNotUsedUp:
-            bounds = replace(bounds, uses_up=True)
-        except HistoryNotKept:
-            if bounds.history is not None:
-                raise ScenarioError(
-                    "history=False, but a property or `within` reads the history; leave it out"
-                ) from None
-            bounds = replace(bounds, history=True)
-
-
-def _confirm_all(scenario: Scenario, report: Report) -> None:
-    """Replay each counterexample in `report` on new instances of its programs, without caches."""
-    for verdict in () if report.is_simulated else report.verdicts.values():
-        if isinstance(verdict, Broken) and verdict.schedule and not verdict.of.scenario.loose:
-            world = vars(scenario).get("worlds", {}).get(verdict.start)
-            if world is not None and verdict.reason not in (scenario.errors or ()):
-                confirm(world, verdict.schedule)
-
-
-def _with_merges_audited(scenario: Scenario, report: Report) -> Report:
-    """Check that the program states that the search treated as equal behave alike.
-
-    Raises `WrongMerge` if they do not. Returns `report`, in which each verdict that a limit left
-    `Unknown` also names the cause, if any, for which equal states could not be recognized.
-    """
-    programs = _tables(scenario).programs if "worlds" in vars(scenario) else None
-    if programs is None or report.is_simulated:
-        return report
-    if report.stopped in (None, "runs"):
-        programs.audit()
-
-    def explained(verdict: Verdict) -> Verdict:
-        if not isinstance(verdict, Unknown) or not (stop := stop_in(verdict.reason)):
-            return verdict
-        return replace(verdict, reason=replace(stop, after=f"{stop.after}; {why}").reason)
-
-    if why := programs.why_unmerged():
-        verdicts = {prop: explained(each) for prop, each in report.verdicts.items()}
-        return replace(report, verdicts=verdicts)
-    return report
 
 
 def _empty_report(scenario: Scenario, properties: Sequence[Property], seconds: float) -> Report:

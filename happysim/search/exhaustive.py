@@ -187,12 +187,13 @@ class Exhaustive(CheckedSearch):
         limit stops that, the violations found are real but may not be shortest. Findings in
         quiescent states are then discarded, because an omitted message may enable a step there.
         """
-        if self.reduced is None:
-            return self._visit_all(plan)
-        began, found = time.perf_counter(), dict(self.checker.findings)
+        began, found, attempt = time.perf_counter(), dict(self.checker.findings), plan
         while True:
-            left = plan.seconds and max(1e-9, plan.seconds - (time.perf_counter() - began))
-            explored = self._visit_all(replace(plan, seconds=left))
+            with self.start(attempt) as search:
+                search.advance()
+                explored = search.finish()
+            if self.reduced is None:
+                return explored
             self.worlds_in_all += explored.worlds
             self.settled = self.reduced.learn()
             if self.settled:
@@ -201,11 +202,8 @@ class Exhaustive(CheckedSearch):
                 self.checker.forget(Sort.QUIESCENT)
                 return explored
             self.checker.reopen(found)
-
-    def _visit_all(self, plan: Plan) -> Exploration:
-        with self.start(plan) as search:
-            search.advance()
-            return search.finish()
+            left = plan.seconds and max(1e-9, plan.seconds - (time.perf_counter() - began))
+            attempt = replace(plan, seconds=left)
 
     @contextmanager
     def start(self, plan: Plan) -> Iterator[Search]:

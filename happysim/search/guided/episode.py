@@ -18,7 +18,7 @@ from happysim.search.guided.bursts import GuidedRuns
 from happysim.search.guided.checker import GuidedChecker, Novelty
 from happysim.search.guided.model import Model
 from happysim.search.property_checker import PropertyChecker
-from happysim.search.runs.random_runs import seed_words
+from happysim.search.runs.walk import seed_words
 from happysim.spec.determinism.hidden_state import check_hidden_state
 from happysim.spec.property import Property
 from happysim.spec.scenario import Bounds, Scenario

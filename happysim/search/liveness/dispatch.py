@@ -8,17 +8,19 @@ like two that alternate.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, NamedTuple
 
 from happysim.sandbox.watchdog import interruptible
+from happysim.search.checked_search import Progress
 from happysim.search.liveness.graph import ASKED, HOT
-from happysim.search.liveness.graph_search import GraphSearch
+from happysim.search.liveness.graph_search import GraphSearch, guided_for
 from happysim.search.liveness.temporal_search import TemporalSearch
-from happysim.search.runs.random_runs import RandomRuns
-from happysim.spec.policy import LivenessSearch, capabilities
-from happysim.spec.property import Property, Sort
+from happysim.search.runs.walk import RandomStrategy
+from happysim.spec.policy import LivenessSearch, Policy, capabilities
+from happysim.spec.property import Property, PropertyError
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.stop_reason import INTERRUPTED, STOPPED, after_runs
@@ -29,47 +31,78 @@ from happysim.spec.witness import in_runs
 _PATIENCE = 2.0
 
 
-def search_with_liveness(
+class Job(NamedTuple):
+    """One search: the strategy `bounds.by` checks `properties`."""
+
+    properties: Sequence[Property]
+    bounds: Bounds
+
+
+def has_liveness(properties: Sequence[Property]) -> bool:
+    """Return whether one of `properties` is a monitor or a liveness property."""
+    return any(prop.sort.is_of_runs for prop in properties)
+
+
+def jobs_for(properties: Sequence[Property], bounds: Bounds) -> list[Job]:
+    """Return one job for the safety properties, and one for each monitor or liveness property.
+
+    If the strategy `bounds.by` declares no `liveness_search`, it gets all `properties` in one job.
+    """
+    how = capabilities(bounds.by).liveness_search if has_liveness(properties) else None
+    if how is None:
+        return [Job(properties, bounds)]
+    temporal = replace(bounds, by=_TemporalPolicy(how))
+    jobs = [Job([prop], temporal) for prop in properties if prop.sort.is_of_runs]
+    others = [prop for prop in properties if not prop.sort.is_of_runs]
+    return [Job(others, bounds), *jobs] if others else jobs
+
+
+def _are_split(jobs: Sequence[Job]) -> bool:
+    return isinstance(jobs[-1].bounds.by, _TemporalPolicy)
+
+
+def sharing_time(jobs: Sequence[Job], reports: Sequence[Report]) -> Iterator[Job]:
+    """Yield each of `jobs` with an equal share of the time that is left of their common limit.
+
+    The caller appends each job's report to `reports`. No job follows an interrupted one.
+    """
+    began = time.perf_counter()
+    for at, (properties, bounds) in enumerate(jobs):
+        if reports and reports[-1].stopped == "interrupt":
+            return
+        if bounds.seconds and _are_split(jobs):
+            left = max(1e-9, bounds.seconds - (time.perf_counter() - began))
+            yield Job(properties, replace(bounds, seconds=left / (len(jobs) - at)))
+        else:
+            yield jobs[at]
+
+
+def explore_in_jobs(
+    policy: Policy,
+    scenario: Scenario,
     properties: Sequence[Property],
     bounds: Bounds,
-    search: Callable[[Sequence[Property], Bounds], Report],
+    progress: Progress | None,
 ) -> Report:
-    """Check `properties`, with a separate search for each monitor and liveness property.
+    """Check `properties`, which include monitors or liveness, for the built-in strategy `policy`.
 
-    `search` checks a group of them with the strategy `bounds.by`. The searches share the time
-    limit. Return one report, whose counts are those of the first search.
+    `happysim.explore` never passes these to a built-in strategy, but a user's strategy may.
     """
-    of_runs = [prop for prop in properties if prop.sort.is_of_runs]
-    how = capabilities(bounds.by).liveness_search if of_runs else None
-    if how is None:
-        warnings = _simulation_warnings(of_runs)
-        report = search(properties, bounds)
-        return replace(report, warnings=(*report.warnings, *warnings)) if warnings else report
-    groups = [([prop], _TemporalPolicy(how)) for prop in of_runs]
-    if others := [prop for prop in properties if not prop.sort.is_of_runs]:
-        groups.insert(0, (others, bounds.by))
-    began, reports = time.perf_counter(), list[Report]()
-    for at, (some, policy) in enumerate(groups):
-        spent = time.perf_counter() - began
-        share = bounds.seconds and max(1e-9, bounds.seconds - spent) / (len(groups) - at)
-        reports.append(search(some, replace(bounds, by=policy, seconds=share)))
-        if reports[-1].stopped == "interrupt":
-            break
-    return _together(properties, reports)
+    if capabilities(policy).liveness_search is None:
+        raise PropertyError(
+            f"{type(policy).__name__} has no liveness_search, so it cannot check monitors and "
+            "liveness properties; declare one, or check them in its own explore()"
+        )
+    jobs, reports = jobs_for(properties, replace(bounds, by=policy)), list[Report]()
+    for job in sharing_time(jobs, reports):
+        reports.append(job.bounds.by.explore(scenario, job.properties, job.bounds, progress))
+    return merged(properties, jobs, reports)
 
 
-def _simulation_warnings(properties: Sequence[Property]) -> list[str]:
-    """Return warnings for the parts of `properties` that a simulation cannot check.
-
-    Raises `PropertyError` if it cannot check one of them at all.
-    """
-    for prop in properties:
-        prop.check_in_time()
-    hot = [prop for prop in properties if prop.sort is Sort.MONITOR and prop.is_of_liveness]
-    return [f"only a search can check whether {prop.name} stays hot" for prop in hot]
-
-
-def _together(properties: Sequence[Property], reports: list[Report]) -> Report:
+def merged(properties: Sequence[Property], jobs: Sequence[Job], reports: list[Report]) -> Report:
+    """Merge the `reports` of the `jobs` for `properties`. The counts are those of the first."""
+    if not _are_split(jobs):
+        return reports[0]
     said = {prop: verdict for report in reports for prop, verdict in report.verdicts.items()}
     verdicts = {prop: said.get(prop, Unknown(prop, reason=INTERRUPTED)) for prop in properties}
     if raising := [prop for prop in said if prop not in verdicts]:
@@ -107,9 +140,7 @@ class _TemporalPolicy:
                 Unknown(prop, reason="no initial state satisfies the constraint `within`")
             )
         limitations = [f"{prop.name} was searched {each}" for each in self.how.limitations]
-        # Fairness rules hold some timers back, and guided runs would ignore that.
-        is_safety = not (prop.is_of_liveness or prop.liveness.rules or search.tables.has_programs)
-        guided: Any = self.how.monitors if is_safety else None
+        guided = guided_for(search, self.how)
         if not self.how.is_exhaustive and guided is None:
             verdict = _at_random(search, self.how.runs)
             is_whole = search.exploration.stopped == "runs"
@@ -120,33 +151,32 @@ class _TemporalPolicy:
             report: Report = guided.report(search, progress)
             search.check_monitor_class()
             return report
-        exhaustive = GraphSearch(search, self.how.runs, guided)
-        _until_interrupted(search, exhaustive.run)
+        exhaustive = GraphSearch(search, self.how)
+        with _until_interrupted(search):
+            exhaustive.run()
         warnings = [*exhaustive.vacuous(), *limitations]
         return search.conclude(exhaustive.verdict(), *warnings)
 
 
-def _at_random(search: TemporalSearch, policy: RandomRuns) -> Unknown:
+def _at_random(search: TemporalSearch, policy: RandomStrategy) -> Unknown:
     """Make the random runs of `policy`. Return the `Unknown` to report if they found nothing."""
     done, most = search.exploration, search.bounds.max_worlds
-
-    def make_runs() -> None:
+    with _until_interrupted(search):
         while search.should_continue() and search.runs < policy.runs:
             steps = search.random_run(policy, needs_proof=False)
             done.steps, done.depth = done.steps + steps, max(done.depth, steps + 1)
             done.worlds, done.waiting = done.steps + search.runs, search.runs
             if most is not None and done.worlds >= most:
                 done.stopped = "worlds"
-
-    _until_interrupted(search, make_runs)
     done.stopped = done.stopped or "runs"
     reason = after_runs(f"no violation in {search.runs:,} random runs", done.stopped)
     return Unknown(search.prop, reason=reason)
 
 
-def _until_interrupted(search: TemporalSearch, work: Callable[[], None]) -> None:
+@contextmanager
+def _until_interrupted(search: TemporalSearch) -> Iterator[None]:
     try:
         with search.setting_uses_up(), interruptible(_PATIENCE):
-            work()
+            yield
     except KeyboardInterrupt:
         search.exploration.stopped = "interrupt"

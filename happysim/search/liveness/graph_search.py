@@ -6,6 +6,9 @@ is a cycle in the whole graph; only `Holds` needs all of it.
 
 from __future__ import annotations
 
+import math
+from collections.abc import Iterator
+from functools import partial
 from typing import Any
 
 from happysim.model.note import assumption, vacuous
@@ -14,8 +17,10 @@ from happysim.search.liveness.explorer import PlainExplorer, explorer_of
 from happysim.search.liveness.graph import ASKED, HOT, Path
 from happysim.search.liveness.temporal_search import TemporalSearch
 from happysim.search.liveness.walk import Walk
-from happysim.search.runs.random_runs import RandomRuns
-from happysim.search.runs.sampler import HEAD_START, Sampler
+from happysim.search.runs.sampler import HEAD_START, Sampler, Searcher, Turn, marks, samplers_of
+from happysim.search.runs.walk import RandomStrategy
+from happysim.spec.policy import LivenessSearch
+from happysim.spec.report import Report
 from happysim.spec.stop_reason import Stop
 from happysim.spec.verdict import Holds, Unknown, Verdict
 
@@ -36,19 +41,78 @@ _WORLDS_MAX = 2**31 - 1
 _TOO_COARSE = "the view is not a sound abstraction: it merges states that behave differently"
 
 
+def searchers_for(search: TemporalSearch, how: LivenessSearch) -> list[Searcher]:
+    """Return the searches that take turns with the graph search, in order, with their shares."""
+    searchers = []
+    if how.runs is not None:  # Random runs look for distant cycles.
+        turns = (Turn(at - 1, _random_steps_until(at)) for at in marks(_FIRST_CHECK, _GROWTH))
+        searchers.append(Searcher(partial(_RandomLassos, search, how.runs), turns))
+    if _may_pile_up(search, how):
+        once = [Turn(_FIRST_CHECK - 1, _STEPS_FOR_PILES)]
+        searchers.append(Searcher(partial(_RandomLassos, search, how.runs), once))
+    if (guided := guided_for(search, how)) is not None:  # They look for deep violations.
+        divisor = 1 if search.bounds.max_depth is None else 32
+        visited = marks(HEAD_START, rounded=math.floor)
+        turns = (Turn(0, _WORK_PER_STATE * (at // divisor), visited=at) for at in visited)
+        searchers.append(Searcher(partial(guided.sampler, search), turns))
+    return searchers
+
+
+def guided_for(search: TemporalSearch, how: LivenessSearch) -> Any:
+    """Return the `guided()` strategy of `how` if it can check the property of `search`, or None."""
+    prop = search.prop
+    # Fairness rules hold some timers back, and guided runs would ignore that.
+    is_safety = not (prop.is_of_liveness or prop.liveness.rules or search.tables.has_programs)
+    return how.monitors if is_safety else None
+
+
+def _random_steps_until(check: int) -> int:
+    """Return the total steps of random runs that follow the checks up to `check` states."""
+    return (_GROWTH * check - _FIRST_CHECK) // (_GROWTH - 1) // _WORLDS_PER_RANDOM_STEP
+
+
+def _may_pile_up(search: TemporalSearch, how: LivenessSearch) -> bool:
+    """Return whether random runs should look for endless retries to an unreachable node.
+
+    Their messages pile up, so they form no cycle in the graph and leave every bound.
+    """
+    return how.runs is not None and search.space.has_piles and search.prop.is_of_liveness
+
+
+class _RandomLassos:
+    """A `Sampler` of random runs that look for a fair cycle. Its unit of work is a step.
+
+    The runs are counted in `search`, and all such samplers continue its one series.
+    """
+
+    summary, outlook, notes = "", "", tuple[str, ...]()
+
+    def __init__(self, search: TemporalSearch, policy: RandomStrategy) -> None:
+        self.search, self.policy = search, policy
+        self.found, self.handlers = search.found, dict[str, bool]()
+        self.runs = self.work = 0
+
+    def advance(self, work: int) -> Iterator[None]:
+        """See `Sampler`. Steps beyond `work` are not charged to the next turn."""
+        while self.work < work:
+            steps = self.search.random_run(self.policy, needs_proof=True)
+            self.runs, self.work = self.runs + 1, min(work, self.work + steps + 1)
+            yield
+
+    def report(self) -> Report:
+        """See `Sampler`."""
+        return self.search.report(self.search.exploration, {})
+
+
 class GraphSearch:
     """Grows the state graph of `search`, and looks for a fair cycle in it at intervals.
 
-    With `random`, interleaved runs look for distant cycles. With `guided`, guided runs look for
-    deep violations of a monitor once the graph is large.
+    The `searchers_for` the strategy's `how` take turns with it.
     """
 
-    def __init__(
-        self, search: TemporalSearch, random: RandomRuns | None = None, guided: Any = None
-    ) -> None:
-        self.search, self.random, self.guided = search, random, guided
-        self.sampler: Sampler | None = None
-        self.mark = HEAD_START
+    def __init__(self, search: TemporalSearch, how: LivenessSearch) -> None:
+        self.search, self.how = search, how
+        self.searchers = searchers_for(search, how)
         self.space, self.graph, self.exploration = search.space, search.graph, search.exploration
         self.explorer = explorer_of(self.space, self.graph)
         # Maps each initial state of the graph to its index in `search.initial_states`.
@@ -63,8 +127,9 @@ class GraphSearch:
         self._grow()
         if not self.search.found and self.exploration.stopped != "memory":
             self._look_for_lasso()
-        if self.exploration.outside or self.exploration.depth_limited:
-            self._look_for_piles()
+        is_bounded = self.exploration.outside or self.exploration.depth_limited
+        if is_bounded and not self.search.found and _may_pile_up(self.search, self.how):
+            self._take_turn(_RandomLassos(self.search, self.how.runs), _STEPS_FOR_PILES)
         if self.space.view and not (
             self.search.found or self.view_error or self.exploration.stopped
         ):
@@ -95,34 +160,24 @@ class GraphSearch:
             self._note_single_steps()
             if graph.expanded >= next_check and done.waiting and not self.search.found:
                 self._look_for_lasso()
-                self._run_at_random(next_check // _WORLDS_PER_RANDOM_STEP)
-                if next_check == _FIRST_CHECK:
-                    self._look_for_piles()
                 next_check *= _GROWTH
-            if self.guided is not None and graph.worlds > self.mark and done.waiting:
-                self._run_guided()
+            if done.waiting:
+                self._give_turns()
 
-    def _run_guided(self) -> None:
+    def _give_turns(self) -> None:
+        """Give its next turn to each searcher for which that is due."""
+        for each in self.searchers:
+            turn = each.turn
+            if turn and self.graph.expanded > turn.expanded and self.graph.worlds > turn.visited:
+                self._take_turn(each.started(), turn.work)
+                each.end_turn()
+
+    def _take_turn(self, sampler: Sampler, work: int) -> None:
         search = self.search
-        sampler = self.sampler = self.sampler or self.guided.sampler(search)
-        work = _WORK_PER_STATE * (self.mark if search.bounds.max_depth is None else self.mark // 32)
         for _ in sampler.advance(work) if search.should_continue() else ():
             search.found |= sampler.found
             if not search.should_continue():
                 break
-        self.mark += self.mark // 2
-
-    def _run_at_random(self, steps: int) -> None:
-        while self.random is not None and steps > 0 and self.search.should_continue():
-            steps -= 1 + self.search.random_run(self.random, needs_proof=True)
-
-    def _look_for_piles(self) -> None:
-        """Use random runs to find endless retries to an unreachable node.
-
-        Their messages pile up, so they form no cycle in the graph and leave every bound.
-        """
-        if self.space.has_piles and self.search.prop.is_of_liveness and not self.search.found:
-            self._run_at_random(_STEPS_FOR_PILES)
 
     def _note_single_steps(self) -> None:
         """Record a violation of the monitor, or an exception in a handler, if there was one."""
@@ -199,8 +254,9 @@ class GraphSearch:
             return self.view_error
         if stopped is not None:
             runs = f" and {search.runs:,} random runs" if search.runs else ""
-            if self.sampler is not None:
-                runs += f" and {self.sampler.summary}; {self.sampler.outlook}"
+            samplers = samplers_of(self.searchers)
+            runs += "".join(f" and {each.summary}" for each in samplers if each.summary)
+            runs += "".join(f"; {each.outlook}" for each in samplers if each.outlook)
             advice = "" if bounds or stopped == "worlds" else f"{INFINITE_SPACE_ADVICE}, or view="
             return Stop(stopped, "", f" after {graph.worlds:,} states{runs}", advice).reason
         is_never_reached = graph.count(HOT) == graph.worlds and (
@@ -218,6 +274,6 @@ class GraphSearch:
         if self.space.stays and not search.found and graph.count(ASKED) == graph.worlds:
             name, lack = search.prop.name, "true in every state; use always"
             return [vacuous(f"{name} is {lack}", "true in every state", name)]
-        marks = sum(mark for mark in (ASKED, HOT) if graph.count(mark))
+        seen = sum(mark for mark in (ASKED, HOT) if graph.count(mark))
         is_bounded = done.depth_limited or done.outside
-        return search.never_waited(marks, " within the bounds" * is_bounded)
+        return search.never_waited(seen, " within the bounds" * is_bounded)

@@ -17,8 +17,7 @@ from happysim.search.liveness.monitor_state import shared_by
 from happysim.search.liveness.product_space import Offer, ProductSpace
 from happysim.search.liveness.walk import HOT_STEPS, Lasso, Walk
 from happysim.search.property_checker import Finding
-from happysim.search.runs.random_runs import RandomRuns
-from happysim.search.runs.walk import Picker
+from happysim.search.runs.walk import Picker, RandomStrategy
 from happysim.spec.property import Property, PropertyError
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
@@ -87,7 +86,7 @@ class TemporalSearch(CheckedSearch):
         finding, schedule = Finding(0, offer.raised or ""), (*walk.schedule, offer.choice)
         self.found[self.no_raise] = self.verdict(self.no_raise, finding, schedule, start)
 
-    def random_run(self, policy: RandomRuns, *, needs_proof: bool) -> int:
+    def random_run(self, policy: RandomStrategy, *, needs_proof: bool) -> int:
         """Make the next random run of `policy`, record any violation, and return the run's length.
 
         A run that ends while it waits for the goal is continued fairly. With `needs_proof`, only a

@@ -18,10 +18,10 @@ from happysim.kernel.switch import kernel
 from happysim.model.choice import Choice
 from happysim.model.program_runs import Guide
 from happysim.search.checked_search import CheckedSearch, Progress
-from happysim.search.liveness_routing import routes_liveness
+from happysim.search.liveness.dispatch import explore_in_jobs, has_liveness
 from happysim.search.programs.live_walk import LiveWalks, has_live_runs
 from happysim.search.runs.lazy_walk import LazyWalks
-from happysim.search.runs.walk import Picker, PlainWalks, Walks, choices_at
+from happysim.search.runs.walk import Picker, PlainWalks, Walks, choices_at, seed_words
 from happysim.spec.policy import LivenessSearch, announcer_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
@@ -30,7 +30,6 @@ from happysim.spec.stop_reason import after_runs
 from happysim.spec.verdict import Unknown, Verdict
 
 _RUNS_PER_TICK = 16
-_WORD = (1 << 64) - 1
 
 # For each property that a run violated or reached: the initial state's name, and the schedule.
 Schedules = dict[Property, tuple[str, tuple[Choice, ...]]]
@@ -71,7 +70,6 @@ class RandomRuns:
         """The name and `depth` argument of the Rust version of `picker`, or None if it has none."""
         return None
 
-    @routes_liveness
     def explore(
         self,
         scenario: Scenario,
@@ -80,6 +78,8 @@ class RandomRuns:
         progress: Callable[[Any], None] | None = None,
     ) -> Report:
         """See `Policy`."""
+        if has_liveness(properties):
+            return explore_in_jobs(self, scenario, properties, bounds, progress)
         search = CheckedSearch(scenario, properties, bounds)
         schedules: Schedules = {}
         announced: set[Property] = set()
@@ -181,15 +181,6 @@ def _make_runs(
     # Random runs are a sample, so they never count as complete.
     found.stopped = found.stopped or "runs"
     return found
-
-
-def seed_words(seed: int) -> list[int]:
-    """Split `seed` into 64-bit words, least significant first, as `Random` does."""
-    words, rest = [seed & _WORD], seed >> 64
-    while rest not in (0, -1):
-        words.append(rest & _WORD)
-        rest >>= 64
-    return words
 
 
 def check_seed(policy: str, seed: object) -> None:

@@ -1,15 +1,16 @@
-"""The interface of an incomplete search that takes turns with the portfolio's exhaustive one."""
+"""Incomplete searches that take turns with an exhaustive one: their interface and their turns."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from typing import Protocol
+import math
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import NamedTuple, Protocol
 
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.verdict import Verdict
 
-# The number of states that an exhaustive search expands before any sampler gets a turn.
+# The number of states that an exhaustive search expands before the regular turns of samplers begin.
 HEAD_START = 1 << 15
 
 
@@ -57,3 +58,58 @@ class Sampler(Protocol):
 
     def report(self) -> Report:
         """Return a report with the counts of the runs, and without verdicts."""
+
+
+class Turn(NamedTuple):
+    """A turn of a sampler.
+
+    It is due once the exhaustive search has expanded more than `expanded` states, and visited more
+    than `visited`. It lasts until all runs of the sampler have cost `work`.
+    """
+
+    expanded: int
+    work: int
+    visited: int = 0
+
+
+def marks(
+    first: int, growth: float = 1.5, rounded: Callable[[float], int] = math.ceil
+) -> Iterator[int]:
+    """Yield numbers of states without end: `first`, and then each `growth` times the last."""
+    mark = first
+    while True:
+        yield mark
+        mark = rounded(mark * growth)
+
+
+class Searcher:
+    """An entry in a list of ways to search: a `Sampler` with its share of the work.
+
+    Args:
+        start: Creates the sampler. It is called at the first turn, which small searches never give.
+        turns: The turns, in order. There may be infinitely many.
+
+    Attributes:
+        turn: The next turn, or None if none is left.
+        sampler: The sampler, or None before its first turn.
+    """
+
+    def __init__(self, start: Callable[[], Sampler], turns: Iterable[Turn]) -> None:
+        self._start, self._turns = start, iter(turns)
+        self.turn = next(self._turns, None)
+        self.sampler: Sampler | None = None
+
+    def started(self) -> Sampler:
+        """Return the sampler, and create it if this is its first turn."""
+        if self.sampler is None:
+            self.sampler = self._start()
+        return self.sampler
+
+    def end_turn(self) -> None:
+        """Set `turn` to the one after it."""
+        self.turn = next(self._turns, None)
+
+
+def samplers_of(searchers: Iterable[Searcher]) -> list[Sampler]:
+    """Return the samplers of those `searchers` that have had a turn."""
+    return [each.sampler for each in searchers if each.sampler is not None]

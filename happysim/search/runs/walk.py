@@ -17,6 +17,8 @@ from happysim.search.checked_search import CheckedSearch
 from happysim.worlds.tables.rows import Move, is_ignored
 from happysim.worlds.world import World
 
+_WORD = (1 << 64) - 1
+
 # An enabled choice, the slot of its process (or -1), and its move or next fault state.
 Enabled = tuple[Choice, int, Move | int]
 
@@ -36,8 +38,12 @@ class Picker:
 
 
 class RandomStrategy(Protocol):
-    """The part of a random strategy that a run needs: its most steps, and its `Picker`."""
+    """The part of a random strategy that its runs need; see `RandomRuns`."""
 
+    @property
+    def seed(self) -> int: ...
+    @property
+    def runs(self) -> int: ...
     @property
     def steps(self) -> int: ...
 
@@ -198,3 +204,12 @@ def choices_at(world: World, places: Sequence[int]) -> list[Choice]:
         if not isinstance(move, Move) or move.raised is None:
             world = world.take(choice, slot, move)
     return found
+
+
+def seed_words(seed: int) -> list[int]:
+    """Split `seed` into 64-bit words, least significant first, as `Random` does."""
+    words, rest = [seed & _WORD], seed >> 64
+    while rest not in (0, -1):
+        words.append(rest & _WORD)
+        rest >>= 64
+    return words

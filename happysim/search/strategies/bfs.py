@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from tempfile import TemporaryFile
@@ -22,7 +23,7 @@ from happysim.search.checkpoint import (
 from happysim.search.checkpoint.file import check_writable
 from happysim.search.distributed import Distributed
 from happysim.search.exhaustive import Exhaustive, Memory, check_memory, check_reduce
-from happysim.search.liveness_routing import routes_liveness
+from happysim.search.liveness.dispatch import explore_in_jobs, has_liveness
 from happysim.spec.policy import LivenessSearch, register_policy
 from happysim.spec.property import Property
 from happysim.spec.report import Report
@@ -33,6 +34,8 @@ from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp
 EVERY = 600.0
 # With `disk`, states spill to it once they take this share of the memory limit.
 _SHARE_TO_SPILL = 0.5
+# A search raises these if its states, or those of its checkpoint, lack something that it needs.
+TOO_COARSE = HistoryNotKept, IgnoredNotUsedUp, LacksCrashPoints
 
 
 @dataclass(frozen=True)
@@ -64,7 +67,6 @@ class Bfs:
             limitations.append("in this process, without the executor")
         return LivenessSearch(limitations=tuple(limitations))
 
-    @routes_liveness
     def explore(
         self,
         scenario: Scenario,
@@ -73,48 +75,70 @@ class Bfs:
         progress: Callable[[Any], None] | None = None,
     ) -> Report:
         """See `Policy`."""
+        if has_liveness(properties):
+            return explore_in_jobs(self, scenario, properties, bounds, progress)
+        try:
+            with self._prepared(scenario, properties, bounds, progress) as (search, plan):
+                return report_of(search, plan, search.visit(plan))
+        except TOO_COARSE as error:
+            return self._started_over(error, scenario, properties, bounds, progress)
+
+    @contextmanager
+    def _prepared(
+        self,
+        scenario: Scenario,
+        properties: Sequence[Property],
+        bounds: Bounds,
+        progress: Callable[[Any], None] | None,
+    ) -> Iterator[tuple[Exhaustive, Plan]]:
+        """Set up the search with its workers, disk and checkpoints. Yield it and its plan."""
         if self.executor is not None:
             spread = Distributed(scenario, properties, bounds, progress, self.memory, self.reduce)
             disk = self.disk and _with_disk(spread.plan(), self.disk, None).disk
             with spread.on(self.executor, disk):
-                return self._report(spread, None)
+                yield spread, self._plan(spread, None)
+            return
         saved = None if self.resume is None else read(self.resume)
         if self.checkpoint is not None:
             check_writable(self.checkpoint)
-        kept = bounds
         if saved is not None:
             history = saved.history if bounds.history is None else bounds.history
-            kept = replace(bounds, history=history, uses_up=saved.uses_up)
+            bounds = replace(bounds, history=history, uses_up=saved.uses_up)
         checkpointed = self.checkpoint is not None
         search = Exhaustive(
-            scenario, properties, kept, progress, self.memory, self.reduce, checkpointed
+            scenario, properties, bounds, progress, self.memory, self.reduce, checkpointed
         )
+        plan = self._plan(search, saved)
         try:
-            return self._report(search, saved)
-        except (HistoryNotKept, IgnoredNotUsedUp, LacksCrashPoints) as error:
-            needs_history = isinstance(error, HistoryNotKept)
-            if saved is None or (needs_history and bounds.history is not None):
-                raise  # The restart loop of `explore` handles it.
-            # The checkpoint's states lack something that this search needs, so start over.
-            whole = replace(bounds, history=True) if needs_history else bounds
-            report = replace(self, resume=None).explore(scenario, properties, whole, progress)
-            if not isinstance(error, LacksCrashPoints):
-                return report
-            note = f"{self.resume} lacks the crashes inside handlers, so the search started over"
-            return replace(report, held_fixed=(*report.held_fixed, note))
+            yield search, plan
+        except BadCheckpoint:
+            raise CheckpointError(f"{self.resume}: the checkpoint is inconsistent") from None
 
-    def _report(self, search: Exhaustive, saved: Checkpoint | None) -> Report:
-        """Run `search`, from the checkpoint `saved` if there is one, and return its report."""
-        return self._run(search, saved, search.visit)
-
-    def _run(
-        self, search: Exhaustive, saved: Checkpoint | None, visit: Callable[[Plan], Exploration]
+    def _started_over(
+        self,
+        error: BaseException,
+        scenario: Scenario,
+        properties: Sequence[Property],
+        bounds: Bounds,
+        progress: Callable[[Any], None] | None,
     ) -> Report:
-        """Call `visit` with the options for `search` to explore its states, and return the report.
+        """Search again without the checkpoint, whose states lack what `error` asks for.
 
-        The search resumes from the checkpoint `saved`, if there is one.
+        If the search did not resume from one, raise `error`, for `run_job` to handle.
         """
-        plan, warnings = search.plan(), list[str]()
+        needs_history = isinstance(error, HistoryNotKept)
+        if self.resume is None or (needs_history and bounds.history is not None):
+            raise error
+        whole = replace(bounds, history=True) if needs_history else bounds
+        report = replace(self, resume=None).explore(scenario, properties, whole, progress)
+        if not isinstance(error, LacksCrashPoints):
+            return report
+        note = f"{self.resume} lacks the crashes inside handlers, so the search started over"
+        return replace(report, held_fixed=(*report.held_fixed, note))
+
+    def _plan(self, search: Exhaustive, saved: Checkpoint | None) -> Plan:
+        """Return the plan of `search`, and restore the checkpoint `saved` if there is one."""
+        plan = search.plan()
         if search.tables.joint and (self.disk or self.checkpoint or self.executor):
             raise ScenarioError(
                 "a scenario with both programs and nodes is searched in one process; leave disk=, "
@@ -122,11 +146,6 @@ class Bfs:
             )
         if self.disk is not None:
             plan = _with_disk(plan, self.disk, self.spill_mib)
-            if kernel().name != "native":
-                warnings.append(
-                    "bfs(disk=...): the reference kernel keeps all states in memory; "
-                    "`happysim doctor` says why the native one is not in use"
-                )
         checkpointer = (
             None if self.checkpoint is None else self._checkpointer(search, self.checkpoint)
         )
@@ -134,14 +153,7 @@ class Bfs:
         if saved is not None and checkpointer is not None:
             saved.restore(checkpointer)
             resume = saved.path, saved.start
-        try:
-            exploration = visit(replace(plan, checkpointer=checkpointer, resume=resume))
-        except BadCheckpoint:
-            raise CheckpointError(f"{self.resume}: the checkpoint is inconsistent") from None
-        if checkpointer is not None and checkpointer.trouble:
-            warnings.append(f"no checkpoint could be written: {checkpointer.trouble}")
-        verdicts = search.verdicts(exploration, plan, is_shortest=search.settled)
-        return search.report(exploration, verdicts, warnings)
+        return replace(plan, checkpointer=checkpointer, resume=resume)
 
     def _checkpointer(self, search: Exhaustive, path: str) -> Checkpointer:
         """Return the checkpoint writer for `search`. Raises `ScenarioError` if unsupported."""
@@ -166,6 +178,22 @@ class Bfs:
         return Checkpointer(
             str(Path(path).resolve()), self.every, of, search.checker, search.tables
         )
+
+
+def report_of(search: Exhaustive, plan: Plan, exploration: Exploration) -> Report:
+    """Return the report of the breadth-first `search`, whose `plan` gave `exploration`."""
+    warnings = []
+    if plan.disk is not None and kernel().name != "native":
+        warnings.append(
+            "bfs(disk=...): the reference kernel keeps all states in memory; "
+            "`happysim doctor` says why the native one is not in use"
+        )
+    if isinstance(plan.checkpointer, Checkpointer) and plan.checkpointer.trouble:
+        warnings.append(f"no checkpoint could be written: {plan.checkpointer.trouble}")
+    # A second search for a path must neither read nor write a checkpoint.
+    again = replace(plan, checkpointer=None, resume=None)
+    verdicts = search.verdicts(exploration, again, is_shortest=search.settled)
+    return search.report(exploration, verdicts, warnings)
 
 
 def _with_disk(plan: Plan, disk: str, spill_mib: float | None) -> Plan:

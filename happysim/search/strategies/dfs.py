@@ -9,7 +9,7 @@ from typing import Any, ClassVar
 
 from happysim.kernel.contract import Exploration, Plan
 from happysim.search.exhaustive import Exhaustive, Memory, check_memory, check_reduce
-from happysim.search.liveness_routing import routes_liveness
+from happysim.search.liveness.dispatch import explore_in_jobs, has_liveness
 from happysim.spec.policy import LivenessSearch, register_policy
 from happysim.spec.property import Property
 from happysim.spec.report import Report
@@ -33,7 +33,6 @@ class Dfs:
     judges_runs: ClassVar[bool] = False
     liveness_search: ClassVar[LivenessSearch] = LivenessSearch()
 
-    @routes_liveness
     def explore(
         self,
         scenario: Scenario,
@@ -42,6 +41,8 @@ class Dfs:
         progress: Callable[[Any], None] | None = None,
     ) -> Report:
         """See `Policy`."""
+        if has_liveness(properties):
+            return explore_in_jobs(self, scenario, properties, bounds, progress)
         search = Exhaustive(scenario, properties, bounds, progress, self.memory, self.reduce)
         plan = search.plan(depth_first=True)
         if self.deepening:

@@ -14,7 +14,7 @@ from happysim.sandbox.watchdog import interruptible
 from happysim.search.checked_search import CheckedSearch, Progress
 from happysim.search.guided.episode import Limits, Tally
 from happysim.search.guided.guided_search import GuidedSearch, Options, explored_by
-from happysim.search.liveness_routing import routes_liveness
+from happysim.search.liveness.dispatch import explore_in_jobs, has_liveness
 from happysim.search.runs.random_runs import check_counts, check_seed
 from happysim.search.strategies.uniform import uniform
 from happysim.spec.policy import LivenessSearch, announcer_of, register_policy
@@ -59,7 +59,6 @@ class Guided:
         """See `Capabilities`."""
         return replace(self, workers=1, executor=None)
 
-    @routes_liveness
     def explore(
         self,
         scenario: Scenario,
@@ -68,6 +67,8 @@ class Guided:
         progress: Callable[[Any], None] | None = None,
     ) -> Report:
         """See `Policy`."""
+        if has_liveness(properties):
+            return explore_in_jobs(self, scenario, properties, bounds, progress)
         search = CheckedSearch(scenario, properties, bounds)
         if not search.tables.has_programs:
             return self.report(search, progress)

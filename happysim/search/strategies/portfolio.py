@@ -5,13 +5,15 @@ the work that is due at that mark. A kernel may overshoot a mark, even to the en
 a turn ignores what the search has found beyond its mark, and every mark that the search has passed
 gets its turn. That keeps the results independent of the kernel and of its threads. A few early
 turns come at numbers of visited states instead, by the same rules.
+
+`_Interleaving.searchers_for` lists the samplers, each with its turns.
 """
 
 from __future__ import annotations
 
 import math
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import chain
@@ -22,17 +24,16 @@ from happysim.errors import ScenarioError
 from happysim.kernel.contract import Exploration, Plan, Search
 from happysim.model.note import info
 from happysim.search.checked_search import CheckedSearch
-from happysim.search.checkpoint import Checkpoint
 from happysim.search.exhaustive import EXTERNAL_STOPS, Exhaustive
 from happysim.search.guided.episode import Limits
 from happysim.search.guided.guided_search import GuidedSearch, Options
-from happysim.search.liveness_routing import routes_liveness
+from happysim.search.liveness.dispatch import explore_in_jobs, has_liveness
 from happysim.search.programs.rounds import ProgramRounds, has_programs
 from happysim.search.property_checker import STATE_SORTS
 from happysim.search.runs.mixed_runs import MixedRuns
 from happysim.search.runs.random_runs import check_counts, check_seed
-from happysim.search.runs.sampler import HEAD_START, Sampler
-from happysim.search.strategies.bfs import Bfs
+from happysim.search.runs.sampler import HEAD_START, Sampler, Searcher, Turn, marks, samplers_of
+from happysim.search.strategies.bfs import TOO_COARSE, Bfs, report_of
 from happysim.search.strategies.guided import Guided
 from happysim.search.strategies.uniform import uniform
 from happysim.spec.policy import LivenessSearch, announcer_of, register_policy
@@ -48,6 +49,9 @@ _BOUNDED_STATES = 1 << 16
 # Guided runs get an early turn when the visited states reach these multiples of the head start,
 # provided that the head start divided by `_EARLY_MARK` is expanded by then.
 _EARLY_TURNS, _EARLY_MARK = (1, 2, 4), 32
+# A search with `max_depth` is sure to end, and has no use for the steps beyond its depth. So its
+# samplers get one unit of work for this many states.
+_DEPTH_BOUNDED = 32
 _RUNS_PER_TICK = 16
 # Samplers get their work divided by this in a search by fields, whose states are that much cheaper
 # than the handler calls of a run.
@@ -77,7 +81,6 @@ class Portfolio(Bfs):
         monitors = Guided(self.seed, workers=self.workers)
         return replace(super().liveness_search, runs=uniform(self.seed), monitors=monitors)
 
-    @routes_liveness
     def explore(
         self,
         scenario: Scenario,
@@ -86,11 +89,28 @@ class Portfolio(Bfs):
         progress: Callable[[Any], None] | None = None,
     ) -> Report:
         """See `Policy`."""
+        if has_liveness(properties):
+            return explore_in_jobs(self, scenario, properties, bounds, progress)
         bounds = self.limited(bounds)
-        if not properties:
-            return super().explore(scenario, properties, bounds, progress)
-        if not has_programs(scenario) or self.checkpoint or self.resume:
-            return super().explore(scenario, properties, bounds, progress)
+        if properties and has_programs(scenario) and not (self.checkpoint or self.resume):
+            return self._in_rounds(scenario, properties, bounds, progress)
+        try:
+            with self._prepared(scenario, properties, bounds, progress) as (search, plan):
+                if not properties or self.reduce or self.executor is not None:
+                    return report_of(search, plan, search.visit(plan))
+                interleaving = _Interleaving(self, search)
+                return interleaving.joined(report_of(search, plan, interleaving.visit(plan)))
+        except TOO_COARSE as error:
+            return self._started_over(error, scenario, properties, bounds, progress)
+
+    def _in_rounds(
+        self,
+        scenario: Scenario,
+        properties: Sequence[Property],
+        bounds: Bounds,
+        progress: Callable[[Any], None] | None,
+    ) -> Report:
+        """Check `properties` over a `scenario` with programs; see `ProgramRounds`."""
         places = {"workers": self.workers, "executor": self.executor}
         rounds = ProgramRounds(scenario, properties, bounds, progress, self.seed, **places)
         report = rounds.report()
@@ -106,13 +126,6 @@ class Portfolio(Bfs):
     def in_one_process(self) -> Portfolio:
         """See `Capabilities`."""
         return replace(self, workers=1, executor=None)
-
-    def _report(self, search: Exhaustive, saved: Checkpoint | None) -> Report:
-        has_properties = len(search.properties) > 1  # The last one is `no_handler_raises`.
-        if not has_properties or self.reduce or self.executor is not None:
-            return super()._report(search, saved)
-        interleaving = _Interleaving(self, search)
-        return interleaving.joined(self._run(search, saved, interleaving.visit))
 
     def limited(self, bounds: Bounds) -> Bounds:
         """Return `bounds` with at most the portfolio's own time limit."""
@@ -130,11 +143,36 @@ class _Interleaving:
         self.deadline = search.began + (search.bounds.seconds or math.inf)
         # The present turn counts only findings in this many expanded states, and this many visited.
         self.mark, self.visited = policy.head_start, 0
-        # Created at the first turn. If several find a property, the first in the list counts.
-        self.samplers: list[Sampler] = []
+        self.searchers = self.searchers_for(search)
         self.announced: set[Property] = set()
         self.is_decided = self.is_interrupted = False
         self.explored, self.ticks = Exploration(), 0
+
+    def searchers_for(self, search: Exhaustive) -> list[Searcher]:
+        """Return the searches that take turns with `search`, each with its share of the work.
+
+        If several of them find a property, the first in the list counts. The turns of at least
+        one must never end.
+        """
+        head_start = self.policy.head_start
+        random = (Turn(at, _random_work(search, at)) for at in marks(head_start))
+        if search.tables.has_programs:
+            return [Searcher(self.mixed_runs, random)]
+        guided = (Turn(at, _guided_work(search, at)) for at in marks(head_start))
+        # With many successors per state, it takes long to expand the first `head_start` states.
+        early = [
+            Turn(head_start // _EARLY_MARK, _guided_work(search, visited // 2), visited)
+            for visited in (head_start * each for each in _EARLY_TURNS)
+        ]
+        return [
+            # A turn without work only creates the sampler.
+            Searcher(self.mixed_runs, chain([early[0]._replace(work=0)], random)),
+            Searcher(self.guided_search, chain(early, guided)),
+        ]
+
+    @property
+    def samplers(self) -> list[Sampler]:
+        return samplers_of(self.searchers)
 
     def visit(self, plan: Plan) -> Exploration:
         """Alternate between the search of `plan` and the samplers, and return the search's counts.
@@ -144,54 +182,56 @@ class _Interleaving:
         divisor = _BY_FIELD if self.search.is_by_field(plan) else 1
         with self.search.start(plan) as search:
             try:
-                for shares in chain(self.early_turns(search), self.regular_turns(search)):
-                    self.samplers = self.samplers or self.new_samplers()
-                    for sampler, work in zip(self.samplers, shares, strict=False):
-                        self.take_turn(sampler, math.ceil(work / divisor))
-                    if not self.undecided():
-                        self.is_decided = True
+                while not self.is_decided:
+                    due = self.next_turns()
+                    is_reached = self.advance_to(search, due[0][1])
+                    if not is_reached and not self.visited:
                         break
+                    for each, turn in due:
+                        if is_reached:
+                            self.take_turn(self.started(each), math.ceil(turn.work / divisor))
+                        each.end_turn()
+                    self.is_decided = is_reached and not self.undecided()
             except KeyboardInterrupt:
                 self.is_interrupted = True
             return search.finish()
 
-    def early_turns(self, search: Search) -> Iterator[tuple[int, int]]:
-        """Advance `search` to a few early pauses, and yield the (random, guided) runs' budgets.
+    def next_turns(self) -> list[tuple[Searcher, Turn]]:
+        """Return the searchers that have a turn at the next pause of the search, with their turns.
 
-        Those are totals, as in `work_due`. The pauses come at numbers of *visited* states, because
-        with many successors per state it takes long to expand the first `head_start` states.
+        The order of the pauses must not depend on the kernel. So those at numbers of visited states
+        all come just before the one at `head_start` expanded states.
         """
-        head_start = self.policy.head_start
-        for visited in () if self.search.tables.has_programs else _EARLY_TURNS:
-            self.visited, self.mark = visited * head_start, head_start // _EARLY_MARK
-            wanted = self.mark + 1
-            while True:
-                explored = self.explored = search.advance(wanted)
-                if explored.worlds > self.visited or explored.stopped or not explored.waiting:
-                    break
-                wanted = explored.expanded + explored.expanded // 2 + 1
-            if explored.worlds <= self.visited or not self.is_past_mark(explored):
-                return
-            yield 0, self.work_due(self.visited // 2)[1]
 
-    def regular_turns(self, search: Search) -> Iterator[tuple[int, int]]:
-        """Repeatedly grow `search` by half, and yield the (random, guided) runs' budgets."""
-        self.visited, self.mark = 0, self.policy.head_start
+        def place(turn: Turn) -> tuple[int, ...]:
+            if turn.visited:
+                return self.policy.head_start, 0, turn.visited, turn.expanded
+            return turn.expanded, 1
+
+        turns = [(each, each.turn) for each in self.searchers if each.turn is not None]
+        first = min(place(turn) for _, turn in turns)
+        return [(each, turn) for each, turn in turns if place(turn) == first]
+
+    def advance_to(self, search: Search, turn: Turn) -> bool:
+        """Advance `search` until `turn` is due. Return False if it ends before that."""
+        self.mark, self.visited = turn.expanded, turn.visited
+        wanted = self.mark + 1
         while True:
-            self.explored = search.advance(self.mark + 1)
-            if not self.is_past_mark(self.explored):
-                return
-            yield self.work_due(self.mark)
-            self.mark += (self.mark + 1) // 2
+            explored = self.explored = search.advance(wanted)
+            if explored.worlds > self.visited or explored.stopped or not explored.waiting:
+                break
+            wanted = explored.expanded + explored.expanded // 2 + 1
+        is_past = explored.worlds > self.visited and explored.expanded > self.mark
+        return is_past and explored.stopped not in EXTERNAL_STOPS
 
-    def is_past_mark(self, explored: Exploration) -> bool:
-        return explored.expanded > self.mark and explored.stopped not in EXTERNAL_STOPS
+    def started(self, searcher: Searcher) -> Sampler:
+        if not self.samplers:  # From now on, local states are not numbered in the search's order.
+            tables = self.search.tables
+            tables.states_in_order = [len(each) for each in tables.states]
+        return searcher.started()
 
-    def new_samplers(self) -> list[Sampler]:
-        search = self.search
-        search.tables.states_in_order = [len(each) for each in search.tables.states]
-        mixed = MixedRuns(self.side_search(), self.policy.seed)
-        return [mixed] if search.tables.has_programs else [mixed, self.guided_search()]
+    def mixed_runs(self) -> MixedRuns:
+        return MixedRuns(self.side_search(), self.policy.seed)
 
     def guided_search(self) -> GuidedSearch:
         side, policy = self.side_search(), self.policy
@@ -221,22 +261,6 @@ class _Interleaving:
         side.properties, side.checker = search.properties, search.checker.fork()
         side.needs_all_steps |= bool(self.policy.checkpoint or self.policy.resume)
         return side
-
-    def work_due(self, mark: int) -> tuple[int, int]:
-        """Return the total budgets of the (random, guided) runs once `mark` states are expanded.
-
-        One unit is about the cost of one state. Guided runs then take about three quarters of the
-        time, for as long as they keep reaching new local states.
-        """
-        bounds = self.search.bounds
-        if bounds.max_depth:
-            # This search is sure to end, and has no use for the steps beyond its depth.
-            return math.ceil(mark / 32), math.ceil(mark / 32)
-        if self.search.tables.has_programs:
-            return math.ceil(mark / 2), 0
-        held_back = 0 if bounds.within is None else min(mark, _BOUNDED_STATES)
-        random = min(math.ceil(mark / 2), (mark + 2 * HEAD_START) // 4)
-        return random, (5 * mark - 4 * held_back) // 2
 
     def take_turn(self, sampler: Sampler, work: int) -> None:
         """Make runs of `sampler` until they have cost `work` in all, or are no longer needed."""
@@ -307,6 +331,26 @@ class _Interleaving:
         if isinstance(verdict, Unknown) and is_cut_short:
             return _with_coverage_text(verdict, report, self.search.bounds, self.samplers)
         return verdict
+
+
+def _random_work(search: Exhaustive, mark: int) -> int:
+    """Return the total work of the random runs once `search` has expanded `mark` states."""
+    if search.bounds.max_depth:
+        return math.ceil(mark / _DEPTH_BOUNDED)
+    if search.tables.has_programs:
+        return math.ceil(mark / 2)
+    return min(math.ceil(mark / 2), (mark + 2 * HEAD_START) // 4)
+
+
+def _guided_work(search: Exhaustive, mark: int) -> int:
+    """Return the total work of the guided runs once `search` has expanded `mark` states.
+
+    They take about three quarters of the time, for as long as they keep reaching new local states.
+    """
+    if search.bounds.max_depth:
+        return math.ceil(mark / _DEPTH_BOUNDED)
+    held_back = 0 if search.bounds.within is None else min(mark, _BOUNDED_STATES)
+    return (5 * mark - 4 * held_back) // 2
 
 
 def _with_coverage_text(

@@ -1,0 +1,169 @@
+"""A search in three phases: `plan` its jobs, run each with `run_job`, and `finish` the report."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+
+from happysim.content.garbage_collection import rare_collection
+from happysim.errors import ScenarioError
+from happysim.model.program_control import WrongMerge
+from happysim.search.checked_search import Progress
+from happysim.search.exhaustive import OBJECTS_PER_COLLECTION
+from happysim.search.initial_states import initial_violations
+from happysim.search.liveness.dispatch import Job, jobs_for, merged, sharing_time
+from happysim.search.programs.sampling import with_samples
+from happysim.search.vacuity.witnesses import Witnesses
+from happysim.spec.policy import capabilities
+from happysim.spec.property import Property, Sort
+from happysim.spec.report import Report
+from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.stop_reason import stop_in
+from happysim.spec.verdict import Broken, Unknown, Verdict
+from happysim.worlds.confirmation import confirm
+from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp
+
+
+@dataclass(frozen=True)
+class JobPlan:
+    """The jobs of a search, and the inputs of `finish`.
+
+    Attributes:
+        scenario: The scenario of all jobs.
+        jobs: The searches to make, in order. There is none if `decided` has every property.
+        properties: The properties of all jobs, including the hidden ones of `witnesses`.
+        witnesses: The checks for vacuous passes.
+        decided: The verdicts that needed no search.
+        warnings: The warnings that are known before the search.
+    """
+
+    scenario: Scenario
+    jobs: list[Job]
+    properties: Sequence[Property]
+    witnesses: Witnesses
+    decided: dict[Property, Verdict]
+    warnings: list[str]
+
+
+def search(
+    scenario: Scenario,
+    bounds: Bounds,
+    properties: Sequence[Property],
+    progress: Progress | None = None,
+) -> Report:
+    """Check `properties` over `scenario` with the strategy `bounds.by`, and return one report."""
+    # Rounds, samples and audits make many objects between the searches, too.
+    with rare_collection(OBJECTS_PER_COLLECTION if capabilities(bounds.by).uses_tables else 0):
+        planned, reports = plan(scenario, properties, bounds), list[Report]()
+        for job in sharing_time(planned.jobs, reports):
+            reports.append(run_job(scenario, job, planned.witnesses.hidden_from(progress)))
+        return finish(planned, reports)
+
+
+def plan(scenario: Scenario, properties: Sequence[Property], bounds: Bounds) -> JobPlan:
+    """Decide the `properties` that an initial state violates, and split the others into jobs.
+
+    Raises `PropertyError` if the strategy is a simulation that cannot check one of them.
+    """
+    decided = initial_violations(scenario, properties, bounds)
+    left = [prop for prop in properties if prop not in decided]
+    witnesses = Witnesses(scenario, left, bounds)
+    searched = (*left, *witnesses.companions)
+    jobs = jobs_for(searched, bounds) if left or not decided else []
+    # The monitors and liveness properties that the strategy checks along its own runs.
+    own = [prop for job in jobs if job.bounds.by is bounds.by for prop in job.properties]
+    warnings = _simulation_warnings([prop for prop in own if prop.sort.is_of_runs])
+    return JobPlan(scenario, jobs, searched, witnesses, decided, warnings)
+
+
+def run_job(scenario: Scenario, job: Job, progress: Progress | None) -> Report:
+    """Run the strategy of `job`, and restart it whenever its abstraction of states is too coarse.
+
+    A search starts with the coarsest states: similar states of a program are merged, and ignored
+    messages and the history are left out. Each restart undoes one of these, so the loop ends.
+    """
+    properties, bounds = job
+    deadline = time.perf_counter() + (bounds.seconds or 0)
+    while True:
+        try:
+            report: Report = bounds.by.explore(scenario, properties, bounds, progress)
+            if not capabilities(bounds.by).confirms_schedules:
+                _confirm_all(scenario, report)
+            return _with_merges_audited(scenario, with_samples(report, bounds, progress))
+        except WrongMerge as error:
+            name, how = error.args
+            if name in scenario.kept_apart:
+                raise
+            for each in (scenario, *(prop.scenario for prop in properties)):
+                each.kept_apart[name] = how
+                each.renew()
+            left = bounds.seconds and max(1e-9, deadline - time.perf_counter())
+            bounds = replace(bounds, seconds=left)
+        except IgnoredNotUsedUp:
+            bounds = replace(bounds, uses_up=True)
+        except HistoryNotKept:
+            if bounds.history is not None:
+                raise ScenarioError(
+                    "history=False, but a property or `within` reads the history; leave it out"
+                ) from None
+            bounds = replace(bounds, history=True)
+
+
+def finish(planned: JobPlan, reports: list[Report]) -> Report:
+    """Return one report on all properties, from the `reports` of the jobs of `planned`."""
+    scenario, decided = planned.scenario, planned.decided
+    if not planned.jobs:
+        return Report(scenario, decided, len(scenario.worlds), 0, 1, 0.0, False, stopped="done")
+    report = merged(planned.properties, planned.jobs, reports)
+    if planned.warnings:
+        report = replace(report, warnings=(*report.warnings, *planned.warnings))
+    report = planned.witnesses.applied(report)
+    if decided:
+        report = replace(report, verdicts={**decided, **report.verdicts})
+    return report
+
+
+def _simulation_warnings(properties: Sequence[Property]) -> list[str]:
+    """Return warnings for the parts of `properties` that a simulation cannot check.
+
+    Raises `PropertyError` if it cannot check one of them at all.
+    """
+    for prop in properties:
+        prop.check_in_time()
+    hot = [prop for prop in properties if prop.sort is Sort.MONITOR and prop.is_of_liveness]
+    return [f"only a search can check whether {prop.name} stays hot" for prop in hot]
+
+
+def _confirm_all(scenario: Scenario, report: Report) -> None:
+    """Replay each counterexample in `report` on new instances of its programs, without caches."""
+    for verdict in () if report.is_simulated else report.verdicts.values():
+        if isinstance(verdict, Broken) and verdict.schedule and not verdict.of.scenario.loose:
+            world = vars(scenario).get("worlds", {}).get(verdict.start)
+            if world is not None and verdict.reason not in (scenario.errors or ()):
+                confirm(world, verdict.schedule)
+
+
+def _with_merges_audited(scenario: Scenario, report: Report) -> Report:
+    """Check that the program states that the search treated as equal behave alike.
+
+    Raises `WrongMerge` if they do not. Returns `report`, in which each verdict that a limit left
+    `Unknown` also names the cause, if any, for which equal states could not be recognized.
+    """
+    programs = (
+        next(iter(scenario.worlds.values())).tables.programs if "worlds" in vars(scenario) else None
+    )
+    if programs is None or report.is_simulated:
+        return report
+    if report.stopped in (None, "runs"):
+        programs.audit()
+
+    def explained(verdict: Verdict) -> Verdict:
+        if not isinstance(verdict, Unknown) or not (stop := stop_in(verdict.reason)):
+            return verdict
+        return replace(verdict, reason=replace(stop, after=f"{stop.after}; {why}").reason)
+
+    if why := programs.why_unmerged():
+        verdicts = {prop: explained(each) for prop, each in report.verdicts.items()}
+        return replace(report, verdicts=verdicts)
+    return report
