@@ -144,7 +144,13 @@ from happysim.spec.deadlock import no_deadlock
 from happysim.spec.hazard import Hazard
 from happysim.spec.linearizability import Linearization, linearize
 from happysim.spec.linearizable import linearizable
-from happysim.spec.liveness.fairness import patient, strongly_fair, unfair, weakly_fair
+from happysim.spec.liveness.fairness import (
+    eventual_synchrony,
+    patient,
+    strongly_fair,
+    unfair,
+    weakly_fair,
+)
 from happysim.spec.liveness.properties import (
     eventually_always,
     every_call_is_answered,
@@ -375,6 +381,7 @@ __all__ = [
     "dfs",
     "duplicating",
     "durable",
+    "eventual_synchrony",
     "eventually",
     "eventually_always",
     "every_call_is_answered",

@@ -20,7 +20,7 @@ from happysim.model.latency import NS_PER_S
 from happysim.model.message import freeze_message
 from happysim.model.script import Operation, Response
 from happysim.model.site import Site
-from happysim.model.timer import DataTimer, named
+from happysim.model.timer import DEFAULT_DELAY, DataTimer, named
 
 _T = TypeVar("_T")
 Delay = float | tuple[float, float]
@@ -253,8 +253,8 @@ class Host:
             host.set_timer("election", seconds=(0.15, 0.3))
             host.set_timer("lease", job, seconds=30)
 
-        A search ignores the delay: a pending timer can fire at any later step. A simulation fires
-        it in virtual time.
+        In a search, a pending timer can fire at any later step. The delay counts in a simulation,
+        and when a liveness check asks whether the nodes recover from a state.
 
         Args:
             name: The name of a timer that has an `on.timer` handler.
@@ -269,7 +269,7 @@ class Host:
         where = self._use("set_timer")
         if seconds is ...:
             # With two arguments, the second is the delay.
-            seconds, data = 1.0 if data is ... else data, ...
+            seconds, data = DEFAULT_DELAY if data is ... else data, ...
         self._check_timer(name, where)
         timer = name if data is ... else self._timer_with(name, data, where)
         self._delays[timer] = self._site.delays[timer] = seconds_pair(seconds, where)

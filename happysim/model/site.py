@@ -28,6 +28,8 @@ class Site:
         self.timers: dict[str, str] = {}
         # Per timer: the delay that it was last set with. A simulation may begin in mid-run.
         self.delays: dict[str, tuple[float, float]] = {}
+        # What `delays` was when a scenario first used the node. Later searches do not change it.
+        self.initial_delays: dict[str, tuple[float, float]] | None = None
         # The assumptions that its handlers have made, because no search varies those inputs.
         self.assumed: set[str] = set()
 

@@ -15,6 +15,18 @@ from happysim.content.freeze import Frozen
 # The handler for this name gets the undeclared timers of a node. Their data is their name.
 ANY_TIMER = "*"
 
+# The name, and the least and most seconds, of each timer that a handler has set.
+Delays = tuple[tuple[str, float, float], ...]
+
+
+class DefaultDelay(float):
+    """The delay of a timer that was set without one. It says nothing about the protocol."""
+
+    __slots__ = ()
+
+
+DEFAULT_DELAY = DefaultDelay(1.0)
+
 
 class DataTimer(str):
     """A timer's name and the data for its handler, as a string: `lease Job(number=1)`."""

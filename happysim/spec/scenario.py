@@ -236,6 +236,9 @@ class Scenario:
                 f"{self} uses the name {name!r} twice; names of initial states are compared as "
                 "strings"
             )
+        for site in (each.site for each in first.tables.processes):
+            if site.initial_delays is None:
+                site.initial_delays = dict(site.delays)
         tables = loosened(first.tables) if self.loose else first.tables
         tables = with_pasts(tables, self.pasts)
         if tables.in_use:

@@ -118,7 +118,7 @@ class Outcome(NamedTuple):
     """The result of one local step. `sends` has (receiver, frozen message, operation), in order.
 
     `forged` has (claimed sender, receiver, frozen message). `delays` has the name and the range in
-    seconds of each timer that was set; a search ignores it. `progress` is set if the node may crash
+    seconds of each timer that was set. `progress` is set if the node may crash
     inside this handler (see `crash_points.py`), or has failed there on a full disk.
     """
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from happysim.content.freeze import freeze
@@ -15,9 +15,9 @@ from happysim.search.liveness.monitor_state import MonitorState
 from happysim.search.property_checker import Finding, PropertyChecker
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import PropertyError, Sort
+from happysim.worlds.local_world import EmptyCells, LocalWorld, MessagesRead
 from happysim.worlds.tables.rows import Cell, Effect
 from happysim.worlds.world import World
-from happysim.worlds.world_parts import Log
 
 # An addition to the flags of `kernel/contract.py`: a property has read a new part of the state, so
 # cached results are invalid.
@@ -26,32 +26,6 @@ LEARNED = 16
 # The local states, the messages in flight in the order sent, the fault state and the history.
 State = tuple[Sequence[int], Sequence[int], int, int]
 Novelty = Callable[[World], Any]
-
-
-class _MessagesRead(BaseException):
-    """A property read the messages of a `_LocalWorld`. No `except Exception` swallows this."""
-
-
-class _LocalWorld(World):
-    """A state whose inboxes were left empty to save time and memory, and must not be read."""
-
-    __slots__ = ()
-
-    def read(self, key: tuple[Any, ...]) -> Any:
-        if key[0] == "inbox":
-            raise _MessagesRead
-        return super().read(key)
-
-    def mark(self, key: Sequence[Any]) -> Hashable:
-        if key[0] == "all":
-            raise _MessagesRead
-        return super().mark(key)
-
-    def _read_all(self) -> None:
-        raise _MessagesRead
-
-    def watched(self, log: Log) -> World:
-        return _LocalWorld(self.tables, self.cells, self.ledger, self.history_number, log)
 
 
 class Reads:
@@ -97,12 +71,12 @@ class GuidedChecker:
 
     def __init__(self, property_checker: PropertyChecker, novelty: Novelty | None) -> None:
         self.property_checker, self.tables = property_checker, property_checker.tables
-        property_checker.world_class, updater = _LocalWorld, self.tables.pasts
+        property_checker.world_class, updater = LocalWorld, self.tables.pasts
         self.reads = Reads(len(self.tables.names), len(updater.pasts) if updater else 0)
         self.monitor = next(
             (p for p in property_checker.properties if p.sort is Sort.MONITOR), None
         )
-        self._empty_cells = [_EmptyCells(each.number) for each in self.tables.cells]
+        self._empty_cells = [EmptyCells(each.number) for each in self.tables.cells]
         self._memories: list[MonitorState] = []
         self._memory_numbers = values.Numbers()
         self._novelty = novelty and MemoizedProperty("novelty", _numbered(novelty))
@@ -191,7 +165,7 @@ class GuidedChecker:
         found = len(self.property_checker.findings)
         try:
             return check(*map(self._without_messages, states))
-        except _MessagesRead:
+        except MessagesRead:
             self.property_checker.world_class = World
             self.reads.add([(0, "inbox", 0)])
             # An earlier property may have failed before this one was reached.
@@ -216,18 +190,6 @@ class GuidedChecker:
             fault_state,
             history,
         )
-
-
-class _EmptyCells(dict[int, int]):
-    """Maps the number of a process's local state to that of the state with an empty inbox."""
-
-    def __init__(self, number: Callable[[Cell], int]) -> None:
-        super().__init__()
-        self._number = number
-
-    def __missing__(self, state: int) -> int:
-        cell = self[state] = self._number(Cell(state, ()))
-        return cell
 
 
 def _numbered(novelty: Novelty) -> Callable[[World], str]:

@@ -120,7 +120,7 @@ class Model:
             has_drops=bool(faults.drops),
             has_duplicates=bool(faults.duplicates) and tables.network.kind != "duplicating",
             has_crashes=bool(faults.crashes or faults.fills or faults.restarts),
-            has_partitions=bool(faults.partitions),
+            has_partitions=faults.blocks_links,
             uses_up=tables.uses_up,
             keeps_history=property_checker.keeps_history,
             checks_steps=property_checker.judges_steps,
@@ -175,7 +175,7 @@ class Model:
         return [self._outcome(each) for each in effects]
 
     def _outcome(self, effect: Effect) -> Outcome:
-        state, sent, sends, record, cost, choice, _, _ = effect
+        state, sent, sends, record, cost, choice, _, _, _ = effect
         cuts: tuple[int, ...] = ()
         for target, number in sends:
             batch = self.tables.batches.values[number]

@@ -19,19 +19,24 @@ from difflib import get_close_matches
 from typing import NamedTuple
 
 from happysim.model.actions import action_name
-from happysim.model.choice import OF_MESSAGES, Choice, Kind
-from happysim.model.timer import ANY_TIMER, is_named
+from happysim.model.choice import OF_MESSAGES, REPAIRS, Choice, Kind
+from happysim.model.timer import ANY_TIMER, is_named, name_of
 from happysim.search.liveness.graph import FAULT, OWED, PATIENT, STRONG, Graph
-from happysim.search.liveness.timer_resets import TimerResets
-from happysim.spec.liveness.fairness import Fairness
+from happysim.spec.liveness.fairness import Duty, Fairness
 from happysim.spec.property import Property, PropertyError
 from happysim.step.process import NodeProcess
 from happysim.worlds.tables.rows import FAIL, IGNORED, Move
 from happysim.worlds.tables.tables import Tables
 
-_FLAGS = {"weakly_fair": OWED, "strongly_fair": OWED | STRONG, "unfair": 0}
+_FLAGS = {
+    "eventual_synchrony": OWED,
+    "weakly_fair": OWED,
+    "strongly_fair": OWED | STRONG,
+    "unfair": 0,
+}
 # The name in the label of a failing node's crash, which is its only possible step.
 _FAILED = "(failed)"
+_OF_HANDLERS = (Kind.DELIVER, Kind.FIRE, Kind.ACT)
 
 
 class Label(NamedTuple):
@@ -48,6 +53,8 @@ class Label(NamedTuple):
     is_optional: bool
 
     def fits(self, rule: Fairness) -> bool:
+        if rule.how == "eventual_synchrony":
+            return self.kind in REPAIRS
         if not self.kind.is_fault and (not rule.steps or self.node in rule.steps):
             return True
         words = [self.kind.value] if self.kind.is_fault else [self.kind.value, self.name]
@@ -71,7 +78,6 @@ class Labels:
         self._numbers: dict[Label, int] = {}
         self._of_choices: dict[tuple[str, bool, bool], int] = {}
         self._patience: dict[int, Fairness] = {}
-        self._timer_resets = TimerResets(tables)
         self._variants: dict[tuple[int, ...], int] = {}
         # The timers that must fire even if they keep being reset.
         self._insistent: set[int] = set()
@@ -98,7 +104,7 @@ class Labels:
         if known is None:
             name = _FAILED if fails else self._name(choice)
             has_content = (self.by_content or choice.kind is Kind.ACT) and not choice.is_fault
-            content = choice.what if has_content else ""
+            content = choice.what if has_content or choice.kind is Kind.MEND else ""
             label = Label(choice.kind, choice.node, choice.source, name, content, is_optional)
             known = self._of_choices[key] = self._number(label)
         return known
@@ -128,14 +134,14 @@ class Labels:
             own, _ = self.tables.own_effects(slot, self.tables.state(slot, cell))
             if any(each.own for each in own if each.choice == move.choice):
                 return False
-        return not self._timer_resets.of(slot, cell, move)
+        return not _timers_reset_by(self.tables, slot, cell, move)
 
     def reset_timers(self, slot: int, cell: int, move: Move) -> tuple[Choice, ...]:
         """Return the timers that the step `move` of process `slot` resets, satisfying fairness.
 
         Those that a `strongly_fair` rule names are left out, because they must fire all the same.
         """
-        timers = self._timer_resets.of(slot, cell, move)
+        timers = _timers_reset_by(self.tables, slot, cell, move)
         return timers and tuple(each for each in timers if self.of(each) not in self._insistent)
 
     def variant(self, label: int, reset_timers: tuple[Choice, ...]) -> int:
@@ -152,6 +158,14 @@ class Labels:
             if self.graph is not None:
                 self.graph.add_variant(label, key[1:])
         return self._variants[key]
+
+    def duty(self, choice: Choice) -> Duty:
+        """Return what the fairness rules demand of the timer, action or repair `choice`."""
+        label = self.of(choice)
+        flags = self.flags[label]
+        # Any other timer is treated fairly if it is reset instead.
+        is_strong = label in self._insistent or (flags & STRONG and choice.kind is not Kind.FIRE)
+        return Duty(bool(flags & OWED), bool(is_strong), bool(flags & PATIENT))
 
     def of_cell(self, slot: int, cell: int) -> list[int]:
         """For the native library: return the fairness labels of `Tables.moves(slot, cell)`."""
@@ -217,6 +231,28 @@ class Labels:
         return number
 
 
+def _timers_reset_by(tables: Tables, slot: int, cell: int, move: Move) -> tuple[Choice, ...]:
+    """Return the timers that the step `move` of process `slot` resets, as choices to fire them.
+
+    `cell` numbers the local state and inbox before the step. Replacing a timer by another of the
+    same name counts as a reset.
+    """
+    choice, states = move.choice, tables.states[slot].values
+    timers = getattr(states[tables.state(slot, cell)], "timers", ())
+    if not timers or choice.kind not in _OF_HANDLERS or move.raised is not None or choice.crashing:
+        return ()
+    fired = choice.what if choice.kind is Kind.FIRE else None
+    after = states[tables.state(slot, move.cell)].timers
+    if after == timers and not move.delays:
+        return ()
+    untouched, names = {*after} - {timer for timer, _, _ in move.delays}, {*map(name_of, after)}
+    return tuple(
+        Choice(Kind.FIRE, choice.node, "", str(timer))
+        for timer in timers
+        if timer != fired and timer not in untouched and name_of(timer) in names
+    )
+
+
 def _class_of(message: str) -> str:
     return re.split(r"[( ]", message, maxsplit=1)[0].rpartition(".")[2]
 
@@ -240,7 +276,7 @@ def _check(rule: Fairness, tables: Tables, name: str) -> None:
     if tables.externals:
         return  # Their timers are not known until they are set.
     steps, classes = set(tables.names), set[str]()
-    kinds = {kind.value for kind in Kind if not kind.is_timed}
+    kinds = {kind.value for kind in Kind if kind.is_fault or not kind.is_timed}
     for node, slot in tables.slot_of.items():
         timers, actions, messages = _declared(tables, slot)
         words = timers if rule.how == "patient" else timers | actions | messages | kinds

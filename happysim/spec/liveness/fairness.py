@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple
 
 from happysim.errors import ScenarioError
 from happysim.worlds.world import World
@@ -19,15 +19,27 @@ Strength = Literal["weak", "strong"]
 
 @dataclass(frozen=True)
 class Fairness:
-    """A rule for `fair=`. See `weakly_fair`, `strongly_fair`, `unfair` and `patient`."""
+    """A rule for `fair=`. See `eventual_synchrony`, `weakly_fair` and the other functions here."""
 
-    how: Literal["weakly_fair", "strongly_fair", "unfair", "patient"]
+    how: Literal["eventual_synchrony", "weakly_fair", "strongly_fair", "unfair", "patient"]
     steps: tuple[str, ...]
     awaits: tuple[str, ...] | None = None
 
     def __str__(self) -> str:
         awaits = [] if self.awaits is None else [f"awaits=[{', '.join(self.awaits)}]"]
         return f"{self.how}({', '.join([*map(repr, self.steps), *awaits])})"
+
+
+class Duty(NamedTuple):
+    """What the fairness rules demand of one timer or action.
+
+    If it `is_owed`, it must not stay enabled forever. If it `is_strong`, it must happen if it is
+    enabled again and again. If it `is_patient`, it must wait for the messages in flight.
+    """
+
+    is_owed: bool = True
+    is_strong: bool = False
+    is_patient: bool = False
 
 
 # The values that `fair=` accepts.
@@ -40,7 +52,8 @@ class Liveness:
 
     The function must eventually be true after each state in which `when` is true. Without `when`,
     that applies to the initial state and to each fault. With `stays`, it must be true from some
-    state on. If `can_simulate` is false, only a state search can check it.
+    state on. If `can_simulate` is false, only a state search can check it. If several waits may
+    overlap, `oldest_wait` identifies the one that began first.
     """
 
     rules: tuple[Fairness, ...] = ()
@@ -48,6 +61,7 @@ class Liveness:
     when: Callable[[World], Any] | None = None
     can_simulate: bool = True
     stays: bool = False
+    oldest_wait: Callable[[World], str] | None = None
 
     @classmethod
     def of(cls, fair: Any = "weak", view: Any = None) -> Liveness:
@@ -59,6 +73,11 @@ class Liveness:
         rules = fair if isinstance(fair, list | tuple) else [fair]
         made = tuple(map(_rule, rules))
         return cls(made[1:] if made[:1] == (weakly_fair(),) else made, view)
+
+    @property
+    def is_synchronous(self) -> bool:
+        """Whether `eventual_synchrony` is among the rules."""
+        return eventual_synchrony() in self.rules
 
     @property
     def fairness(self) -> str:
@@ -89,6 +108,23 @@ def _names(steps: Iterable[object]) -> tuple[str, ...]:
             )
         names.append(step if isinstance(step, str) else step.__name__)
     return tuple(names)
+
+
+def eventual_synchrony() -> Fairness:
+    """Return the fairness rule for protocols with timeouts: from some point on, all is timely.
+
+    Before that point, steps come in any order and faults happen as the budgets allow. After it:
+
+    - No new fault happens.
+    - Nodes restart, partitions heal, links mend and disks get space, as far as the budgets allow.
+      If they allow only some of that, the goal must be reached whichever faults end.
+    - Timers keep the delays that `Host.set_timer` gave them, and messages are much quicker. A timer
+      without `seconds=` may be shorter or longer than any other.
+
+    This is partial synchrony (Dwork, Lynch and Stockmeyer, JACM 1988). Timed runs are sampled, so
+    the verdict is `Holds` only if the goal is reached however early the timers fire.
+    """
+    return Fairness("eventual_synchrony", ())
 
 
 def weakly_fair(*steps: str | type) -> Fairness:

@@ -420,7 +420,7 @@ class LocalSteps:
         crash has cut the handler short.
         """
         # Unpack and build the tuples in one operation each: for many steps that is the only cost.
-        value, sent, records, _, raised, _, forged, _ = outcome
+        value, sent, records, _, raised, delays, forged, _ = outcome
         if raised is not None:
             return Effect(-1, (), (), 0, cost, choice, raised, False)
         states = self.states[slot]
@@ -432,12 +432,12 @@ class LocalSteps:
         else:
             state = self.pasts.number_after(slot, before, value, sent_in)
         if not (sent or records or forged or choice.kind is _CRASH):
-            return _new(Effect, (state, (), (), 0, cost, choice, None, state == before))
+            return _new(Effect, (state, (), (), 0, cost, choice, None, state == before, delays))
         own, sends = self._posted[slot].get((sent, forged)) or self._post(slot, sent, forged)
         if choice.kind is _CRASH and self.network.kind == "ordered":
             sends = self._cuts(slot)
         record = self.record_batches.number(records) if records else 0
-        return _new(Effect, (state, own, sends, record, cost, choice, None, False))
+        return _new(Effect, (state, own, sends, record, cost, choice, None, False, delays))
 
     def _post(
         self,

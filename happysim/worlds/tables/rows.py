@@ -10,6 +10,7 @@ from happysim.model.choice import BUDGETS, DISK_BUDGETS, Choice
 from happysim.model.network import Inbox, Stamp
 from happysim.model.raised import Raised
 from happysim.model.script import Operation
+from happysim.model.timer import Delays
 
 # The pseudo-field that shows whether a node is up. No real field can have this name.
 STATUS = "(status)"
@@ -20,8 +21,10 @@ DAMAGE, SYNCED = "(damage)", "(synced)"
 
 # The cost of a move is the index of a budget in `Faults.budgets`, plus one.
 FREE, DROP, DUPLICATE, CRASH, RESTART, PARTITION, HEAL = range(7)
-# `partial_sends` is only paid together with others. Checkpoints hold these numbers: keep them.
-COSTS = {name: at for at, name in enumerate(BUDGETS, 1) if name != "partial_sends"}
+# `partial_sends` is only paid together with others, and a cut or a mend is not a `Move`.
+_NO_COST = ("partial_sends", "cuts", "mends")
+# Checkpoints hold these numbers: keep them.
+COSTS = {name: at for at, name in enumerate(BUDGETS, 1) if name not in _NO_COST}
 # The crash of a node whose handler did not catch `DiskFull`. It uses no budget.
 FAIL = len(COSTS) + 1
 # The delivery of an ignored message. It uses no budget, and does not prevent quiescence.
@@ -74,7 +77,7 @@ class Move(NamedTuple):
     `cell` stands for its next local state and inbox (-1 if the handler raised). `sends` has a
     (process, list of messages) for each other inbox. `record` is a list of events for the client
     history and `cost` the fault budget used (both 0 if there is none). `source` is the sender for a
-    delivery, otherwise -1. The other fields are for reports.
+    delivery, otherwise -1. `delays` has the timers that it sets. The others are for reports.
     """
 
     cell: int
@@ -84,6 +87,7 @@ class Move(NamedTuple):
     source: int
     choice: Choice
     raised: Raised | None = None
+    delays: Delays = ()
 
     @property
     def is_ignored(self) -> bool:
@@ -112,6 +116,7 @@ class Effect(NamedTuple):
     choice: Choice
     raised: Raised | None
     idle: bool
+    delays: Delays = ()
 
 
 class Cell(NamedTuple):
@@ -122,11 +127,16 @@ class Cell(NamedTuple):
 
 
 class FaultState(NamedTuple):
-    """The fault state: remaining budgets, number of nodes down, and one side of any partition."""
+    """The fault state: remaining budgets, number of nodes down, and the faults of the network.
+
+    `cut` has the slots on one side of the partition, if there is one. `links` has the slots
+    (sender, receiver) of each link that a `cut` step has cut.
+    """
 
     budgets: tuple[float, ...]
     down: int = 0
     cut: frozenset[int] = frozenset()
+    links: frozenset[tuple[int, int]] = frozenset()
 
 
 class Numbering:

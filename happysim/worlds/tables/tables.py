@@ -222,7 +222,8 @@ class Tables(LocalSteps):
         for number in effect.own:
             inbox = self.network.put(inbox, number, slot, self.envelopes.rank)
         after = self.cells[slot].number(Cell(effect.state, inbox))
-        return Move(after, effect.sends, effect.record, effect.cost, source, effect.choice)
+        _, _, sends, record, cost, choice, _, _, delays = effect
+        return Move(after, sends, record, cost, source, choice, None, delays)
 
     def faults_of(
         self,
@@ -272,7 +273,7 @@ class Tables(LocalSteps):
         return self.cells[slot].number(Cell(state, inbox))
 
     def can_take(self, fault_state: int, move: Move, slot: int) -> bool:
-        """Return whether no partition blocks `move`, and `fault_state` has the budget for it."""
+        """Return whether `fault_state` does not block `move`, and has the budget for it."""
         if self.blocked(fault_state, move.source, slot):
             return False
         return not move.cost or self.pay(fault_state, move.cost) >= 0
