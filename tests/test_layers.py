@@ -128,8 +128,15 @@ ORDERS = {
         "cli plugin",
     ],
 }
-# Allowed lazy imports of a higher layer, for methods that the higher layer implements.
+# Allowed lazy imports of a higher layer or module, for names that the higher one implements.
 OFFERED = {
+    ("happysim.front.commands.hosted_traces", "happysim.front.plugin.every_order.replay_host"),
+    ("happysim.front.commands.try_app.options", "happysim.front.commands.try_app.command"),
+    (
+        "happysim.programs.schedulers.search.control",
+        "happysim.programs.schedulers.search.step_captions",
+    ),
+    ("happysim.spec.property", "happysim.spec.linearizable"),
     ("happysim.spec.determinism.scenario_sandbox", "happysim.programs.servers.scenario_guard"),
     ("happysim.suites.crdts.suite", "happysim.front.hypothesis_strategies"),
     ("happysim.search.runs.mixed_runs", "happysim.sim.declared_swarm"),
@@ -165,12 +172,13 @@ REMEDY = (
 
 @dataclass(frozen=True)
 class Import:
-    """One imported module, by absolute name."""
+    """One imported module, by absolute name. `is_call` says that `import_module` imports it."""
 
     module: str
     line: int
     in_function: bool
     typing_only: bool
+    is_call: bool = False
 
 
 def modules_of(root: Path) -> dict[str, Path]:
@@ -190,6 +198,7 @@ def imports_of(source: str, name: str, known: Collection[str], is_package: bool)
     `from a import b` counts as `a.b` if that is one of the `known` modules, and otherwise as `a`.
     """
     found: list[Import] = []
+    has_calls = "import_module" in source
 
     def visit(node: ast.AST, in_function: bool, typing_only: bool) -> None:
         if isinstance(node, ast.Import | ast.ImportFrom):
@@ -200,7 +209,9 @@ def imports_of(source: str, name: str, known: Collection[str], is_package: bool)
                 visit(child, in_function, True)
             for child in node.orelse:
                 visit(child, in_function, typing_only)
-        elif not isinstance(node, ast.expr):  # expressions contain no statements
+        elif module := module_in_call(node):
+            found.append(Import(module, node.lineno, in_function, typing_only, is_call=True))
+        elif has_calls or not isinstance(node, ast.expr):  # expressions contain no statements
             inside = in_function or isinstance(
                 node, ast.FunctionDef | ast.AsyncFunctionDef | ast.Lambda
             )
@@ -209,6 +220,17 @@ def imports_of(source: str, name: str, known: Collection[str], is_package: bool)
 
     visit(ast.parse(source), False, False)
     return found
+
+
+def module_in_call(node: ast.AST) -> str:
+    """Return the module of this package that `node` names if it calls `import_module`, or ""."""
+    match node:
+        case ast.Call(
+            func=ast.Name("import_module") | ast.Attribute(attr="import_module"),
+            args=[ast.Constant(str(module)), *_],
+        ) if module.split(".")[0] == PACKAGE:
+            return module
+    return ""
 
 
 def imported_modules(
@@ -253,7 +275,7 @@ def broken_rules(name: str, imports: list[Import]) -> list[str]:
             broken.append(f"{arrow}; rule: {layer} may import {allowed}")
         if layer != "front" and found.module.split(".")[0] in FRONT_ONLY:
             broken.append(f"{arrow}; rule: only front may import it")
-        if found.in_function and not is_optional(found.module):
+        if found.in_function and not (found.is_call or is_optional(found.module)):
             broken.append(f"{arrow}; rule: imports stand at the top of the file, not in a function")
     return broken
 
@@ -267,6 +289,7 @@ def against_the_order(name: str, imports: list[Import]) -> list[str]:
     if part not in rank:
         return [f"1: {name} has no place in its layer; add {part} to ORDERS[{layer!r}]"]
     inside = [each for each in imports if each.module.startswith(f"{PACKAGE}.{layer}.")]
+    inside = [each for each in inside if not (each.in_function and (name, each.module) in OFFERED)]
     return [
         f"{each.line}: {part} -> {target}; rule: {part} may import only earlier rows of ORDERS"
         for each in inside
@@ -282,14 +305,16 @@ def find_cycle(imports: dict[str, list[Import]], typing_too: bool = False) -> li
     """Return a cycle of modules that import each other at load time, or an empty list.
 
     Imports inside functions or for the type checker do not run at load time. With `typing_too`,
-    those for the type checker count anyway.
+    those for the type checker count anyway. A call of `import_module` always counts: it may defer a
+    slow import, but not hide a cycle.
     """
     graph = {
         name: [
             found.module
             for found in sorted(list_, key=lambda found: found.module)
             if found.module in imports
-            and not found.in_function
+            and (found.is_call or not found.in_function)
+            and (name, found.module) not in OFFERED
             and (typing_too or not found.typing_only)
         ]
         for name, list_ in sorted(imports.items())
@@ -416,6 +441,18 @@ TOP_RULE = "rule: imports stand at the top of the file, not in a function"
             id="in a function",
         ),
         pytest.param(
+            FREEZE,
+            "def f():\n    return g(importlib.import_module('happysim.sim').Clock)",
+            [f"2: {SIM}); {CONTENT_RULE}"],
+            id="by import_module",
+        ),
+        pytest.param(
+            "happysim.sim",
+            "def f():\n    import_module('happysim.sim.clock')",
+            [],
+            id="an allowed import that import_module defers",
+        ),
+        pytest.param(
             "happysim.smt.runs.encoding",
             "def f():\n    import z3\n    from z3 import Solver\n    import z3.z3util",
             [],
@@ -476,3 +513,12 @@ def test_an_import_cycle_is_found(b_source: str, typing_too: bool, cycle: list[s
     found = find_cycle(imports, typing_too)
     assert set(found) == set(cycle)
     assert len(found) == len(cycle)
+
+
+def test_import_module_does_not_hide_a_cycle() -> None:
+    sources = {
+        "happysim.a": "import happysim.b",
+        "happysim.b": "def f():\n    return import_module('happysim.a').g()",
+    }
+    imports = {name: imports_of(text, name, sources, False) for name, text in sources.items()}
+    assert set(find_cycle(imports)) == set(sources)
