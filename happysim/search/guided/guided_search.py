@@ -242,4 +242,4 @@ class GuidedSearch:
 def explored_by(tally: Tally, limits: Limits) -> Exploration:
     """Convert the `tally` of guided runs to the counts that a `progress` callback receives."""
     worlds = min(tally.steps, limits.steps)
-    return Exploration(worlds, max(0, worlds - tally.runs), tally.depth + 1, tally.runs)
+    return Exploration(worlds, max(0, worlds - tally.runs), tally.depth + 1)

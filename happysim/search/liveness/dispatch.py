@@ -165,7 +165,7 @@ def _at_random(search: TemporalSearch, policy: RandomStrategy) -> Unknown:
         while search.should_continue() and search.runs < policy.runs:
             steps = search.random_run(policy, needs_proof=False)
             done.steps, done.depth = done.steps + steps, max(done.depth, steps + 1)
-            done.worlds, done.waiting = done.steps + search.runs, search.runs
+            done.worlds = done.steps + search.runs
             if most is not None and done.worlds >= most:
                 done.stopped = "worlds"
     done.stopped = done.stopped or "runs"

@@ -98,12 +98,13 @@ class RandomRuns:
                     announce(prop, partial(verdict_on, prop))
 
         with search.setting_uses_up():
-            exploration = _make_runs(self.walks(search, schedules), self, bounds, report_progress)
+            walks = self.walks(search, schedules)
+            exploration, runs = _make_runs(walks, self, bounds, report_progress)
         verdicts = {
-            prop: verdict_on(prop) if prop in schedules else _undecided(prop, exploration)
+            prop: verdict_on(prop) if prop in schedules else _undecided(prop, runs, exploration)
             for prop in search.properties
         }
-        return replace(search.report(exploration, verdicts), runs=exploration.waiting)
+        return replace(search.report(exploration, verdicts), runs=runs)
 
     def walks(self, search: CheckedSearch, schedules: Schedules) -> Walks:
         """Return the fastest `Walks` that can make this strategy's runs for `search`.
@@ -142,21 +143,21 @@ class RandomRuns:
         return walks
 
 
-def _undecided(prop: Property, exploration: Exploration) -> Unknown:
+def _undecided(prop: Property, runs: int, exploration: Exploration) -> Unknown:
     """Return the verdict on a property that no run violated or reached."""
     said = "not reached" if prop.sort is Sort.REACHABLE else "no violation"
-    result = f"{said} in {exploration.waiting:,} random runs"
+    result = f"{said} in {runs:,} random runs"
     return Unknown(prop, reason=after_runs(result, exploration.stopped))
 
 
 def _make_runs(
     walks: Walks, policy: RandomRuns, bounds: Bounds, progress: Progress | None
-) -> Exploration:
+) -> tuple[Exploration, int]:
     """Make the runs of `policy` until all properties are decided or a limit is reached.
 
-    Return their counts, with the number of runs in the field `waiting`.
+    Return their counts, and the number of runs.
     """
-    found = Exploration()
+    found, runs = Exploration(), 0
     began = time.perf_counter()
 
     def count() -> None:
@@ -166,7 +167,7 @@ def _make_runs(
     try:
         for number in range(policy.runs):
             walks.run(number, policy)
-            found.waiting = number + 1
+            runs = number + 1
             if walks.stopped:
                 break
             if bounds.seconds is not None and time.perf_counter() - began > bounds.seconds:
@@ -180,7 +181,7 @@ def _make_runs(
     count()
     # Random runs are a sample, so they never count as complete.
     found.stopped = found.stopped or "runs"
-    return found
+    return found, runs
 
 
 def check_seed(policy: str, seed: object) -> None:
