@@ -8,6 +8,7 @@ from functools import partial
 
 from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import Run
+from happysim.search.state_limits import limits_for
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.verdict import Broken, Course, Holds
@@ -21,10 +22,6 @@ from happysim.trace.whole_scenario_search import (
     search_worlds,
     search_worlds_if_possible,
 )
-
-# Budgets of the nearby search, in states, beyond two for each saved step. It spends a tenth before
-# the scenario's search, and the rest only if that is not exhaustive.
-NEARBY_STATES, NEARBY_PROGRAM_STATES = 5_000, 3_000
 
 # Searches of whole scenarios that found nothing, for traces of one property to share.
 SharedResults = dict[tuple[object, ...], ScenarioSearchResult]
@@ -102,7 +99,7 @@ class BugSearch:
         The first is for a quick first attempt, and the second for all attempts together.
         """
         world, any_failure = self.run.worlds[0], self.effort is not Effort.MATCH
-        budget = NEARBY_PROGRAM_STATES if world.tables.has_programs else NEARBY_STATES
+        budget = limits_for(world.tables).nearby
         if self.trace.loose:
             budget //= 10  # It inserts no steps, so it has little to try.
         along = 2 * len(self.trace.steps)
@@ -117,8 +114,8 @@ class BugSearch:
         if found is None and self.effort is Effort.FULL and self.trace.loose:
             scenario = self._scenario_of_simulation(len(self.trace.steps))
         elif found is None and self.effort is Effort.FULL:
-            has_programs = self.run.worlds[0].tables.has_programs
-            scenario = self._shared(partial(search_worlds, self.prop, has_programs))
+            limit = limits_for(self.run.worlds[0].tables).scenario
+            scenario = self._shared(partial(search_worlds, self.prop, limit))
         found = found or _violation(scenario.found)
         if found is None and not (scenario.is_complete and not scenario.bounds):
             found = nearby.run(budget)
@@ -180,8 +177,8 @@ class BugSearch:
         # An untimed search cannot see a timing fix, and checks liveness on different runs.
         if self.run.wrong is not None or prop.sort is Sort.EVENTUALLY:
             return timed
-        has_programs = self.run.worlds[0].tables.has_programs
-        untimed = self._shared(partial(search_worlds_if_possible, prop, has_programs))
+        limit = limits_for(self.run.worlds[0].tables).scenario
+        untimed = self._shared(partial(search_worlds_if_possible, prop, limit))
         return replace(untimed, runs=timed.runs + untimed.runs)
 
     def _shared(self, search: partial[ScenarioSearchResult]) -> ScenarioSearchResult:

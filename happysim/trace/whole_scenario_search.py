@@ -18,9 +18,8 @@ from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Broken, Course, Holds
 
-# Limits for a scenario that declares no count, or that also declares seconds. A state of a program
-# costs far more than a state of nodes.
-WORLDS_MAX, PROGRAM_WORLDS_MAX, SIMULATED_STEPS_MAX = 100_000, 4_000, 100_000
+# The limit for a scenario that declares no count, or that also declares seconds.
+SIMULATED_STEPS_MAX = 100_000
 _RUNS_MIN, _RUNS_MAX = 4, 100
 # Overrides the scenario's `seconds`, which would make the result depend on the machine.
 _NO_TIME_LIMIT = 1e7
@@ -40,15 +39,14 @@ class ScenarioSearchResult:
     bounds: str = ""
 
 
-def search_worlds(prop: Property, has_programs: bool) -> ScenarioSearchResult:
+def search_worlds(prop: Property, limit: int) -> ScenarioSearchResult:
     """Search the states of the scenario of `prop`, without virtual time.
 
     A depth-first policy of the scenario is used as it is. Otherwise the default mix of strategies
-    (`Portfolio`) is used, after the scenario's own random runs if it declares some. `has_programs`
-    selects the limit on states for scenarios with programs.
+    (`Portfolio`) is used, after the scenario's own random runs if it declares some. `limit` is
+    the most states if the scenario declares no count, or also declares seconds.
     """
     declared = prop.scenario.bounds
-    limit = PROGRAM_WORLDS_MAX if has_programs else WORLDS_MAX
     own_limit = declared.max_worlds or limit
     if declared.seconds is not None:
         own_limit = min(own_limit, limit)
@@ -96,14 +94,14 @@ def search_simulated(
     return ScenarioSearchResult(found, runs=report.depth)
 
 
-def search_worlds_if_possible(prop: Property, has_programs: bool) -> ScenarioSearchResult:
+def search_worlds_if_possible(prop: Property, limit: int) -> ScenarioSearchResult:
     """Search without virtual time for a violation of `prop` that a simulation had found.
 
     The scenario's fault budgets apply. The result is empty if the scenario cannot be searched.
     """
     raising = replace(prop, scenario=replace(prop.scenario, errors=None), case_of=prop)
     try:
-        result = search_worlds(raising, has_programs)
+        result = search_worlds(raising, limit)
     except HappysimError:
         # The scenario runs only in simulations, for example because it reads a clock.
         return ScenarioSearchResult()

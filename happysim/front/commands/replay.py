@@ -39,10 +39,11 @@ from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.totals import Outcome
 from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import Run, follow
+from happysim.search.state_limits import OF_NODES, OF_PROGRAMS
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.verdict import Broken, Holds
-from happysim.trace.bug_search import NEARBY_PROGRAM_STATES, NEARBY_STATES, Effort, SharedResults
+from happysim.trace.bug_search import Effort, SharedResults
 from happysim.trace.file.format import Trace, TraceError
 from happysim.trace.file.hosted import TRIAL
 from happysim.trace.file.resolve import resolve, start_of
@@ -51,7 +52,6 @@ from happysim.trace.minimize import is_timed
 from happysim.trace.render.diagram import diagram
 from happysim.trace.replay import Replayed, replay
 from happysim.trace.timed.strict import StrictReplay, replay_trace
-from happysim.trace.whole_scenario_search import PROGRAM_WORLDS_MAX, WORLDS_MAX
 
 _NO_TIMES = (
     "this trace has no times, so some of its steps may be impossible in a simulation; "
@@ -66,10 +66,10 @@ _RESULTS = (
     "something that no longer exists and no violation was found, and 3 if a witness no longer "
     "reaches its goal. Otherwise it is 0: `exhaustive` means that no state within the named bounds "
     "violates the property; `not exhaustive` is evidence, not proof. Budgets: near an untimed "
-    f"schedule {NEARBY_STATES:,} states ({NEARBY_PROGRAM_STATES:,} with programs) plus two per "
+    f"schedule {OF_NODES.nearby:,} states ({OF_PROGRAMS.nearby:,} with programs) plus two per "
     "step; near a timed run 5 seeds, then 4 to 100 variations, up to 30,000 steps; for the "
-    f"scenario its `runs` or its `max_worlds`, by default {WORLDS_MAX:,} states "
-    f"({PROGRAM_WORLDS_MAX:,} with programs)."
+    f"scenario its `runs` or its `max_worlds`, by default {OF_NODES.scenario:,} states "
+    f"({OF_PROGRAMS.scenario:,} with programs)."
 )
 
 

@@ -15,6 +15,7 @@ from happysim.search.check import explore
 from happysim.search.runs.sampler import HEAD_START
 from happysim.search.schedule import initial_world
 from happysim.search.shrinking.deadline import Deadline, beat
+from happysim.search.state_limits import limits_for
 from happysim.search.strategies.bfs import Bfs
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property, PropertyError, Sort
@@ -25,9 +26,8 @@ from happysim.worlds.tables.renumber import renumber, with_faults
 from happysim.worlds.world import World
 
 Measure = tuple[int, int, int]
-# The states of programs are slow to compute, so a first search visits only `_FIRST_WORLDS`. A
-# larger one is unlikely to get more than `_REACH` times as deep.
-_FIRST_WORLDS, _REACH = 128, 2
+# The full search is unlikely to get more than this many times as deep as a trial with few states.
+_REACH = 2
 
 
 def measure(schedule: tuple[Choice, ...]) -> Measure:
@@ -103,7 +103,7 @@ def shortest(
     scenario, depth = _within_its_faults(best.of.scenario, schedule), len(schedule)
     bounds: dict[str, Any] = {"max_depth": depth, "within": within, "samples": 0}
     try:
-        for most in (_FIRST_WORLDS, worlds) if world.tables.has_programs else (worlds,):
+        for most in (*limits_for(world.tables).trials, worlds):
             limits = {"max_worlds": min(most, worlds), "seconds": deadline.seconds_left}
             report = _search(scenario, best.of, by=Bfs(), **limits, **bounds)
             if report.stopped != "worlds" or most >= worlds or _REACH * report.depth < depth:

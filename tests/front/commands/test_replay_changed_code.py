@@ -10,7 +10,8 @@ import pytest
 
 from happysim import Broken, check, swarm
 from happysim import replay as following
-from happysim.trace import bug_search, whole_scenario_search
+from happysim.search import state_limits
+from happysim.search.state_limits import StateLimits
 from happysim.trace.bug_search import Effort
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import read, save
@@ -69,8 +70,7 @@ def test_a_trace_fails_after_each_refactoring_and_passes_after_the_fix(
 @pytest.fixture
 def combination(project: Project, monkeypatch: pytest.MonkeyPatch) -> str:
     """The trace of a bug that no search of the scenario finds."""
-    monkeypatch.setattr(whole_scenario_search, "WORLDS_MAX", 500)
-    monkeypatch.setattr(bug_search, "NEARBY_STATES", 2_000)
+    monkeypatch.setattr(state_limits, "OF_NODES", StateLimits(nearby=2_000, scenario=500))
     project.write("system.py", COMBINATION_LOCK)
     with project.imported("system.py") as module:
         assert check(module.correct, max_worlds=500).unknown
@@ -90,7 +90,8 @@ def test_the_schedule_guides_the_search_to_a_bug_that_is_too_deep_for_the_scenar
 def test_a_pass_in_a_large_scenario_gives_the_same_counts_each_time(
     project: Project, combination: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(bug_search, "NEARBY_STATES", sized(300, 2_000))
+    limits = state_limits.OF_NODES._replace(nearby=sized(300, 2_000))
+    monkeypatch.setattr(state_limits, "OF_NODES", limits)
     project.edit("system.py", ("FIXED = False", "FIXED = True"))
     first, again = (project.run("replay", combination) for _ in range(2))
     assert first == again
