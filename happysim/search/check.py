@@ -34,7 +34,6 @@ from happysim.spec.scenario import Bounds, Scenario, scenario_of
 from happysim.spec.stop_reason import INTERRUPTED, stop_in
 from happysim.spec.suite import Suite
 from happysim.spec.verdict import Holds, Unknown, Verdict
-from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 # Scenarios whose search ran out of memory. Their cached steps would leave none for the next one.
@@ -210,8 +209,8 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     with children_stopped(), watchdog, ExitStack() as stack:
         try:
             if coverage and can.uses_tables:
-                ownership = ownership_of(subject, _tables(subject), properties)
-                stack.enter_context(tracing_handlers(_tables(subject), ownership, traced))
+                ownership = ownership_of(subject, subject.tables, properties)
+                stack.enter_context(tracing_handlers(subject.tables, ownership, traced))
             again = partial(search, properties=properties)
             with interruptible(math.inf), errors_traced(subject, bounds, again):
                 with external_nodes_used() as used:
@@ -223,7 +222,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
                 raise
             report = _empty_report(subject, properties, watchdog.lasted)
     if can.uses_tables and report.worlds:
-        tables = _tables(subject)
+        tables = subject.tables
         covered = coverage_of(tables, traced) if coverage else None
         # Workers have tables of their own.
         ran = {name: True for name, has_run in report.handlers.items() if has_run}
@@ -240,10 +239,6 @@ def _renew(*scenarios: Scenario) -> None:
     for each in (*scenarios, *_FILLED_MEMORY):
         each.renew()
     _FILLED_MEMORY.clear()
-
-
-def _tables(scenario: Scenario) -> Tables:
-    return next(iter(scenario.worlds.values())).tables
 
 
 def _empty_report(scenario: Scenario, properties: Sequence[Property], seconds: float) -> Report:

@@ -46,7 +46,7 @@ class CheckedSearch:
             else bounds.uses_up
         )
         self.starts = scenario.worlds
-        self.tables = next(iter(self.starts.values())).tables
+        self.tables = scenario.tables
         record_hidden_state(scenario, self.tables, properties)
         # The fault budgets that may be used in steps that this search omits.
         self.unseen_faults: tuple[str, ...] = ()

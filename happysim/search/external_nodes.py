@@ -82,7 +82,7 @@ def errors_traced(
             recording = replace(scenario, errors={})
             vars(recording)["worlds"] = scenario.worlds
             recording = recording.with_new_tables()
-            next(iter(recording.worlds.values())).tables.errors = recording.errors
+            recording.tables.errors = recording.errors
             # The error at hand matters more than one in this search.
             with suppress(HappysimError):
                 seconds = time.perf_counter() - began + _SECONDS_MIN

@@ -150,9 +150,7 @@ def _with_merges_audited(scenario: Scenario, report: Report) -> Report:
     Raises `WrongMerge` if they do not. Returns `report`, in which each verdict that a limit left
     `Unknown` also names the cause, if any, for which equal states could not be recognized.
     """
-    programs = (
-        next(iter(scenario.worlds.values())).tables.programs if "worlds" in vars(scenario) else None
-    )
+    programs = scenario.tables.programs if "worlds" in vars(scenario) else None
     if programs is None or report.is_simulated:
         return report
     if report.stopped in (None, "runs"):

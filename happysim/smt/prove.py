@@ -129,7 +129,7 @@ def prove(prop: Property, **options: float | int | str | bool) -> Verdict:
     declared = prop.scenario.bounds
     scenario = prop.scenario.afresh()
     prover = SmtProver(policy, scenario, Bounds(within=declared.within))
-    tables = next(iter(scenario.worlds.values())).tables
+    tables = scenario.tables
     record_hidden_state(scenario, tables, [prop])
 
     with external_nodes_used() as used:

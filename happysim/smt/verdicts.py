@@ -73,7 +73,7 @@ def report_of(
     least one property holds and none is `Unknown`.
     """
     began = time.perf_counter()
-    tables = next(iter(scenario.worlds.values())).tables
+    tables = scenario.tables
     if tables.joint:
         raise ScenarioError(
             f"{name} does not support worlds that mix programs and nodes; use by=bfs()"

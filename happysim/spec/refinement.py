@@ -162,7 +162,7 @@ class _AbstractModel:
         self.name = "the abstract model"
         if scenario.function.__name__ not in ("<lambda>", "given"):
             self.name += f" {scenario.function.__name__}"
-        tables = next(iter(scenario.worlds.values())).tables
+        tables = scenario.tables
         self.nodes = [each for each in tables.processes if isinstance(each, NodeProcess)]
         if len(self.nodes) < len(tables.processes) or tables.has_programs or any(tables.budgets):
             raise self._unsupported("has clients, programs or faults")

@@ -18,6 +18,7 @@ from happysim.spec.determinism.scenario_sandbox import ScenarioSandbox
 from happysim.worlds.past import Past
 from happysim.worlds.program_forms import in_form
 from happysim.worlds.tables.renumber import loosened, renumber, with_faults, with_pasts
+from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 _F = TypeVar("_F", bound=Callable[..., Any])
@@ -161,11 +162,16 @@ class Scenario:
 
         Return the scenario with the same worlds and programs, but no cached handler calls.
         """
-        old = next(iter(self.worlds.values())).tables
+        old = self.tables
         made, tables = replace(self), with_faults(old, old.faults)
         tables.in_use, tables.errors, tables.hidden_state = True, old.errors, old.hidden_state
         vars(made)["worlds"] = {name: renumber(each, tables) for name, each in self.worlds.items()}
         return made
+
+    @property
+    def tables(self) -> Tables:
+        """For the engine: the numbering and the cached steps, which all initial states share."""
+        return next(iter(self.worlds.values())).tables
 
     @property
     def name(self) -> str:

@@ -30,7 +30,7 @@ def growth_in(scenario: Scenario, properties: Sequence[Property] = ()) -> str:
     """
     if "worlds" not in vars(scenario):
         return ""  # The initial state was never built.
-    tables = next(iter(scenario.worlds.values())).tables
+    tables = scenario.tables
     why = _growth(scenario, tables)
     if why and any(each.sort is Sort.EVENTUALLY for each in properties):
         why += (

@@ -57,7 +57,7 @@ class SearchIdentity:
     def as_data(self) -> dict[str, Any]:
         """Return the settings that must match, as JSON data with readable keys."""
         worlds = self.scenario.worlds
-        tables = next(iter(worlds.values())).tables
+        tables = self.scenario.tables
         lossy = ", ".join(sorted(tables.faults.droppable))
         return {
             "scenario": f"{self.scenario.name}, {self.scenario}",

@@ -68,7 +68,7 @@ def has_programs(scenario: Scenario) -> bool:
 
 
 def _nodes(scenario: Scenario) -> list[NodeProcess]:
-    processes = next(iter(scenario.worlds.values())).tables.processes
+    processes = scenario.tables.processes
     return [each for each in processes if isinstance(each, NodeProcess)]
 
 
@@ -94,7 +94,7 @@ class ProgramRounds:
         self.progress = progress and partial(progress)
         self.announce = announcer_of(progress)
         self.found: dict[Property, Verdict] = {}
-        self.tables = next(iter(scenario.worlds.values())).tables
+        self.tables = scenario.tables
         assert self.tables.programs is not None
         self.programs = self.tables.programs
         self.began, self.misses = time.perf_counter(), self.tables.misses

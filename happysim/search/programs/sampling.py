@@ -43,7 +43,7 @@ class Samples:
     ) -> None:
         self.scenario, self.properties, self.first = scenario, properties, first
         self.bounds = replace(bounds, seconds=None, max_worlds=None)
-        self.tables = next(iter(scenario.worlds.values())).tables
+        self.tables = scenario.tables
         self.found: dict[Property, Verdict] = {}
         self.count = self.worlds = self.steps = 0
         self.is_searched = True
@@ -138,8 +138,7 @@ def _without_holds(report: Report) -> Report:
 
 
 def _gap_of(report: Report) -> str:
-    worlds = vars(report.scenario).get("worlds")
-    return next(iter(worlds.values())).tables.gap if worlds else ""
+    return report.scenario.tables.gap if "worlds" in vars(report.scenario) else ""
 
 
 def _sample(

@@ -48,7 +48,7 @@ def _within_its_faults(scenario: Scenario, schedule: tuple[Choice, ...]) -> Scen
     """Return `scenario` with any unlimited fault budgets reduced to those `schedule` uses."""
     if not scenario.loose:
         return scenario
-    first = next(iter(scenario.worlds.values())).tables
+    first = scenario.tables
     used: dict[str, Any] = dict.fromkeys(BUDGETS, 0)
     for choice in schedule:
         for name in choice.budgets:

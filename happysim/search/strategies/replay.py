@@ -38,7 +38,7 @@ class Replay:
         progress: Callable[[Any], None] | None = None,
     ) -> Report:
         """See `Policy`."""
-        tables = next(iter(scenario.worlds.values())).tables
+        tables = scenario.tables
         if tables.in_form is not None and any(map(_SIMULATED_STEP.fullmatch, self.schedule)):
             loose = scenario.loosened()
             given = {replace(each, scenario=loose, case_of=each): each for each in properties}

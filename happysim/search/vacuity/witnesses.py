@@ -82,7 +82,7 @@ def _inferred(prop: Property, scenario: Scenario, by: Policy) -> Iterator[Witnes
     if is_of_suite(scenario) or getattr(by, "checkpoint", None) or getattr(by, "resume", None):
         return
     if not can.is_timed:
-        tables = next(iter(scenario.worlds.values())).tables
+        tables = scenario.tables
         # Only a program that shares its node with others, or with a disk, is down once it ends.
         if any(members_of(getattr(each, "kind", None)) for each in tables.processes):
             for part in getattr(prop.function, "happysim_parts", [prop]):
