@@ -27,6 +27,8 @@ class Replay:
 
     schedule: tuple[str, ...]
     start: str | None = None
+    # The positions of a simulation's cuts and mends, whose texts are also those of a search.
+    timed_cuts: frozenset[int] = frozenset()
 
     confirms_schedules: ClassVar[bool] = True  # See `Capabilities`.
 
@@ -51,8 +53,10 @@ class Replay:
         world = initial_world(scenario, start)
         verdicts: dict[Property, Verdict] = {}
         longest = 0
+        skipped = self.timed_cuts if tables.faults.cuts else ()
+        schedule = [each for at, each in enumerate(self.schedule) if at not in skipped]
         for prop in search.properties:
-            run = follow(world, self.schedule, prop)
+            run = follow(world, schedule, prop)
             longest = max(longest, len(run.worlds))
             if run.wrong is None:
                 verdicts[prop] = Unknown(prop, reason="not violated on this schedule")
@@ -72,4 +76,6 @@ def replay(schedule: Sequence[Choice | str], start: str | None = None) -> Replay
         schedule: The steps, as `Choice` objects or their texts.
         start: The name of the initial state, if the scenario has several; by default the first.
     """
-    return Replay(tuple(map(str, schedule)), start)
+    steps = list(schedule)
+    cuts = (at for at, e in enumerate(steps) if isinstance(e, Choice) and e.link and e.is_timed)
+    return Replay(tuple(map(str, steps)), start, frozenset(cuts))
