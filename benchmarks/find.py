@@ -1,16 +1,17 @@
 """Which strategy finds deep bugs from the initial state? python benchmarks/find.py [NAME]...
 
-There are two sets of bugs:
+There are three sets of bugs:
 
 - `prefixed`: the broken variants of the repository whose scenarios begin after a scripted
   prefix. Here they begin in the initial state, with the same nodes, clients and faults, and without
   `within`, `max_depth` or a strategy of their own.
 - `other`: the protocols of benchmarks/deep_bugs, which happysim does not ship.
+- `stuck`: the public availability bugs of benchmarks/stuck_bugs, which violate liveness properties.
 
-A third of each set, chosen by a hash of the name, is never used for tuning, and is reported apart.
-held_out.txt lists that third of the first set, so that a rename does not change it. Each attempt
-runs in a process of its own, and ends after `--seconds` of CPU time. A counterexample counts only
-if it replays.
+About a third of each set, chosen by a hash of the name, is never used for tuning, and is reported
+apart. held_out.txt lists those of `prefixed` and `stuck`, so that a rename or a new bug does not
+change them. Each attempt runs in a process of its own, and ends after `--seconds` of CPU time. A
+counterexample counts only if it replays.
 
 Each attempt has a control: the same scenario, property, strategy and seed with the correct class.
 It replays the counterexample, and then searches for as long as the attempt took to find it, but for
@@ -35,7 +36,7 @@ from statistics import median
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
-from benchmarks.deep_bugs import BUGS, CORRECT
+from benchmarks import deep_bugs, stuck_bugs
 from benchmarks.harness.prefixed_bugs import control, digest, from_the_start, prefixed
 from benchmarks.harness.table import table
 from happysim import (
@@ -54,6 +55,8 @@ from happysim import (
 
 CONTROL_SECONDS_MIN = 2
 ENDLESS = 10**9
+MODELS = {"other": deep_bugs, "stuck": stuck_bugs}
+SETS = ["prefixed", *MODELS]
 POLICIES: dict[str, Callable[[int], Policy]] = {
     "portfolio": lambda seed: portfolio(seed=seed),
     "guided": partial(guided, runs=ENDLESS),
@@ -65,9 +68,9 @@ POLICIES: dict[str, Callable[[int], Policy]] = {
 
 
 def is_held_out(group: str, name: str) -> bool:
-    if group == "prefixed":
-        return name in Path(__file__).with_name("held_out.txt").read_text().split()
-    return digest(f"held out {name}")[0] % 3 == 0
+    if group == "other":
+        return digest(f"held out {name}")[0] % 3 == 0
+    return name in Path(__file__).with_name("held_out.txt").read_text().split()
 
 
 @dataclass(frozen=True)
@@ -135,7 +138,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     add = parser.add_argument
     add("names", nargs="*", help="parts of the names of bugs (default: all)")
-    add("--sets", nargs="+", choices=["prefixed", "other"], default=["prefixed", "other"])
+    add("--sets", nargs="+", choices=SETS, default=SETS)
     add("--first", type=int, default=40, help="bugs to take of each set (default 40)")
     add("--by", nargs="+", choices=POLICIES, default=["portfolio"])
     add("--seeds", type=int, default=1, help="default 1")
@@ -144,14 +147,14 @@ def main() -> None:
     times: dict[tuple[str, str, str], list[float]] = {}
     excluded: list[str] = []
     for group in options.sets:
-        bugs = prefixed() if group == "prefixed" else BUGS
+        bugs = prefixed() if group == "prefixed" else MODELS[group].BUGS
         names = [n for n in bugs if not options.names or any(part in n for part in options.names)]
         for name in names[: options.first]:
             part = "held out" if is_held_out(group, name) else "tuning"
             if group == "prefixed":
                 bug, correct = from_the_start(bugs[name]), control(bugs[name])
             else:
-                bug, correct = BUGS[name], CORRECT[name]
+                bug, correct = bugs[name], MODELS[group].CORRECT[name]
             taken: dict[str, list[float]] = {}
             wrong: list[Found] = []
             for by in options.by:
