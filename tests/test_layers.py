@@ -106,6 +106,7 @@ ORDERS = {
         "fault_text nemesis",
         "controls",
         "simulation",
+        "lasting_faults",
         "error_counterexample liveness replay",
         "single_run",
         "run_series",

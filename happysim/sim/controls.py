@@ -315,6 +315,20 @@ class Controls:
         state = "restored" if is_well or now is None else now.name
         self.note(Kind.LINK, f"{source} -> {target} {state}")
 
+    def is_degraded(self, source: str, target: str) -> bool:
+        """Internal: return whether a `degrade` of this link is in force."""
+        return (source, target) in self._degraded
+
+    def use_declared_links(self) -> None:
+        """Internal: undo the run's `link=` transformation on all links that are not degraded."""
+        if self.cluster.transform_link is None:
+            return
+        self.cluster.transform_link = None
+        for route in self.routes():
+            ends = route.source, route.target.name
+            if not self.is_degraded(*ends):
+                route.use(self.cluster.network.link(*ends))
+
     def heal_node(self, name: str) -> None:
         """Restart the node `name` if it is down, and resume it if it is paused."""
         self.restart(name)

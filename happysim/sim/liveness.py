@@ -3,7 +3,9 @@
 A run has two phases. In the first, faults are injected and only safety is required. Then a core is
 chosen: a majority of the nodes of each protocol, or all of them. Its nodes are restarted and
 healed, and its links among themselves and to the clients stop losing messages. Faults of the other
-nodes and links stay in force. Each `eventually` property must now become true within a time limit.
+nodes and links stay in force, but not the loss and latency that a swarm drew for all links: under
+those, no leader outside the core would last. Each `eventually` property must now become true within
+a time limit.
 
 Source of the idea: TigerBeetle's simulator, which checks liveness in the same two phases.
 """
@@ -14,6 +16,7 @@ from itertools import permutations
 
 from happysim.content.prng import Random
 from happysim.errors import ScenarioError
+from happysim.sim.lasting_faults import Losses, losses_so_far, of_links, of_nodes
 from happysim.sim.runtime.client import LiveClient
 from happysim.sim.runtime.event_queue import ns_of
 from happysim.sim.runtime.world import HISTORY
@@ -78,6 +81,7 @@ def unmet_after(
     the second half of the period, and ends the run as soon as it is false there.
     """
     limit, half = simulation.now + ns_of(seconds), simulation.now + ns_of(seconds) // 2
+    losses = losses_so_far(simulation)
     unmet = [_Unmet(simulation, prop) for prop in properties if not prop.liveness.stays]
     staying = [_Unmet(simulation, prop) for prop in properties if prop.liveness.stays]
     while (unmet := [each for each in unmet if not each.is_satisfied()]) or staying:
@@ -93,7 +97,7 @@ def unmet_after(
             break
         if not simulation.step():
             return []
-    return [(each.prop, _failure_reason(simulation, seconds, each)) for each in unmet]
+    return [(each.prop, _failure_reason(simulation, seconds, each, losses)) for each in unmet]
 
 
 class _Unmet:
@@ -121,13 +125,11 @@ class _Unmet:
         return self.said is None
 
 
-def _failure_reason(simulation: Simulation, seconds: float, unmet: _Unmet) -> str:
-    down = [live.name for live in simulation.nodes if not live.is_up]
-    still = [live.name for live in simulation.nodes if live.is_up and live.gate is not None]
-    parts = [f"{' '.join(down)} down" if down else "", f"{' '.join(still)} paused" if still else ""]
-    left = ", ".join(each for each in parts if each)
+def _failure_reason(simulation: Simulation, seconds: float, unmet: _Unmet, losses: Losses) -> str:
+    links = of_links(simulation, losses)
+    left = ", ".join([*of_nodes(simulation), *links])
     with_ = f", with {left}" if left else ""
-    when = f"{seconds:g} s after the last fault{with_}"
+    when = f"{seconds:g} s after {'new faults stopped' if links else 'the last fault'}{with_}"
     if not seconds:
         when = f"when the run ended{with_}; calm= adds a fault-free period"
     elif unmet.prop.liveness.stays:

@@ -135,6 +135,7 @@ def _run_and_check(
     if liveness and simulation.broken is None:
         if knobs.calm is not None:
             random = Random(knobs.seed, "core")
+            simulation.use_declared_links()
             heal_core(simulation, draw_core(simulation, random, knobs.core))
         unmet = unmet_after(simulation, liveness, knobs.calm or 0.0)
     simulation.finish()

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from itertools import permutations
+
 import pytest
 
 from happysim import (
     Broken,
+    Clog,
     Crash,
+    Drift,
     Node,
     Partition,
     Pause,
@@ -21,6 +25,7 @@ from happysim import (
 from happysim.content.prng import Random
 from happysim.protocols.raft import Role
 from happysim.sim.liveness import draw_core, heal_core, unmet_after
+from happysim.sim.single_run import Knobs, run_once
 from properties.raft.under_load import cluster_under_load
 from tests.sim.clubs import a_majority_meets, club
 from tests.sim.models import ticking
@@ -151,3 +156,41 @@ def test_without_a_calm_period_the_reason_says_that_the_run_ended() -> None:
     never = eventually(lambda: World.of(Node("n")))(lambda world: False)
     verdict = check(never, by=simulated(seed=1, until=12))
     assert "still unmet when the run ended; calm= adds a fault-free period" in verdict.reason
+
+
+def reason_after(simulation: Simulation) -> str:
+    """Heal m1 and m2, and return why a goal that is never true is unmet a second later."""
+    heal_core(simulation, ("m1", "m2"))
+    [(_, reason)] = unmet_after(simulation, [eventually(club)(lambda world: False)], 1.0)
+    return reason.partition("still unmet 1 s after ")[2]
+
+
+@pytest.mark.parametrize(
+    ("fault", "said"),
+    [
+        (Partition(["m1"], ["m3"]), "new faults stopped, with link m1 <-> m3 cut"),
+        (Clog("m3", "m2"), "new faults stopped, with link m3 -> m2 clogged"),
+        (Clog("m1", "m2"), "the last fault"),
+        (Drift("m3", 0.1), "the last fault, with the clock of m3 drifting"),
+        (Pause("m3"), "the last fault, with m3 paused"),
+    ],
+)
+def test_a_failure_names_the_faults_that_last(fault: object, said: str) -> None:
+    assert reason_after(rough(fault, size=3)) == said
+
+
+def test_a_failure_is_not_after_the_last_fault_while_links_lose_messages() -> None:
+    simulation = Simulation(club(3), link=lambda link: link.with_(loss=0.5)).run(1.0)
+    said = "new faults stopped, with links m1 <-> m3 and m2 <-> m3 lossy"
+    assert reason_after(simulation) == said
+
+
+def test_the_loss_that_a_swarm_drew_ends_outside_the_core_too() -> None:
+    @eventually(club, size=3)
+    def never(world: World) -> bool:
+        return False
+
+    knobs = Knobs(1, until=1.0, calm=1.0, link=lambda link: link.with_(loss=1.0))
+    simulation, [(_, reason)] = run_once(club(3), [never], knobs)
+    assert reason.endswith("still unmet 1 s after the last fault")
+    assert reached(simulation.run(0.05)) == set(permutations(("m1", "m2", "m3"), 2))

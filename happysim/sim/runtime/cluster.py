@@ -52,7 +52,7 @@ class Cluster:
     ) -> None:
         tables = world.tables
         self.initial_world, self.event_queue = world, event_queue
-        self._seed, self._transform_link, self._log = seed, link, log
+        self._seed, self.transform_link, self._log = seed, link, log
         self.network, self.delivery = tables.topology, tables.network.kind
         self._is_fresh = tables.first == world.numbers
         # A fresh world's nodes are started again here, which records their history again.
@@ -82,8 +82,8 @@ class Cluster:
 
     def _route(self, source: str, to: str) -> Route:
         link = self.network.link(source, to)
-        if link is not None and self._transform_link is not None and source != to:
-            link = self._transform_link(link)
+        if link is not None and self.transform_link is not None and source != to:
+            link = self.transform_link(link)
         handlers = self._sites[to].receivers[to]
         route = self.route_class(
             self.event_queue,

@@ -90,6 +90,7 @@ class LiveDisk:
         self.delays: list[tuple[int, int]] = []
         if policy.sync_seconds:
             self.slow(policy.sync_seconds)
+        self._usual_delays = len(self.delays)
         self._keeps = process.faults.images_kept or LIES_KEPT
         # How many of the latest synced images were never really written.
         self._lied = 0
@@ -126,6 +127,11 @@ class LiveDisk:
     def bad_records(self) -> tuple[Any, ...]:
         """The damaged records."""
         return self._now.bad_records
+
+    @property
+    def is_slowed(self) -> bool:
+        """Whether a fault makes syncs slower than the disk's own `sync_seconds`."""
+        return len(self.delays) > self._usual_delays
 
     # -- handler operations ----------------------------------------------------------------------
 
