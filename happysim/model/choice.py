@@ -426,6 +426,11 @@ class Faults:
         return bool(self.partitions or self.cuts)
 
     @property
+    def all_can_end(self) -> bool:
+        """For the engine: true if each crash, partition and cut has exactly one repair."""
+        return (self.restarts, self.heals, self.mends) == (self.crashes, self.partitions, self.cuts)
+
+    @property
     def tracks_writes(self) -> bool:
         """For the engine.
 

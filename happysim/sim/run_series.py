@@ -330,8 +330,10 @@ class RunSeries:
             and not (tables.has_programs and self.faults)
         ):
             return budget_text("crashes", tables.faults.crashes)
-        is_unused = tables.faults.partitions and not self.faults
-        return budget_text("partitions", tables.faults.partitions) if is_unused else ""
+        if self.faults or not tables.faults.blocks_links:
+            return ""
+        name = "partitions" if tables.faults.partitions else "cuts"
+        return budget_text(name, getattr(tables.faults, name))
 
 
 @dataclass(frozen=True)

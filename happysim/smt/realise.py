@@ -32,6 +32,7 @@ from happysim.smt.timed.timed_run import ModelReader, Realised, fraction_of
 from happysim.smt.timed.timing_terms import TimingTerms
 from happysim.smt.timing import Timing
 from happysim.spec.verdict import Broken, Holds, Verdict
+from happysim.worlds.step_lookup import is_skipped
 from happysim.worlds.world import World
 
 _NS = 10**9
@@ -127,6 +128,12 @@ def realise_schedule(
     """
     reject_causal(world.tables.network, "the SMT solver", "its schedules cannot be given times")
     for choice in schedule:
+        parsed = choice if isinstance(choice, Choice) else Choice.parse(choice)
+        if parsed is not None and parsed.link and not is_skipped(parsed, world):
+            return Undecided(
+                f"{choice} holds messages back, but a cut in virtual time drops them; search "
+                "without Faults(cuts=...) to get a schedule that can be given times"
+            )
         if isinstance(choice, Choice) and choice.kind.is_timed:
             return Undecided(f"{choice} is a timing fault, so the schedule already has its times")
     start, steps = schedule_start(world), list(schedule_steps(world, schedule))

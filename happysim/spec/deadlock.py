@@ -122,9 +122,12 @@ def _undelivered(world: World) -> Iterator[str]:
     down = [name for name in world.node_classes if not world[name].is_up]
     yield from (f"{name} is down" for name in down)
     # Otherwise nothing is in flight in a terminal state.
-    if down or world.partition:
+    if down or world.partition or world.cut_links:
         if world.partition:
             yield f"the partition {world.partition} never heals"
+        if not hasattr(world, "now"):  # In a simulation, `partition` lists the cuts.
+            links = sorted(world.cut_links)
+            yield from (f"the link {source} -> {target} stays cut" for source, target in links)
         stuck = world.in_flight
         for each in stuck[:_MESSAGES_MAX]:
             yield f"{describe(freeze(each.message))} from {each.source} cannot reach {each.target}"

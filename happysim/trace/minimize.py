@@ -11,7 +11,8 @@ from dataclasses import replace
 from fractions import Fraction
 from typing import Any
 
-from happysim.model.choice import Choice
+from happysim.errors import NotReproduced
+from happysim.model.choice import Choice, Kind
 from happysim.model.note import NoteKind
 from happysim.search.schedule import follow, initial_world
 from happysim.search.shrinking.deadline import Deadline, survives_memory_error
@@ -90,7 +91,13 @@ def shortened(broken: Broken, seconds: float | None = None) -> Broken:
     if len(schedule) <= _LONG or reads_clocks or prop.sort not in _SAFETY:
         return broken
     deadline = Deadline(seconds)
-    small = shrink(broken, prove_worlds=0, effort_max=_EFFORT_MAX, seconds=seconds).schedule or ()
+    try:
+        untimed = shrink(broken, prove_worlds=0, effort_max=_EFFORT_MAX, seconds=seconds)
+    except NotReproduced:
+        if not any(choice.kind is Kind.CUT for choice in schedule):
+            raise
+        return broken  # The property reads the cuts, which an untimed run skips.
+    small = untimed.schedule or ()
     has_faults = any(choice.kind in FAULT_KINDS or choice.crashing for choice in small)
     if deadline.has_passed():
         return deadline.noted(broken)

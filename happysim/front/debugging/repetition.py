@@ -22,7 +22,7 @@ from happysim.step.local_step import NEW, Event, ScriptState
 from happysim.step.process import NodeProcess
 from happysim.step.rerun_handler import repeat_guard, repeat_handler
 from happysim.step.script_process import ScriptProcess
-from happysim.worlds.step_lookup import event_of, take_again
+from happysim.worlds.step_lookup import event_of, is_skipped, take_again
 from happysim.worlds.world import World
 
 _RUN_CODE = (Kind.DELIVER, Kind.FIRE, Kind.ACT, Kind.START, Kind.RESTART, Kind.INVOKE)
@@ -74,7 +74,7 @@ class Repetition:
                 self._take(step, choice)
             if self.diverged:
                 return
-            if step < len(worlds) and not choice.kind.is_timed:
+            if step < len(worlds) and not is_skipped(choice, worlds[0]):
                 with suppress(PropertyError), during(step, Part.PROPERTY):
                     checker.step(worlds[step - 1], choice, worlds[step])
         if len(worlds) > len(self.run.schedule):

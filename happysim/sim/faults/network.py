@@ -123,7 +123,7 @@ class Partition(Cut):
 
     Messages in flight across it are lost too. Processes that no side names can reach everyone. If
     several partitions cut a link, it works again when the last one heals. In a search this fault is
-    `Faults(partitions=..., heals=..., splits=...)`.
+    `Faults(partitions=..., heals=..., splits=...)`, or `Faults(cuts=..., mends=...)` if one-way.
 
     Args:
         sides: Two or more lists of names. If omitted, the nodes are split in two at random each

@@ -201,7 +201,7 @@ class Environment:
         elif not any(
             isinstance(fault, kind) and not allowed
             for kind, allowed in (
-                (Cut, budget.partitions),
+                (Cut, budget.blocks_links),
                 (Echo, budget.duplicates),
                 (LoseUnsynced, budget.unsynced_loss),
             )

@@ -16,11 +16,12 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import NamedTuple
 
-from happysim.model.choice import Choice, Kind
+from happysim.model.choice import OF_NETWORK, Choice, Kind
 from happysim.model.program_step import picks_of
 from happysim.trace.divergence.legacy_programs import programs_of
 from happysim.trace.divergence.stale_names import stale_name
 from happysim.trace.file.format import Trace
+from happysim.worlds.step_lookup import is_skipped
 from happysim.worlds.world import World
 
 # A distance is a sum of these costs. Only their ratios matter.
@@ -58,7 +59,7 @@ def action_of(choice: Choice, events: Sequence[str] | None) -> Action:
     """Split `choice` for comparison. For a step of a program, `events` are its pending events."""
     if events is None:
         what = choice.what.partition(" ")[2] if choice.kind is Kind.INVOKE else choice.what
-        name = "" if choice.kind is Kind.PARTITION else re.split(r"[( ]", what, maxsplit=1)[0]
+        name = "" if choice.kind in OF_NETWORK else re.split(r"[( ]", what, maxsplit=1)[0]
         bare = Choice(choice.kind, choice.node, choice.source, choice.what)
         rest = str(replace(choice, reading="")).removeprefix(str(bare))
         return Action(bare.kind, bare.node, bare.source, name, bare.what, rest, choice.is_fault)
@@ -76,7 +77,7 @@ def saved_steps(trace: Trace, world: World) -> Iterator[SavedStep]:
     pending: dict[str, tuple[str, ...]] = {name: tuple(world[name].options) for name in programs}
     for step in trace.steps:
         choice = Choice.parse(step.choice)
-        if choice is not None and not choice.kind.is_timed:
+        if choice is not None and not is_skipped(choice, world):
             events = pending.get(choice.node) if choice.kind is Kind.FIRE else None
             try:
                 action = action_of(choice, events)

@@ -11,18 +11,20 @@ from collections.abc import Iterable, Iterator
 
 from happysim.content.codec import field_names
 from happysim.model.actions import action_name
-from happysim.model.choice import OF_MESSAGES, Choice, Kind
+from happysim.model.choice import OF_CUTS, OF_MESSAGES, Choice, Kind
 from happysim.model.host_ping import HostPing
 from happysim.model.node import Handlers
 from happysim.model.timer import is_named
 from happysim.step.process import NodeProcess
+from happysim.trace.file.spelling import suggested_spelling
+from happysim.worlds.step_lookup import is_skipped
 from happysim.worlds.world import World
 
 
 def stale_name(text: str, world: World) -> str:
     """Describe a name in the choice `text` that the code no longer has, or return ""."""
     choice = Choice.parse(text)
-    if choice is None or choice.kind.is_timed:
+    if choice is None or is_skipped(choice, world):
         return ""
     if missing := missing_process(text, world):
         return missing
@@ -48,7 +50,13 @@ def stale_name(text: str, world: World) -> str:
 def missing_process(text: str, world: World) -> str:
     """Say which process the choice `text` names that `world` lacks; return "" if there is none."""
     choice, known = Choice.parse(text), world.tables.names
-    for name in () if choice is None else _processes(choice):
+    if choice is None:
+        return ""
+    if choice.kind in OF_CUTS and is_skipped(choice, world):
+        # A simulation's cut may have any text, and its replay ignores unknown names.
+        meant = suggested_spelling(text) if world.tables.faults.cuts else ""
+        return f"`{text}` names no link; write `{meant}`" if meant not in ("", text) else ""
+    for name in _processes(choice):
         if name not in known:
             return f"the scenario no longer has {name}; it has {_listed(known)}"
     return ""
@@ -58,6 +66,8 @@ def _processes(choice: Choice) -> list[str]:
     """Return the names of the processes that `choice` mentions."""
     if choice.kind is Kind.PARTITION:
         return [name for name in choice.what.split() if name != "|"]
+    if choice.link is not None:
+        return [*choice.link]
     if choice.kind in (Kind.CLOG, Kind.RELEASE, Kind.LINK):
         return choice.what.split()[:3:2]
     if choice.kind is Kind.INVOKE:

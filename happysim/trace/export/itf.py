@@ -54,7 +54,8 @@ def itf(run: Run, *, title: str = "", ending: str = "broken") -> str:
         {"#meta": _step_to(run, index), **_state(world, budgets)}
         for index, world in enumerate(run.worlds)
     ]
-    head: dict[str, Any] = {"#meta": meta, "vars": _VARIABLES}
+    of_cuts = ("cut_links",) if run.worlds[0].tables.faults.cuts else ()
+    head: dict[str, Any] = {"#meta": meta, "vars": (*_VARIABLES, *of_cuts)}
     if (start := loop_start(run)) is not None:
         head["loop"] = start
     # A line for each state: full indentation would make a long trace several times as large.
@@ -81,7 +82,7 @@ def _state(world: World, budgets: Sequence[str]) -> dict[str, Any]:
         elif isinstance(process, NodeProcess) and not is_program(process.kind):
             texts = world.tables.state_text(slot, world.state_number(slot))
             nodes.append([process.name, _node(process.at(state), state, texts)])
-    left = world.faults_left
+    left, links = world.faults_left, [{"#tup": [*each]} for each in sorted(world.cut_links)]
     return {
         "nodes": {"#map": nodes},
         "programs": {"#map": list(_programs(world))},
@@ -101,6 +102,7 @@ def _state(world: World, budgets: Sequence[str]) -> dict[str, Any]:
         ],
         "faults_left": {"#map": [[name, value_of(int(left[name]))] for name in budgets]},
         "partition": world.partition or "",
+        **({"cut_links": {"#set": links}} if world.tables.faults.cuts else {}),
     }
 
 

@@ -49,9 +49,10 @@ def renumber(world: World, tables: Tables, loose: bool = False) -> World:
         batch = tuple(numbers[number] for number, copies in waiting for _ in range(copies))
         cells.append(tables.put(slot, cell, tables.batches.number(batch)) if batch else cell)
     value = own.fault_budgets.values[world.ledger]
-    fault_state = tables.fault_budgets.number(
-        value._replace(budgets=tables.faults.budgets) if loose else value
-    )
+    if loose:
+        links = value.links if tables.faults.cuts else frozenset()
+        value = value._replace(budgets=tables.faults.budgets, links=links)
+    fault_state = tables.fault_budgets.number(value)
     history = tables.histories.number(world.history)
     made = World(tables, tuple(cells), fault_state, history)
     if own.first == world.numbers and not tables.first:
@@ -64,14 +65,15 @@ def loosened(tables: Tables) -> Tables:
     """Return new tables for the same scenario, with unlimited budgets for faults of single nodes.
 
     Disk faults are enabled only if `tables` declare them, because tracking them takes memory.
-    Partitions and cuts are not added, because their only effect is that messages are not delivered.
+    Partitions are not added, because their only effect is that messages are not delivered. Cuts
+    are removed, so that a replay skips those of the simulation even if they have lost their times.
     """
     free: dict[str, Any] = {
         name: unlimited
         for name, kind in BUDGETS.items()
         if kind not in OF_NETWORK and (name not in NAMED_BUDGETS or getattr(tables.faults, name))
     }
-    free["down_max"] = unlimited
+    free |= {"down_max": unlimited, "cuts": 0, "mends": 0}
     faults = replace(tables.faults, **free, crashable=(), droppable=(), atlas=None)
     return with_faults(tables, faults)
 

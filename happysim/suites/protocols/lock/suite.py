@@ -244,7 +244,7 @@ class _LockCases:
         checks = _FENCING | _STORE
         checks |= checks_of(monitor, mutual_exclusion=client_invariants.MutualExclusion)
         checks |= checks_of(always, table_invariants.tables_agree) if self.is_raft else {}
-        all_end = faults.restarts == faults.crashes and faults.heals == faults.partitions
+        all_end = faults.all_can_end
         if all_end and self.options.get("heartbeat_seconds", pace) is not None:
             checks |= checks_of(eventually, client_invariants.progress)
         runs = (60 if self.is_single else 24) * self.scale

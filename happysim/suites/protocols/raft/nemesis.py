@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
+from itertools import permutations
 
 from happysim.content.prng import Random
 from happysim.model.choice import Faults, unlimited
@@ -106,6 +107,11 @@ class Nemesis:
             "echoes": [randomly(Echo(), every=pace, lasting=4 * pace)] * may_echo,
         }
         budgets = {"partitions": faults.partitions, "crashes": faults.crashes}
+        if faults.cuts and len(self.names) > 1:
+            links = permutations(self.names, 2)
+            one_way: list[Fault] = [Partition([a], [b], one_way=True) for a, b in links]
+            menu["cuts"] = list(self._budgeted(one_way, faults.cuts, faults.mends))
+            budgets["cuts"] = faults.cuts
         chosen = {name for name, budget in budgets.items() if budget < unlimited}
         chosen.update([name for name in menu if not random.below(4)], ["crashes"] * with_crashes)
         chosen.add("leader churn" if random.below(8) else "partitions")

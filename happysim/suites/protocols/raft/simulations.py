@@ -104,7 +104,7 @@ def simulated_cases(subject: Subject, seed: int, scale: float) -> Iterator[Case]
     faults, options = subject.faults or ALL_FAULTS, subject.defaults
     # Without heartbeats, a lost message is not sent again.
     has_heartbeats = options["heartbeat_seconds"] is not None
-    all_end = faults.restarts == faults.crashes and faults.heals == faults.partitions
+    all_end = faults.all_can_end
     recovery = _RECOVERY if has_heartbeats and all_end else {}
 
     def case(name: str, runs: int, family: Any, checks: dict[str, Check]) -> Case:
