@@ -19,6 +19,7 @@ _MOVES = {
         "outside>intercept refusal>rejecting_sandbox determinism hidden_state "
         "running>current_handler watch>watchdog"
     ),
+    ("sim", "content"): "streams>random_streams",
     ("content", "spec.coverage"): ("branches"),
     ("programs", "programs"): ("start>config"),
     ("programs", "programs.net"): (
@@ -50,7 +51,7 @@ _MOVES = {
     ("programs.schedulers", "programs.schedulers.search"): "timeline",
     ("worlds", "worlds.views"): "view",
     ("sim", "sim.runtime"): (
-        "agenda>event_queue clock timers route streams>random_streams values stable_fields "
+        "agenda>event_queue clock timers route values stable_fields "
         "changed_fields live_node>node live_host>host live_disk>disk live_client>client "
         "live_view>world client_history cluster recorder"
     ),

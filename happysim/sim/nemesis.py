@@ -8,6 +8,7 @@ from functools import partial
 from typing import Any
 
 from happysim.content.prng import Random
+from happysim.content.random_streams import floats
 from happysim.errors import ScenarioError
 from happysim.model.latency import Latency, exponential
 from happysim.model.program_node import is_program
@@ -16,7 +17,6 @@ from happysim.sim.faults.early_crashes import EarlyCrashes
 from happysim.sim.runtime.cluster import optional
 from happysim.sim.runtime.event_queue import ns_of, seconds_text
 from happysim.sim.runtime.node import LiveNode
-from happysim.sim.runtime.random_streams import floats
 
 
 @dataclass(frozen=True)

@@ -8,6 +8,7 @@ from typing import Any, ClassVar
 
 from happysim.content.freeze import thaw
 from happysim.content.prng import Random
+from happysim.content.random_streams import floats
 from happysim.errors import ScenarioError
 from happysim.model.link import Link
 from happysim.model.site import Site
@@ -16,7 +17,6 @@ from happysim.sim.runtime.client_history import ClientHistory
 from happysim.sim.runtime.event_queue import EventQueue, ns_of
 from happysim.sim.runtime.host import LiveHost
 from happysim.sim.runtime.node import LiveNode
-from happysim.sim.runtime.random_streams import floats
 from happysim.sim.runtime.route import Log, Route, Routes
 from happysim.sim.runtime.stable_fields import FieldsWithSets
 from happysim.sim.runtime.timers import Timers
