@@ -89,6 +89,7 @@ class Note(str):
 
 
 info = partial(Note, NoteKind.INFO)
+hint = partial(Note, NoteKind.HINT)
 assumption = partial(Note, NoteKind.ASSUMPTION)
 approximation = partial(Note, NoteKind.APPROXIMATION)
 unexplored = partial(Note, NoteKind.UNEXPLORED)

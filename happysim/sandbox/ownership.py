@@ -87,6 +87,9 @@ class Ownership:
 
     def of_file(self, file: str) -> Owner:
         """Return the owner of the source file `file`."""
+        owner = owner_of_file(file)
+        if owner is not Owner.LIBRARY and self.packages.isdisjoint(sys.stdlib_module_names):
+            return owner  # Its module, which is slow to find, would make no difference.
         modules = (name for name in list(sys.modules) if _top(name) in self.packages)
         return _owner(self.packages, next((n for n in modules if _file_of(n) == file), ""), file)
 

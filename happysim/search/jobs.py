@@ -13,6 +13,7 @@ from happysim.search.checked_search import Progress
 from happysim.search.exhaustive import OBJECTS_PER_COLLECTION
 from happysim.search.initial_states import initial_violations
 from happysim.search.liveness.dispatch import Job, jobs_for, merged, sharing_time
+from happysim.search.liveness.recovery_runs import with_undecided_recoveries
 from happysim.search.programs.sampling import with_samples
 from happysim.search.vacuity.witnesses import Witnesses
 from happysim.spec.policy import capabilities
@@ -118,7 +119,7 @@ def finish(planned: JobPlan, reports: list[Report]) -> Report:
     report = merged(planned.properties, planned.jobs, reports)
     if planned.warnings:
         report = replace(report, warnings=(*report.warnings, *planned.warnings))
-    report = planned.witnesses.applied(report)
+    report = with_undecided_recoveries(planned.witnesses.applied(report))
     if decided:
         report = replace(report, verdicts={**decided, **report.verdicts})
     return report

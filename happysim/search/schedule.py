@@ -11,6 +11,7 @@ from happysim.errors import HandlerRaised, NoClock, ScenarioError, ScheduleError
 from happysim.model.choice import Choice, Kind
 from happysim.model.disk import budget_of
 from happysim.search.run_checker import RunChecker, checker_of
+from happysim.spec.liveness.stall import Stall
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
 from happysim.worlds.step_lookup import find, is_skipped, not_enabled
@@ -34,6 +35,7 @@ class Run:
         cycle: For a liveness violation, how many of the last steps repeat forever; see `Broken`.
         hot: If no cycle was found, for how many more fair steps the goal stayed unmet.
         judged: The property that was checked along it, if any.
+        stall: If the last state is dead, why nothing moves after it; see `Broken`.
     """
 
     schedule: tuple[Choice, ...]
@@ -42,6 +44,7 @@ class Run:
     cycle: int | None = None
     hot: int = 0
     judged: Property | None = field(default=None, compare=False)
+    stall: Stall | None = None
 
     @property
     def world(self) -> World:

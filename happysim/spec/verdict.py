@@ -11,6 +11,7 @@ from happysim.model.note import Note, NoteKind, as_notes, kind_of
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from happysim.spec.liveness.stall import Stall
     from happysim.spec.property import Property
     from happysim.worlds.world import World
 
@@ -64,6 +65,8 @@ class Verdict:
         def minimal(self) -> bool: ...
         @property
         def cycle(self) -> int | Any: ...
+        @property
+        def stall(self) -> Stall | Any: ...
         @property
         def bounds(self) -> str: ...
         @property
@@ -161,6 +164,8 @@ class Broken(Verdict):
             repeat forever (a lasso), or 0 if the run ends. Otherwise None.
         hot: If not 0, no cycle was found, but the run continued fairly for this many more steps
             without reaching the goal.
+        stall: If `schedule` ends in a state from which no timed run recovers, the evidence for that
+            and its explanation; see `happysim.spec.liveness.stall.Stall`. Otherwise None.
     """
 
     reason: str = ""
@@ -172,6 +177,7 @@ class Broken(Verdict):
     course: Course | None = field(default=None, compare=False)
     cycle: int | None = None
     hot: int = 0
+    stall: Stall | None = None
 
     def __str__(self) -> str:
         if self.schedule is None:

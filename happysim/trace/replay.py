@@ -10,7 +10,7 @@ from pathlib import Path
 from happysim.errors import NoClock, ProtocolError
 from happysim.model.choice import Choice
 from happysim.model.external_control import children_stopped
-from happysim.search.liveness.lassos import follow_lasso, stuttering_step
+from happysim.search.liveness.lassos import follow_lasso, follow_stall, stuttering_step
 from happysim.search.liveness.piled_messages import can_pile_up
 from happysim.search.schedule import Run, follow
 from happysim.spec.property import Property, PropertyError, Sort
@@ -172,9 +172,11 @@ def _followed(trace: Trace, prop: Property, world: World) -> Run:
     """
     if trace.cycle is None:
         return _with_times(follow(world, _choices_of(trace), prop, skip_missing=True), trace)
-    where = trace.where("hot" if trace.hot else "cycle")
+    where = trace.where("stuck" if trace.is_stuck else "hot" if trace.hot else "cycle")
     if not prop.is_of_liveness:
         raise TraceError(f"{where}: {prop.name} is not a liveness property; remove this line")
+    if trace.is_stuck:
+        return follow_stall(world, trace.schedule, prop)
     steps = trace.first, *trace.steps
     begin, end = steps[-1 - trace.cycle], steps[-1]
     may_differ = prop.liveness.view is not None or can_pile_up(world.tables)
@@ -189,6 +191,8 @@ def _followed(trace: Trace, prop: Property, world: World) -> Run:
 def _drift_of_cycle(trace: Trace, run: Run) -> str:
     if run.cycle is None or (run.cycle, len(run.schedule)) == (trace.cycle, len(trace.steps)):
         return ""
+    if trace.is_stuck:
+        return f"{trace.where('stuck')}: replay diverged: the run now gets stuck after other steps"
     return f"{trace.where('cycle')}: replay diverged: the run now ends in a different cycle"
 
 

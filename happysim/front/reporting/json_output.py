@@ -20,6 +20,7 @@ from happysim.front.reporting.results import ResultStatus
 from happysim.model.raised import is_deadlock
 from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import Run
+from happysim.spec.liveness.stall import Stall
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 from happysim.trace.export.json_text import json_text
 from happysim.trace.export.steps import loop_start, step_records
@@ -158,6 +159,23 @@ def run_fields(run: Run, start: str = "") -> Fields:
         "start": start or None,
         "steps": step_records(run),
         "loop": loop_start(run),
+    } | ({} if run.stall is None else {"stall": _stall_fields(run.stall)})
+
+
+def _stall_fields(stall: Stall) -> Fields:
+    return {
+        "runs": stall.runs,
+        "longest_steps": stall.steps,
+        "longest_seconds": stall.seconds,
+        "lasting_faults": list(stall.lasting),
+        "depends_on_phase": stall.depends_on_phase,
+        "repeats": [
+            each._asdict() | {"also_to": [*each.also_to], "never_arrive": [*each.never_arrive]}
+            for each in stall.repeats
+        ],
+        "settled": [each._asdict() for each in stall.settled],
+        "changing": [each._asdict() for each in stall.changing],
+        "timers": [e._asdict() | {"seconds": e.seconds and list(e.seconds)} for e in stall.timers],
     }
 
 

@@ -80,4 +80,5 @@ def verdict_of(replayed: Replayed) -> Broken | Holds:
         course=replayed.searched.course or trace.course,
         cycle=run.cycle,
         hot=run.hot,
+        stall=run.stall if run.hot else None,
     )

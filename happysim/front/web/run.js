@@ -39,7 +39,8 @@ function reveal(pane, element, covered) {
   else if (below > 0) pane.scrollTop += Math.min(below, above);
 }
 
-function lassoText(count, { cycle, hot }) {
+function lassoText(count, { cycle, hot, stall }) {
+  if (stall) return stall.join("\n");
   if (hot) return `No cycle was found, but the goal was not reached in ${hot} more fair steps.`;
   if (!cycle) return "The run can stay in this state forever.";
   const first = count - cycle + 1;
@@ -63,6 +64,7 @@ function listSteps(run, lasso, choose) {
   });
   fill(byId("steps"), rows);
   byId("lasso").hidden = !lasso;
+  byId("lasso").classList.toggle("stall", Boolean(lasso?.stall));
   byId("lasso").textContent = lasso ? lassoText(run.steps.length, lasso) : "";
   return rows;
 }

@@ -118,12 +118,15 @@ def page_data(run: Run, title: str, ending: str) -> dict[str, Any]:
     }
 
 
-def lasso_data(run: Run) -> dict[str, int] | None:
+def lasso_data(run: Run) -> dict[str, Any] | None:
     """Return how the liveness counterexample `run` goes on, or None for any other run.
 
     `cycle` is the number of final steps that repeat forever. `hot` is the number of further fair
-    steps that did not reach the goal.
+    steps that did not reach the goal. If the run ends in a dead state, `stall` has the lines that
+    explain it.
     """
+    if run.stall is not None:
+        return {"cycle": 0, "hot": run.stall.steps, "stall": [*map(plain, run.stall.lines())]}
     return None if run.cycle is None else {"cycle": run.cycle, "hot": run.hot}
 
 

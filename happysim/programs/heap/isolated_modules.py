@@ -20,7 +20,7 @@ from happysim.sandbox.ownership import Owner, Ownership
 # Like the tools among the libraries, these are not part of any program.
 _OWN_TOOLS = frozenset({"happysim", "logging", "typing"})
 # By module name: its generators, each with a name.
-_GENERATORS: dict[str, list[tuple[str, Any]]] = {}
+_GENERATORS: dict[str, tuple[tuple[str, Any], ...]] = {}
 _Found = Iterator[tuple[str, Any]]
 
 
@@ -48,7 +48,7 @@ def shared_generators() -> _Found:
     for name in sorted(sys.modules.keys() - _GENERATORS.keys()):
         library = library_of(name.partition(".")[0])
         is_searched = library.is_framework and library.may_hold_generators
-        _GENERATORS[name] = [*_generators_in(sys.modules[name], name)] if is_searched else []
+        _GENERATORS[name] = (*_generators_in(sys.modules[name], name),) if is_searched else ()
     return (each for found in filter(None, _GENERATORS.values()) for each in found)
 
 

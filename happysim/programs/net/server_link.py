@@ -193,7 +193,7 @@ def prepare(sandbox: Any) -> None:
     """
     for name, machine in reversed([*sandbox.loop.config.servers.items()]):
         kind = machine.kind
-        for package in kind.drivers.intersection(sys.modules):
+        for package in sys.modules.keys() & kind.drivers:
             driver_version(package)
         change_variable(sandbox, None, os.environ, kind.variable, kind.url.format(name=name))
         for module, owner, attribute in (re.split("[:.](?=[^:]*$)", each) for each in kind.cached):

@@ -46,6 +46,9 @@ _MESSAGE_FAULT, _DROP_IN_THE_WAY = 0.08, 0.3
 # The probabilities that an old message is drawn from all in flight, even those already delivered or
 # ignored: on other networks, and on a duplicating one.
 _ANY_MESSAGE, _ANY_DUPLICATE = 0.1, 0.4
+# In a search for dead states, the probabilities that no message stays in flight when a timer fires
+# that need not wait for them; that some of the delayed ones are then lost; and that one of them is.
+_SETTLE, _LOSE_LATE, _LOSE_ONE = 0.5, 0.6, 0.7
 
 
 class GuidedRuns:
@@ -77,6 +80,10 @@ class GuidedRuns:
         """Return the numbers of the steps from an initial state to the end of the last run."""
         return self._stepper.at.steps
 
+    def start(self) -> int:
+        """Return the number of the initial state of the last run."""
+        return self._stepper.at.start
+
     def run(self, steps_max: int) -> int:
         """Make a run, and return its depth, or -1 if there is no initial state to start from.
 
@@ -95,7 +102,9 @@ class GuidedRuns:
             snapshot = borrowed[1]
         stepper.at, self._waiting, self._actor = snapshot.at, snapshot.waiting[:], snapshot.actor
         self._group = [False] * self._setup.slots
-        self._uses_up = self._setup.uses_up and self._with_probability(_USE_UP)
+        self._uses_up = self._setup.seeks_stalls or (
+            self._setup.uses_up and self._with_probability(_USE_UP)
+        )
         bursts = _BURSTS
         while bursts < 64 * _BURSTS and self._with_probability(_LONG_RUN):
             bursts *= 4
@@ -222,13 +231,41 @@ class GuidedRuns:
         states = enumerate(stepper.at.states)
         return [(slot, event) for slot, state in states for event in stepper.events(slot, state)]
 
-    def _own_event(self, events: list[tuple[int, int]]) -> None:
-        stepper = self._stepper
+    def _pick(self, events: list[tuple[int, int]]) -> tuple[int, int]:
         if self._with_probability(_BY_KIND):
             kinds = list(dict.fromkeys(event for _, event in events))
             kind = kinds[self._below(len(kinds))]
             events = [each for each in events if each[1] == kind]
-        slot, event = events[self._below(len(events))]
+        return events[self._below(len(events))]
+
+    def _settle(self) -> bool:
+        """Lose or deliver the messages that can arrive. Return False if they never stop coming."""
+        stepper, setup, self._hops = self._stepper, self._setup, 0
+        late = len(self._waiting) if self._with_probability(_LOSE_LATE) else 0
+        for _ in range(_DRAIN_STEPS):
+            left = self._waiting if setup.is_duplicating else stepper.at.flight
+            message = next((each for each in left if stepper.can_arrive(each)), NOWHERE)
+            if message == NOWHERE or self._is_over():
+                return message == NOWHERE
+            is_late = message in self._waiting[:late]
+            if message in self._waiting:
+                self._waiting.remove(message)
+                late -= is_late
+            is_lost = is_late and setup.has_drops and self._with_probability(_LOSE_ONE)
+            if not (is_lost and self._observe_fault(stepper.drop_or_duplicate(message, DROP))):
+                self._deliver(message, 0)
+        return False
+
+    def _own_event(self, events: list[tuple[int, int]]) -> None:
+        stepper = self._stepper
+        slot, event = self._pick(events)
+        if self._setup.seeks_stalls and (
+            stepper.model.is_patient(slot, event) or self._with_probability(_SETTLE)
+        ):
+            if not self._settle() or not (events := self._events()):
+                return
+            if (slot, event) not in events:
+                slot, event = self._pick(events)
         outcomes = stepper.outcomes(slot, EVENT, event)
         if stepper.current(slot).kind == SCRIPT and outcomes and outcomes[0].sent:
             # The burst of a request begins at its server.

@@ -16,7 +16,7 @@ from happysim.search.checked_search import CheckedSearch
 from happysim.search.coverage import handlers_run
 from happysim.search.guided.bursts import GuidedRuns
 from happysim.search.guided.checker import GuidedChecker, Novelty
-from happysim.search.guided.model import Model
+from happysim.search.guided.model import Model, Patience
 from happysim.search.property_checker import PropertyChecker
 from happysim.search.runs.walk import seed_words
 from happysim.spec.determinism.hidden_state import check_hidden_state
@@ -117,7 +117,7 @@ class Episode:
         with search.setting_uses_up():
             starts = list(search.starts.values())
             checker = GuidedChecker(property_checker, plan.novelty)
-            self.model = Model(starts, checker, search.needs_all_steps)
+            self.model = Model(starts, checker, search.needs_all_steps, plan.patience)
             self.runs: GuidedRuns = (
                 native(self.model, seed_words(plan.seed), stream)
                 if native
@@ -189,6 +189,7 @@ class Plan:
     seed: int
     novelty: Novelty | None
     shares_tables: bool
+    patience: Patience | None = None
 
     def episode(self, number: int, limits: Limits) -> Episode:
         """Return the episode (series of guided runs) with this `number`, before its first run."""

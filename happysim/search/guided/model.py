@@ -6,7 +6,7 @@ cached here.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -27,12 +27,15 @@ DELIVERY, EVENT, FAULT = range(3)
 SCRIPT = -1
 # The view and the disk of an external node are split into columns if they have at most these keys.
 _KEYS_MAX = 16
+# Returns whether the firing of a timer must wait for the messages in flight.
+Patience = Callable[[Choice], bool]
 
 
 class Setup(NamedTuple):
     """The constants of a scenario that guided runs need.
 
     `slots` is the number of processes, and `nodes` has the indexes of those that are not scripts.
+    If `seeks_stalls`, a message that is never delivered must be dropped at the cost of the budget.
     """
 
     slots: int
@@ -48,6 +51,7 @@ class Setup(NamedTuple):
     checks_steps: bool
     checks_ends: bool
     has_monitor: bool
+    seeks_stalls: bool
 
 
 class Local(NamedTuple):
@@ -95,11 +99,18 @@ class Model:
 
     `found` has the initial state and the schedule of each violated or reached property. With
     `fills_rows`, every step of a local state other than a delivery is computed even if no run takes
-    it, because coverage needs them.
+    it, because coverage needs them. `patience` is given if the runs are for a liveness property.
     """
 
-    def __init__(self, starts: Sequence[World], checker: GuidedChecker, fills_rows: bool) -> None:
+    def __init__(
+        self,
+        starts: Sequence[World],
+        checker: GuidedChecker,
+        fills_rows: bool,
+        patience: Patience | None = None,
+    ) -> None:
         self.starts, self.checker, self._fills_rows = starts, checker, fills_rows
+        self._patience = patience
         self.tables = tables = checker.tables
         self.found: dict[Property, tuple[int, tuple[Choice, ...]]] = {}
         self.values = Values(tables.names)
@@ -126,6 +137,7 @@ class Model:
             checks_steps=property_checker.judges_steps,
             checks_ends=property_checker.judges_quiescence,
             has_monitor=checker.monitor is not None,
+            seeks_stalls=patience is not None,
         )
         self.pay, self.blocked, self.record = tables.pay, tables.blocked, tables.record
 
@@ -157,6 +169,13 @@ class Model:
             effects = partial(self.tables.event_effects, slot, state)
             events = tuple(each for each in events if each.kind != "act" or effects(each))
         return [self._events[each] for each in events]
+
+    def is_patient(self, slot: int, event: int) -> bool:
+        """Return whether `event` of process `slot` is a timer that must wait for messages."""
+        kind, what = self._events.by_number[event][:2]
+        if self._patience is None or kind != "fire":
+            return False
+        return self._patience(Choice(Kind.FIRE, self.tables.names[slot], "", str(what)))
 
     def outcomes(self, slot: int, state: int, what: int, which: int) -> list[Outcome]:
         """Return the outcomes of a step of process `slot` in the local `state`.

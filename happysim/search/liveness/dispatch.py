@@ -16,9 +16,13 @@ from typing import Any, NamedTuple
 from happysim.sandbox.watchdog import interruptible
 from happysim.search.checked_search import Progress
 from happysim.search.liveness.graph import ASKED, HOT
-from happysim.search.liveness.graph_search import GraphSearch, guided_for
+from happysim.search.liveness.graph_search import (
+    DeadStateRuns,
+    GraphSearch,
+    guided_for,
+    seeks_dead_states,
+)
 from happysim.search.liveness.temporal_search import TemporalSearch
-from happysim.search.runs.walk import RandomStrategy
 from happysim.spec.policy import LivenessSearch, Policy, capabilities
 from happysim.spec.property import Property, PropertyError
 from happysim.spec.report import Report
@@ -29,6 +33,8 @@ from happysim.spec.witness import in_runs
 
 # Extra seconds for checking the graph after the time limit.
 _PATIENCE = 2.0
+# With `guided()`, the work of the search for dead states for each step of a random run.
+_WORK_PER_STEP = 200
 
 
 class Job(NamedTuple):
@@ -142,7 +148,7 @@ class _TemporalPolicy:
         limitations = [f"{prop.name} was searched {each}" for each in self.how.limitations]
         guided = guided_for(search, self.how)
         if not self.how.is_exhaustive and guided is None:
-            verdict = _at_random(search, self.how.runs)
+            verdict = _at_random(search, self.how)
             is_whole = search.exploration.stopped == "runs"
             marks = search.marks_in_runs if is_whole else ASKED | HOT
             warnings = [*search.never_waited(marks, in_runs(search.runs)), *limitations]
@@ -158,18 +164,23 @@ class _TemporalPolicy:
         return search.conclude(exhaustive.verdict(), *warnings)
 
 
-def _at_random(search: TemporalSearch, policy: RandomStrategy) -> Unknown:
-    """Make the random runs of `policy`. Return the `Unknown` to report if they found nothing."""
-    done, most = search.exploration, search.bounds.max_worlds
+def _at_random(search: TemporalSearch, how: LivenessSearch) -> Unknown:
+    """Make the runs of `how`. Return the `Unknown` to report if they found nothing."""
+    done, most, policy = search.exploration, search.bounds.max_worlds, how.runs
+    guided = DeadStateRuns(search, how.monitors.seed) if seeks_dead_states(search, how) else None
     with _until_interrupted(search):
         while search.should_continue() and search.runs < policy.runs:
             steps = search.random_run(policy, needs_proof=False)
+            for _ in guided.advance(_WORK_PER_STEP * (done.steps + steps)) if guided else ():
+                if not search.should_continue():
+                    break
             done.steps, done.depth = done.steps + steps, max(done.depth, steps + 1)
             done.worlds = done.steps + search.runs
             if most is not None and done.worlds >= most:
                 done.stopped = "worlds"
     done.stopped = done.stopped or "runs"
-    reason = after_runs(f"no violation in {search.runs:,} random runs", done.stopped)
+    timed = f" and {guided.summary}" if guided else ""
+    reason = after_runs(f"no violation in {search.runs:,} random runs{timed}", done.stopped)
     return Unknown(search.prop, reason=reason)
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -15,6 +16,7 @@ from happysim.model.note import assumption, vacuous
 from happysim.search.exhaustive_verdict import INFINITE_SPACE_ADVICE
 from happysim.search.liveness.explorer import PlainExplorer, explorer_of
 from happysim.search.liveness.graph import ASKED, HOT, Path
+from happysim.search.liveness.stuck_search import StuckSearch, stuck_work
 from happysim.search.liveness.temporal_search import TemporalSearch
 from happysim.search.liveness.walk import Walk
 from happysim.search.runs.sampler import HEAD_START, Sampler, Searcher, Turn, marks, samplers_of
@@ -35,6 +37,8 @@ _WORLDS_PER_RANDOM_STEP = 64
 _STEPS_FOR_PILES = 2000
 # The work of guided runs that takes about as long as one state with a monitor.
 _WORK_PER_STATE = 6
+# The last turn of the search for dead states is at least as long as after this many states.
+_LAST_TURN = 2048
 # The native library packs a state's number and one flag into 32 bits.
 _WORLDS_MAX = 2**31 - 1
 
@@ -44,7 +48,8 @@ _TOO_COARSE = "the view is not a sound abstraction: it merges states that behave
 def searchers_for(search: TemporalSearch, how: LivenessSearch) -> list[Searcher]:
     """Return the searches that take turns with the graph search, in order, with their shares."""
     searchers = []
-    if how.runs is not None:  # Random runs look for distant cycles.
+    # Random runs look for distant cycles. Those that they close have timers, as a rule.
+    if how.runs is not None and not search.space.is_synchronous:
         turns = (Turn(at - 1, _random_steps_until(at)) for at in marks(_FIRST_CHECK, _GROWTH))
         searchers.append(Searcher(partial(_RandomLassos, search, how.runs), turns))
     if _may_pile_up(search, how):
@@ -55,7 +60,17 @@ def searchers_for(search: TemporalSearch, how: LivenessSearch) -> list[Searcher]
         visited = marks(HEAD_START, rounded=math.floor)
         turns = (Turn(0, _WORK_PER_STATE * (at // divisor), visited=at) for at in visited)
         searchers.append(Searcher(partial(guided.sampler, search), turns))
+    if seeks_dead_states(search, how):
+        work = partial(stuck_work, search.tables, search.bounds)
+        turns = (Turn(at - 1, work(at)) for at in marks(_FIRST_CHECK))
+        searchers.append(Searcher(partial(DeadStateRuns, search, how.monitors.seed), turns))
     return searchers
+
+
+def seeks_dead_states(search: TemporalSearch, how: LivenessSearch) -> bool:
+    """Return whether the strategy `how` has guided runs that can look for dead states."""
+    is_guided = how.monitors is not None and not search.tables.has_programs
+    return is_guided and search.prop.is_of_liveness
 
 
 def guided_for(search: TemporalSearch, how: LivenessSearch) -> Any:
@@ -76,7 +91,8 @@ def _may_pile_up(search: TemporalSearch, how: LivenessSearch) -> bool:
 
     Their messages pile up, so they form no cycle in the graph and leave every bound.
     """
-    return how.runs is not None and search.space.has_piles and search.prop.is_of_liveness
+    space, is_of_liveness = search.space, search.prop.is_of_liveness
+    return how.runs is not None and space.has_piles and is_of_liveness and not space.is_synchronous
 
 
 class _RandomLassos:
@@ -98,6 +114,46 @@ class _RandomLassos:
             steps = self.search.random_run(self.policy, needs_proof=True)
             self.runs, self.work = self.runs + 1, min(work, self.work + steps + 1)
             yield
+
+    def report(self) -> Report:
+        """See `Sampler`."""
+        return self.search.report(self.search.exploration, {})
+
+
+class DeadStateRuns:
+    """The `Sampler` of a `StuckSearch`. It records its findings in `search`."""
+
+    outlook, notes = "", tuple[str, ...]()
+
+    def __init__(self, search: TemporalSearch, seed: int) -> None:
+        self.search, self.found, self.handlers = search, search.found, dict[str, bool]()
+        bounds = replace(search.bounds, history=search.history)
+        self.stuck = StuckSearch(search.scenario, search.prop, bounds, seed)
+
+    @property
+    def runs(self) -> int:
+        """See `Sampler`."""
+        return self.stuck.runs
+
+    @property
+    def summary(self) -> str:
+        """See `Sampler`."""
+        return self.stuck.summary
+
+    def advance(self, work: int) -> Iterator[None]:
+        """See `Sampler`."""
+        stuck, search = self.stuck, self.search
+        # After such a cycle the graph cannot show that the property holds, so it is worth less.
+        while (stuck.work if search.has_untimely_cycle else stuck.worn_work) < work:
+            if stuck.is_saturated:
+                return
+            self.run()
+            yield
+
+    def run(self) -> None:
+        """Make one guided run, with its probes."""
+        for start, found in self.stuck.run():
+            self.search.note_finding(start, found)
 
     def report(self) -> Report:
         """See `Sampler`."""
@@ -130,14 +186,25 @@ class GraphSearch:
         is_bounded = self.exploration.outside or self.exploration.depth_limited
         if is_bounded and not self.search.found and _may_pile_up(self.search, self.how):
             self._take_turn(_RandomLassos(self.search, self.how.runs), _STEPS_FOR_PILES)
-        if self.space.view and not (
-            self.search.found or self.view_error or self.exploration.stopped
-        ):
+        if self.space.is_synchronous and seeks_dead_states(self.search, self.how):
+            self._finish_timed_runs()
+        is_open = self.view_error or self.exploration.stopped or self.search.has_untimely_cycle
+        if self.space.view and not (self.search.found or is_open):
             for count, step in enumerate(self.explorer.differences()):
                 if step:
                     self.view_error = f"{_TOO_COARSE}; they differ in `{step}`"
                 if step or (count % _WORLDS_PER_TICK == 0 and not self.search.should_continue()):
                     break
+
+    def _finish_timed_runs(self) -> None:
+        """Give the search for dead states a last turn, if the graph has decided nothing."""
+        done, stopped = self.exploration, self.exploration.stopped
+        if stopped == "worlds" or (stopped is None and self.search.has_untimely_cycle):
+            bounds = replace(self.search.bounds, within=None, max_depth=None)
+            work = stuck_work(self.search.tables, bounds, max(done.worlds, _LAST_TURN))
+            done.stopped = None
+            self._take_turn(self.searchers[-1].started(), work)
+            done.stopped = done.stopped or stopped
 
     def _grow(self) -> None:
         graph = self.graph
@@ -196,6 +263,9 @@ class GraphSearch:
         walked = self._walk(start, [*stem, *cycle])
         if walked is not None and (lasso := walked[1].lasso(len(cycle))):
             self.search.note_lasso(walked[0], lasso)
+        elif walked and self.space.is_synchronous and walked[1].needs_timing(len(cycle)):
+            self.search.has_untimely_cycle = True
+            self.search.probe(walked[0], walked[1].schedule)
         else:
             assert self.space.view, "a lasso of the graph is none of the protocol"
             self.view_error = (
@@ -252,13 +322,19 @@ class GraphSearch:
             return "a handler raised, so some states were not explored"
         if self.view_error:
             return self.view_error
+        runs = f" and {search.runs:,} random runs" if search.runs else ""
+        samplers = samplers_of(self.searchers)
+        runs += "".join(f" and {each.summary}" for each in samplers if each.summary)
+        runs += "".join(f"; {each.outlook}" for each in samplers if each.outlook)
         if stopped is not None:
-            runs = f" and {search.runs:,} random runs" if search.runs else ""
-            samplers = samplers_of(self.searchers)
-            runs += "".join(f" and {each.summary}" for each in samplers if each.summary)
-            runs += "".join(f"; {each.outlook}" for each in samplers if each.outlook)
-            advice = "" if bounds or stopped == "worlds" else f"{INFINITE_SPACE_ADVICE}, or view="
+            has_advice = not (bounds or stopped == "worlds" or self.space.is_synchronous)
+            advice = f"{INFINITE_SPACE_ADVICE}, or view=" * has_advice
             return Stop(stopped, "", f" after {graph.worlds:,} states{runs}", advice).reason
+        if search.has_untimely_cycle:
+            return (
+                f"no dead state was found in {graph.worlds:,} states{runs}; the goal can be missed "
+                "only while timers fire or faults go on, and timed runs cannot prove that it is not"
+            )
         is_never_reached = graph.count(HOT) == graph.worlds and (
             self.space.asks_at_start or graph.count(ASKED)
         )

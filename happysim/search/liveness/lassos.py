@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterator, Sequence
 from dataclasses import replace
 from itertools import accumulate, combinations
 from typing import TypeVar
 
 from happysim.errors import NoClock, NotReproduced
 from happysim.model.choice import Choice
+from happysim.search.liveness.prefix import Prefix
 from happysim.search.liveness.product_space import ProductSpace
+from happysim.search.liveness.stalls import Stalls
 from happysim.search.liveness.walk import HOT_STEPS, Lasso, Walk
 from happysim.search.schedule import Run, follow, initial_world
 from happysim.search.shrinking.deadline import Deadline
+from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Property
 from happysim.spec.verdict import Broken, Holds
 from happysim.worlds.world import World
@@ -29,8 +32,11 @@ def run_of(verdict: Broken | Holds) -> Run:
     """Replay the schedule of `verdict`, and return the run."""
     world, schedule = initial_world(verdict.of.scenario, verdict.start), verdict.schedule or ()
     if isinstance(verdict, Broken) and verdict.cycle is not None:
-        return _run(world, Lasso(schedule, verdict.reason, verdict.cycle, verdict.hot))
-    return follow(world, schedule, verdict.of)
+        lasso = Lasso(schedule, verdict.reason, verdict.cycle, verdict.hot, verdict.stall)
+        return _run(world, lasso)
+    run = follow(world, schedule, verdict.of)
+    stalls = (each.stall_at(run.world) for each in recoveries_in(verdict.of) if run.wrong)
+    return replace(run, stall=next(filter(None, stalls), None))
 
 
 def follow_lasso(
@@ -55,6 +61,27 @@ def follow_lasso(
         return _run(world, found)
 
     return _in_space(prop, world, None, again)
+
+
+def follow_stall(
+    world: World, schedule: Sequence[Choice | str], prop: Property, is_thorough: bool = True
+) -> Run:
+    """Replay as much of `schedule` as possible, and check whether its last state is dead.
+
+    Unless `is_thorough`, it must be dead whatever the phase between its timers.
+    """
+    parsed = (each if isinstance(each, Choice) else Choice.parse(each) for each in schedule)
+    choices = [*filter(None, parsed)]
+
+    def again(space: ProductSpace) -> Run:
+        prefix = Prefix(space, space.first(world))
+        for choice in choices:
+            prefix = prefix.then(choice) or prefix
+        if found := Stalls(space).replayed(prefix, is_thorough):
+            return _run(world, found[0])
+        return Run(prefix.schedule, _worlds(world, prefix.schedule))
+
+    return _in_space(prop, world, prop.scenario.bounds.within, again)
 
 
 def stuttering_step(
@@ -95,7 +122,7 @@ def shrink_lasso(broken: Broken, effort_max: int, deadline: Deadline) -> Broken:
     world = initial_world(broken.of.scenario, broken.start)
 
     def shrunk(space: ProductSpace) -> Broken:
-        shrinker = _Shrinker(space, world, broken)
+        shrinker = (_StallShrinker if broken.stall else _Shrinker)(space, world, broken)
         is_minimal = shrinker.run(effort_max // _EFFORT_PER_STEP, deadline)
         return replace(broken, **shrinker.best._asdict(), minimal=is_minimal)
 
@@ -159,6 +186,52 @@ class _Shrinker:
         return True
 
 
+class _StallShrinker(_Shrinker):
+    """Deletes choices before a dead state. It tests candidates quickly, and its result in full."""
+
+    def __init__(self, space: ProductSpace, world: World, broken: Broken) -> None:
+        self.space, self.stalls, self.steps = space, Stalls(space), 0
+        self.root = Prefix(space, space.first(world))
+        self.prefix = self.root.roughly(broken.schedule)
+        found = self.stalls.replayed(self.prefix)
+        if found is None:
+            raise NotReproduced.of(broken.of.name)
+        self.best, self.trial = found
+        self.rounds = self.stalls.patience
+        self.tested: dict[Hashable, bool] = {}
+
+    def run(self, steps_max: int, deadline: Deadline) -> bool:
+        confirmed, prefix = self.best, self.prefix
+        while True:
+            is_minimal = super().run(steps_max, deadline)
+            if self.prefix is prefix:
+                return is_minimal
+            if found := self.stalls.confirmed(self.prefix, self.trial):
+                self.best = found
+                return is_minimal
+            # The quick test has accepted a state that recovers slowly or seldom.
+            self.tested = {key: False for key, is_dead in self.tested.items() if not is_dead}
+            self.tested[self.prefix.identity] = False
+            self.rounds = max(2 * self.rounds, self.stalls.patience)
+            self.best, self.prefix = confirmed, prefix
+
+    def attempt(self, gone: Sequence[int]) -> bool:
+        kept = [choice for at, choice in enumerate(self.best.schedule) if at not in gone]
+        prefix, before = self.root.roughly(kept).repaired(), self.stalls.dead.steps_taken
+        self.steps += 1
+        if prefix is None:
+            return False
+        shorter = self.best._replace(schedule=prefix.schedule)
+        if _measure(shorter) >= _measure(self.best):
+            return False
+        if prefix.identity not in self.tested:
+            self.tested[prefix.identity] = self.stalls.seems_dead(prefix, self.trial, self.rounds)
+            self.steps += (self.stalls.dead.steps_taken - before) // _EFFORT_PER_STEP
+        if self.tested[prefix.identity]:
+            self.best, self.prefix = shorter, prefix
+        return self.prefix is prefix
+
+
 def _measure(lasso: Lasso) -> tuple[int, ...]:
     faults = sum(choice.is_fault for choice in lasso.schedule)
     return bool(lasso.hot), faults, len(lasso.schedule), lasso.cycle
@@ -187,4 +260,5 @@ def _worlds(world: World, schedule: Sequence[Choice]) -> tuple[World, ...]:
 
 
 def _run(world: World, lasso: Lasso) -> Run:
-    return Run(lasso.schedule, _worlds(world, lasso.schedule), lasso.reason, lasso.cycle, lasso.hot)
+    schedule, reason, cycle, hot, stall = lasso
+    return Run(schedule, _worlds(world, schedule), reason, cycle, hot, stall=stall)

@@ -94,12 +94,15 @@ class ProductSpace:
         self.has_piles = can_pile_up(tables) and self.view is None
         # Whether the goal must be reached from the initial state, and again after each fault.
         self.asks_at_start = not self.is_monitor and prop.liveness.when is None
-        self.stays = prop.liveness.stays
+        self.stays, self.is_synchronous = prop.liveness.stays, prop.liveness.is_synchronous
+        self.is_constrained = within is not None
         self.ends_when_good = self.asks_at_start and not self.stays and not any(tables.budgets)
         # Each of these predicates returns None for true.
         self.inside = MemoizedProperty("within", bound(within or (lambda world: True)))
         self.good = MemoizedProperty(prop.name, partial(prop.ask, prop.function))
         self.asks = MemoizedProperty(f"{prop.name} (when)", partial(prop.ask, self._when))
+        oldest = prop.liveness.oldest_wait
+        self.oldest_wait = oldest and MemoizedProperty(f"{prop.name} (wait)", oldest)
 
     @property
     def is_of_worlds(self) -> bool:
@@ -110,10 +113,18 @@ class ProductSpace:
         """
         return not (self.is_monitor or self.tracks_fresh or self.view or self.looks_into_queues)
 
+    @property
+    def unmet_text(self) -> str:
+        """What to say of a violation if the property gives no message."""
+        if self.stays:
+            return "it does not stay true"
+        return "hot" if self.is_monitor else "liveness violated"
+
     def unbounded(self) -> ProductSpace:
         """Return a copy of this space, with the same labels, that has no state constraint."""
         other = copy(self)
         other.inside = MemoizedProperty("within", lambda world: None)
+        other.is_constrained = False
         return other
 
     def first(self, world: World) -> State:

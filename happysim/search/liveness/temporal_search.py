@@ -3,26 +3,37 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Sequence
 from dataclasses import replace
+from functools import cached_property
 
 from happysim.content.prng import Random
 from happysim.kernel.contract import Exploration
 from happysim.kernel.memory import default_budget_mib, used_mib
+from happysim.model.choice import Choice, Kind
 from happysim.model.network import reject_causal
-from happysim.model.note import vacuous
+from happysim.model.note import hint, vacuous
 from happysim.search.checked_search import CheckedSearch, Progress
 from happysim.search.liveness.explorer import new_graph
 from happysim.search.liveness.graph import ASKED, HOT
 from happysim.search.liveness.monitor_state import shared_by
+from happysim.search.liveness.prefix import Prefix
 from happysim.search.liveness.product_space import Offer, ProductSpace
+from happysim.search.liveness.stalls import Stalls, Violation
 from happysim.search.liveness.walk import HOT_STEPS, Lasso, Walk
 from happysim.search.property_checker import Finding
 from happysim.search.runs.walk import Picker, RandomStrategy
+from happysim.spec.liveness.dead_states import PHASES, Trial
 from happysim.spec.property import Property, PropertyError
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Broken, Verdict
 from happysim.worlds.confirmation import confirm
+
+_TOO_EARLY = (
+    "the goal is reached from here if timers keep their delays; fair=eventual_synchrony() rules "
+    "out runs in which they keep firing too early"
+)
 
 
 class TemporalSearch(CheckedSearch):
@@ -40,6 +51,11 @@ class TemporalSearch(CheckedSearch):
         if prop.is_of_liveness or prop.liveness.rules:
             instead = f"its counters hide cycles, so state {prop.name} with @quiescent"
             reject_causal(self.tables.network, "a liveness search", instead)
+        if prop.liveness.is_synchronous and self.tables.has_programs:
+            raise PropertyError(
+                f"{prop.name}: eventual_synchrony() is for nodes, and this scenario has programs; "
+                "write fair=weakly_fair('restart', 'heal'), or check it by=simulated()"
+            )
         self.shared = shared_by(prop.function)
         self.progress, self.graph = progress, new_graph()
         self.space = space = ProductSpace(
@@ -53,6 +69,8 @@ class TemporalSearch(CheckedSearch):
         self.exploration = Exploration(outside=len(self.initial_states) < len(self.starts))
         self.found: dict[Property, Verdict] = {}
         self.runs = 0
+        # Under `eventual_synchrony`: whether the graph has a cycle with a timer or a fault in it.
+        self.has_untimely_cycle = False
         # The marks of the states of all random runs; see `graph.py`.
         self.marks_in_runs = 0
         self._memory_mib = self.bounds.memory_mib or default_budget_mib()
@@ -72,9 +90,49 @@ class TemporalSearch(CheckedSearch):
 
     def note_lasso(self, start: str, lasso: Lasso) -> None:
         confirm(self.starts[start], lasso.schedule)
+        notes = (hint(_TOO_EARLY),) if self._is_due_to_early_timers(start, lasso) else ()
         self.found[self.prop] = Broken(
-            self.prop, start=start, within=self.bounds.within, **lasso._asdict()
+            self.prop, start=start, within=self.bounds.within, notes=notes, **lasso._asdict()
         )
+
+    def _is_due_to_early_timers(self, start: str, lasso: Lasso) -> bool:
+        """Return whether `lasso` needs a timer, and recovers if timers keep their delays."""
+        cycle = lasso.schedule[len(lasso.schedule) - lasso.cycle :]
+        if self.tables.has_programs or lasso.stall or any(each.is_fault for each in cycle):
+            return False
+        if not (lasso.hot or any(each.kind is Kind.FIRE for each in cycle)):
+            return False
+        space = ProductSpace(self.prop, self.tables, None, self.history)
+        prefix = Prefix(space, space.first(self.starts[start])).along(lasso.schedule)
+        return prefix is not None and Stalls(space).recovers(prefix)
+
+    def note_finding(self, start: str, found: Lasso | Violation) -> None:
+        """Record a finding of the search for dead states, unless its run is not fair."""
+        if isinstance(found, Lasso):
+            self.note_lasso(start, found)
+            return
+        walk = Walk(self.space, self.space.first(self.starts[start]))
+        for choice in found.schedule:
+            if walk.states[-1].wrong is None:
+                walk.choose(choice)
+        if walk.states[-1].wrong is not None:
+            self.note_monitor_violation(start, walk)
+        elif offer := walk.raising():
+            self.note_raise(start, walk, offer)
+
+    def probe(self, start: str, schedule: Sequence[Choice]) -> None:
+        """Let the faults stop after `schedule`, and record a violation if that leads to one."""
+        space = self._stalls.space
+        prefix = Prefix(space, space.first(self.starts[start])).along(schedule)
+        prefix = prefix and prefix.repaired()
+        trial = Trial(self.runs % PHASES, is_strict=self.runs % PHASES == 0)
+        if prefix and (found := self._stalls.probe(prefix, trial, self.runs)):
+            self.note_finding(start, found)
+
+    @cached_property
+    def _stalls(self) -> Stalls:
+        # The graph must not get the fairness labels of steps that it does not have.
+        return Stalls(ProductSpace(self.prop, self.tables, self.bounds.within, self.history))
 
     def note_monitor_violation(self, start: str, walk: Walk, shortest: bool = False) -> None:
         """Record that the last step of `walk` violates the monitor."""
@@ -99,7 +157,9 @@ class TemporalSearch(CheckedSearch):
         lasso = walk.closed()
         while lasso is None and len(walk.taken) < policy.steps and self._step(start, walk, picker):
             lasso = walk.closed()
-        if lasso is None and not self.found:
+        if lasso is None and not self.found and self.space.is_synchronous:
+            self.probe(start, walk.schedule)
+        elif lasso is None and not self.found:
             lasso = walk.continue_fairly(
                 policy.steps if needs_proof else max(policy.steps, HOT_STEPS)
             )

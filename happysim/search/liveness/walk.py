@@ -16,6 +16,7 @@ from happysim.content.prng import Random
 from happysim.model.choice import REPAIRS, Choice, Kind
 from happysim.search.liveness.graph import ASKED, HELD, HOT, OWED, FairnessObligations
 from happysim.search.liveness.product_space import Offer, ProductSpace, State
+from happysim.spec.liveness.stall import Stall
 
 # A cycle that closes only modulo a view is accepted after this many repetitions.
 ROUNDS = 32
@@ -32,12 +33,14 @@ class Lasso(NamedTuple):
     """A liveness counterexample: a `schedule` whose last `cycle` steps can repeat forever.
 
     If `hot` is not 0, there is no cycle, but the goal stayed unmet for that many more fair steps.
+    If those were timed, `stall` describes them.
     """
 
     schedule: tuple[Choice, ...]
     reason: str
     cycle: int
     hot: int = 0
+    stall: Stall | None = None
 
 
 class Walk:
@@ -102,7 +105,7 @@ class Walk:
     def lasso(self, cycle: int) -> Lasso | None:
         """Return the run as a lasso if its last `cycle` steps are a fair cycle without the goal."""
         begin = len(self.taken) - cycle
-        if not self._closes(begin):
+        if not self._closes(begin) or (self.space.is_synchronous and self.needs_timing(cycle)):
             return None
         starved, reset_timers = self._starved(begin), self._timer_resets(begin)
         if starved - reset_timers.keys() or (cycle and not self._can_repeat(begin)):
@@ -115,6 +118,14 @@ class Walk:
         return Lasso(
             self.schedule, "; ".join([self._reason(cycle), *dict.fromkeys(reset_texts)]), cycle
         )
+
+    def needs_timing(self, cycle: int) -> bool:
+        """Return whether the last `cycle` steps have a timer or a fault.
+
+        Such a cycle may be impossible once faults have stopped and timers keep their delays.
+        """
+        choices = self.schedule[len(self.taken) - cycle :]
+        return any(each.kind is Kind.FIRE or each.is_fault for each in choices)
 
     def stuttering_step(self, cycle: int) -> Choice | None:
         """Return one of the last `cycle` steps that changes nothing, if its action starves."""
@@ -185,21 +196,15 @@ class Walk:
             if not self.take(offer):
                 return None
             del owed_since[offer.label]
-        if self.since is None or self._last_bad < len(self.taken):
+        if self.since is None or self._last_bad < len(self.taken) or self.space.is_synchronous:
             return None
         why = f"still violated after {steps:,} more fair steps, but no cycle proves it"
-        return Lasso(stem, f"{unmet_reason or self._unmet}; {why}", 0, steps)
+        return Lasso(stem, f"{unmet_reason or self.space.unmet_text}; {why}", 0, steps)
 
     def _has_settled(self) -> bool:
         """Return whether the run keeps returning to this state without the property being false."""
         places = self._places[self._keys[-1]]
         return len(places) > _RETURNS and places[-_RETURNS] > self._last_bad
-
-    @property
-    def _unmet(self) -> str:
-        if self.space.stays:
-            return "it does not stay true"
-        return "hot" if self.space.is_monitor else "liveness violated"
 
     def _arrive(self, state: State, is_asked: bool) -> None:
         marks, at, key = self.space.marks(state), len(self.states), None
@@ -275,7 +280,7 @@ class Walk:
 
     def _reason(self, cycle: int) -> str:
         last, space = len(self.taken), self.space
-        unmet_reason = space.unmet_reason(self.states[self._last_bad]) or self._unmet
+        unmet_reason = space.unmet_reason(self.states[self._last_bad]) or space.unmet_text
         parts = [f"{unmet_reason}, from step {self.since} on" if self.since else unmet_reason]
         if space.stays and cycle:
             parts = [f"{unmet_reason}: false after step {self._last_bad}, in every round"]

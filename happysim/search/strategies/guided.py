@@ -154,8 +154,9 @@ def guided(
     includes these runs, so ask for `guided()` only to give them all the time.
 
     The verdict is `Unknown` if no violation is found. Runs respect `within`, but not `max_depth`.
-    Each step counts towards `max_worlds`. Liveness properties, monitors with fairness rules and
-    scenarios with programs are given the runs of `uniform`.
+    Each step counts towards `max_worlds`. Monitors with fairness rules and scenarios with programs
+    are given the runs of `uniform`. Liveness properties get those too, and the search for dead
+    states; `novelty` and the workers do not apply to that.
 
     Args:
         seed: The same seed gives the same result on every machine, kernel and number of workers.

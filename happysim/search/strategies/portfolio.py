@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import chain
@@ -28,6 +28,8 @@ from happysim.search.exhaustive import EXTERNAL_STOPS, Exhaustive
 from happysim.search.guided.episode import Limits
 from happysim.search.guided.guided_search import GuidedSearch, Options
 from happysim.search.liveness.dispatch import explore_in_jobs, has_liveness
+from happysim.search.liveness.recovery_runs import RecoveryRuns
+from happysim.search.liveness.stuck_search import stuck_work
 from happysim.search.programs.rounds import ProgramRounds, has_programs
 from happysim.search.property_checker import STATE_SORTS
 from happysim.search.runs.mixed_runs import MixedRuns
@@ -36,6 +38,7 @@ from happysim.search.runs.sampler import HEAD_START, Sampler, Searcher, Turn, ma
 from happysim.search.strategies.bfs import TOO_COARSE, Bfs, report_of
 from happysim.search.strategies.guided import Guided
 from happysim.search.strategies.uniform import uniform
+from happysim.spec.liveness.recovery_search import RecoverySearch, recoveries_in
 from happysim.spec.policy import LivenessSearch, announcer_of, register_policy
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
@@ -53,6 +56,9 @@ _EARLY_TURNS, _EARLY_MARK = (1, 2, 4), 32
 # samplers get one unit of work for this many states.
 _DEPTH_BOUNDED = 32
 _RUNS_PER_TICK = 16
+# A state costs this many others if `recovers` searches from it. So the search for dead states gets
+# its first turn after only `_FEW` of them.
+_RECOVERY_STATE, _FEW = 4, 64
 # Samplers get their work divided by this in a search by fields, whose states are that much cheaper
 # than the handler calls of a run.
 _BY_FIELD = 32
@@ -62,7 +68,7 @@ _BY_FIELD = 32
 class Portfolio(Bfs):
     """The default strategy: BFS interleaved with random and guided runs; see `portfolio`.
 
-    Liveness properties and monitors use a graph search instead.
+    Liveness properties and monitors use a graph search, and a search for dead states, instead.
     """
 
     seconds: float | None = None
@@ -168,7 +174,19 @@ class _Interleaving:
             # A turn without work only creates the sampler.
             Searcher(self.mixed_runs, chain([early[0]._replace(work=0)], random)),
             Searcher(self.guided_search, chain(early, guided)),
+            *(
+                Searcher(partial(self.recovery_runs, prop, each), self.recovery_turns())
+                for prop in self.properties
+                for each in recoveries_in(prop)
+            ),
         ]
+
+    def recovery_turns(self) -> Iterator[Turn]:
+        tables, bounds = self.search.tables, self.search.bounds
+        return (Turn(at, stuck_work(tables, bounds, _RECOVERY_STATE * at)) for at in marks(_FEW))
+
+    def recovery_runs(self, prop: Property, recovery: RecoverySearch) -> RecoveryRuns:
+        return RecoveryRuns(self.side_search(), prop, recovery, self.policy.seed)
 
     @property
     def samplers(self) -> list[Sampler]:

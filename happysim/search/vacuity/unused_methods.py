@@ -8,6 +8,7 @@ from __future__ import annotations
 import ast
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from difflib import get_close_matches
+from functools import cache
 from types import FunctionType
 
 from happysim.model.node import Node
@@ -31,6 +32,7 @@ def unused_in_node(kind: type[Node], users: Sequence[object]) -> Iterator[Note]:
 
     `users` are other functions that may call its methods.
     """
+    reached = cache(lambda: _names_reached([*users, *_methods(_family(kind))]))
     for base, name, method in _own_methods(kind):
         if name in _HOOKS or hasattr(method, "_happysim_handles"):
             continue
@@ -41,9 +43,8 @@ def unused_in_node(kind: type[Node], users: Sequence[object]) -> Iterator[Note]:
         meant = _meant(name, method, base, _inherited(kind, base) | dict.fromkeys(_HOOKS))
         if not meant and not (name.startswith("on_") or (takes_host and name[0] != "_")):
             continue
-        names = _names_reached([*users, *_methods(_family(kind))])
         is_computed = meant not in _HOOKS and _REFLECTS & _names_reached(_methods(kind.__mro__))
-        if not (name in names or is_computed or _is_named_in_file(name, method)):
+        if not (name in reached() or is_computed or _is_named_in_file(name, method)):
             advice = _NO_HOOK if name.startswith("on_") else _NO_DECORATOR
             yield _note(base, name, f"did you mean {meant}?" if meant else advice)
 
@@ -102,14 +103,14 @@ def _meant(
 
 def _family(kind: type) -> list[type]:
     """Return the MRO of `kind`, and all subclasses of those classes in it that the user wrote."""
-    found = [*kind.__mro__]
+    found = dict.fromkeys(kind.__mro__)
     waiting = [base for base in found if any(map(is_users, vars(base).values()))]
     for base in waiting:
         direct: list[type] = type.__subclasses__(base)
         derived = [each for each in direct if each not in found]
-        found += derived
+        found |= dict.fromkeys(derived)
         waiting += derived
-    return found
+    return [*found]
 
 
 def _methods(classes: Iterable[type]) -> Iterator[object]:

@@ -28,7 +28,7 @@ class ScenarioSandbox(Sandbox):
     def run(self, arguments: dict[str, Any]) -> Any:
         """Call the function. Raises `ServerError` if a driver has tried to reach a real server."""
         with self._stack:
-            if not DRIVERS.isdisjoint(sys.modules):
+            if sys.modules.keys() & DRIVERS:
                 self.guard_drivers()
             return sandboxed(self, lambda: self._function(**arguments))
 

@@ -90,20 +90,33 @@ def every_call_is_answered(
         arguments: Keyword arguments for the scenario.
     """
 
+    def waiting(world: World) -> list[str]:
+        return [lane for lane in world.history.open if not (may_give_up and "~" in lane)]
+
     def answered(world: World) -> bool | str:
         """Every client call eventually gets a response."""
-        history = world.history
-        for lane in history.open:
+        for lane in waiting(world):
             client, given_up, _ = lane.partition("~")
-            if not (given_up and may_give_up):
-                did = "gave up waiting for" if given_up else "waits for"
-                return f"{client} {did} an answer to {history.of(lane)[-1].operation!r}"
+            did = "gave up waiting for" if given_up else "waits for"
+            return f"{client} {did} an answer to {world.history.of(lane)[-1].operation!r}"
         return True
+
+    def oldest_call(world: World) -> str:
+        def predecessors(lane: str) -> int:
+            calls = world.history.of(lane)
+            return len(calls) + sum(index + 1 for _, index in calls[-1].after)
+
+        lane = min(waiting(world), key=predecessors)
+        return f"{lane} {len(world.history.of(lane))}"
 
     answered.__name__ = name or "every_call_is_answered"
     answered.__module__ = getattr(scenario, "__module__", "")
     # A history only grows, so within a cycle it is the same call that is open all the time.
-    liveness = replace(Liveness.of(fair, view), when=lambda world: bool(world.history.open))
+    liveness = replace(
+        Liveness.of(fair, view),
+        when=lambda world: bool(world.history.open),
+        oldest_wait=oldest_call,
+    )
     return replace(eventually(scenario, **arguments)(answered), liveness=liveness)
 
 
@@ -117,10 +130,12 @@ def recovers(
     fairness: it finds a lost token or a missing retry, but accepts a split vote. It needs a search,
     not a simulation.
 
+    If there are too many such runs to try them all, a state is reported only if long runs in
+    virtual time all fail too. If one of those cannot be completed, the verdict is `Unknown`.
+
     Args:
         scenario: The scenario, as for `always`.
-        calm_worlds: The most states to visit when looking for one such run. If none is found, the
-            verdict is `Broken` and names this limit.
+        calm_worlds: The most states to visit when looking for one such run.
         arguments: Keyword arguments for the scenario.
     """
     if isinstance(calm_worlds, bool) or not isinstance(calm_worlds, int) or calm_worlds < 1:
@@ -134,6 +149,7 @@ def recovers(
         def gets_there(world: World) -> bool | str:
             return runs.judge(world)
 
+        gets_there.happysim_recovery = runs  # type: ignore[attr-defined]
         return replace(stated(gets_there), liveness=Liveness(can_simulate=False))
 
     return recovering

@@ -3,18 +3,41 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Hashable, Iterator
+from dataclasses import dataclass, field
+from functools import partial
 from heapq import heappop, heappush
-from itertools import cycle
+from itertools import cycle, islice
 from weakref import WeakKeyDictionary
 
 from happysim.model.choice import REPAIRS, Choice, Kind
+from happysim.spec.liveness.continuation import Ending, Start
+from happysim.spec.liveness.dead_states import DeadStates, Trial, repairs
+from happysim.spec.liveness.fairness import Duty
+from happysim.spec.liveness.stall import Stall
+from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, PropertyError
+from happysim.worlds.step_lookup import find
 from happysim.worlds.tables.rows import FAIL, Move
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 _Numbers = tuple[int, ...]
+# The states to search before a timed run is tried. They suffice next to a state that is known.
+_NEARBY = 8
+
+
+@dataclass
+class _Results:
+    """What is known about the states of one `Tables`.
+
+    `known` has the result for each state that was checked, or that lies on a run to the goal.
+    `undecided` counts those that passed only because the search gave up.
+    """
+
+    known: dict[_Numbers, bool | str] = field(default_factory=dict)
+    stalls: dict[_Numbers, Stall] = field(default_factory=dict)
+    undecided: int = 0
 
 
 class RecoverySearch:
@@ -22,45 +45,126 @@ class RecoverySearch:
 
     def __init__(self, goal: Property, worlds_max: int) -> None:
         self.goal, self.worlds_max = goal, worlds_max
-        # The result for each state that was checked, or that lies on a run to the goal.
-        self._known: WeakKeyDictionary[Tables, dict[_Numbers, bool | str]] = WeakKeyDictionary()
+        self._results: WeakKeyDictionary[Tables, _Results] = WeakKeyDictionary()
+        # These keep their tables alive, so only the latest are kept.
+        self._timed: tuple[DeadStates, MemoizedProperty] | None = None
 
     def __reduce__(self) -> tuple[object, ...]:
         return RecoverySearch, (self.goal, self.worlds_max)
 
     def judge(self, world: World) -> bool | str:
-        """Return True if a fault-free run from `world` reaches the goal, and else a message."""
+        """Return a message if no fault-free run from `world` reaches the goal, and else True.
+
+        It is also True if that could not be decided; see `undecided`.
+        """
         if not isinstance(world, World):
             raise PropertyError(
                 f"{self.goal.name}: @recovers explores possible futures, which a simulation "
                 "cannot do; check it with a search, or use @eventually"
             )
-        numbers = world.numbers
+        numbers, tables = world.numbers, world.tables
         if world.history_number >= 0:
             _ = world.history  # Log it as read, because the goal may read a later history.
-        known = self._known.setdefault(world.tables, {})
-        if numbers not in known:
-            unwatched = World(world.tables, world.cells, world.ledger, world.history_number)
-            with world.tables.using_up(True):
-                known[numbers] = self._search(unwatched, known)
-        return known[numbers]
+        results = self._results.get(tables) or self._results.setdefault(tables, _Results())
+        if numbers not in results.known:
+            unwatched = World(tables, world.cells, world.ledger, world.history_number)
+            with tables.using_up(True):
+                results.known[numbers] = self._search(unwatched, results)
+        return results.known[numbers]
 
-    def _search(self, first: World, known: dict[_Numbers, bool | str]) -> bool | str:
+    def undecided(self, tables: Tables) -> int:
+        """Return the number of states of `tables` for which the search has given up."""
+        return self._results[tables].undecided if tables in self._results else 0
+
+    def stall_at(self, world: World) -> Stall | None:
+        """Return why nothing moves after `world`, if only timed runs show that it is dead."""
+        is_dead = self.judge(world) is not True
+        return self._results[world.tables].stalls.get(world.numbers) if is_dead else None
+
+    def _search(self, first: World, results: _Results) -> bool | str:
         goal = self.goal
         before: dict[_Numbers, _Numbers | None] = {first.numbers: None}
-        for count, world in enumerate(_worlds_from(first, before)):
-            if known.get(world.numbers) is True or goal.ask(goal.function, world) is None:
-                at: _Numbers | None = world.numbers
-                while at is not None:
-                    known.setdefault(at, True)
-                    at = before[at]
+        worlds = _worlds_from(first, before)
+
+        def finds_goal(count: int) -> bool:
+            for world in islice(worlds, count):
+                if results.known.get(world.numbers) is True or not _is_unmet(goal, world):
+                    at: _Numbers | None = world.numbers
+                    while at is not None:
+                        results.known.setdefault(at, True)
+                        at = before[at]
+                    return True
+            return False
+
+        nearby = min(_NEARBY, self.worlds_max)
+        if finds_goal(nearby):
+            return True
+        # Programs keep their own time.
+        ends = [] if first.tables.has_programs else _repaired(first)
+        if self._timed is None or self._timed[0].steps.tables is not first.tables:
+            memoized = MemoizedProperty(goal.name, partial(goal.ask, goal.function))
+            self._timed = DeadStates(first.tables, "once", lambda choice: Duty()), memoized
+        dead, memoized = self._timed
+        starts = [Start(each, partial(_Observer, memoized, each)) for each in ends]
+        runs = (dead.run(each, Trial(), 1) for each in starts)
+        if any(each.ending is Ending.RECOVERED for each in runs):
+            return True
+        if finds_goal(self.worlds_max + 1 - nearby):
+            return True
+        why = "no calm run from here gets there"
+        if next(worlds, None) is not None:
+            stalls = [dead.stall(each, Trial()) for each in starts]
+            if not stalls or not all(stalls):
+                results.undecided += 1
                 return True
-            if count == self.worlds_max:
-                why = f"no calm run from here was found to get there (calm_worlds={count})"
-                break
-        else:
-            why = "no calm run from here gets there"
+            stall = results.stalls[first.numbers] = next(filter(None, stalls))
+            why = stall.evidence
         return "; ".join(filter(None, (goal.ask(goal.function, first), why)))
+
+
+def recoveries_in(prop: Property) -> list[RecoverySearch]:
+    """Return the searches of `prop`, if it is made by `recovers`, or of its parts that are."""
+    parts = getattr(prop.function, "happysim_parts", [prop])
+    found = (getattr(each.function, "happysim_recovery", None) for each in parts)
+    return [each for each in found if each is not None]
+
+
+def _is_unmet(goal: Property, world: World) -> bool:
+    return goal.ask(goal.function, world) is not None
+
+
+class _Observer:
+    """Waits for `goal` along a continuation from `world`; see `Observer`."""
+
+    memory: Hashable = None
+
+    def __init__(self, goal: MemoizedProperty, world: World) -> None:
+        self._goal, self.unmet = goal, ""
+        self.wait: Hashable = None
+        self._note(world)
+
+    def see(self, world: World, choice: Choice) -> Ending | None:
+        self._note(world)
+        return None
+
+    def _note(self, world: World) -> None:
+        wrong = self._goal(world).wrong
+        self.wait, self.unmet = None if wrong is None else True, wrong or ""
+
+
+def _repaired(first: World) -> list[World]:
+    """Return a state for each set of faults of `first` that the budgets allow to end."""
+    ends, left, seen = [], [(first, frozenset[Choice]())], set[frozenset[Choice]]()
+    while left:
+        world, taken = left.pop()
+        steps = filter(None, (find(world, each) for each in repairs(world)))
+        allowed = [each for each in steps if _is_fault_free(each[0], each[2])]
+        ends += [world] * (not allowed)
+        for step in allowed:
+            if (more := taken | {step[0]}) not in seen:
+                seen.add(more)
+                left.append((world.take(*step), more))
+    return ends
 
 
 def _worlds_from(first: World, before: dict[_Numbers, _Numbers | None]) -> Iterator[World]:

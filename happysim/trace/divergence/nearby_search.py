@@ -19,7 +19,7 @@ from itertools import count
 
 from happysim.errors import NoClock
 from happysim.model.choice import Choice, Kind
-from happysim.search.liveness.lassos import follow_lasso
+from happysim.search.liveness.lassos import follow_lasso, follow_stall
 from happysim.search.run_checker import checker_of
 from happysim.search.schedule import Run, follow, initial_world, similar_choice
 from happysim.spec.property import Property, Sort, no_handler_raises
@@ -160,7 +160,9 @@ class NearbySearch:
         if prop is None:
             return None
         schedule, cycle = state.schedule(), self._trace.cycle
-        if cycle is not None and prop is self._prop:
+        if self._trace.is_stuck and prop is self._prop:
+            run = follow_stall(self._first, schedule, prop, is_thorough=False)
+        elif cycle is not None and prop is self._prop:
             cycle = min(cycle, len(schedule))
             run = follow_lasso(self._first, schedule, prop, cycle, self._trace.hot)
         else:

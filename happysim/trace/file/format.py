@@ -34,7 +34,8 @@ Version 1 named every field of the initial state, and had no checksum. All of th
 A lasso says how many of its last choices can repeat forever, as in `cycle: 7`. The digests before
 and after them are equal, unless the property has a view. `cycle: 0` is a run after which no step
 has to happen. `hot: 1000` is a run that continued fairly for that many more steps without reaching
-its goal.
+its goal. `stuck: 1000` is one after which timed runs of up to that many steps all missed it; a
+replay makes such runs again.
 
 A trace is data. It holds no seeds, indices or pickles, and loading one evaluates nothing: arguments
 are literals or names of classes, choices are compared as text. `resolve.py` says what is imported,
@@ -131,6 +132,8 @@ class Trace:
     # For a trace of a test or of `happysim try`: the property that was built for it. See
     # `hosted.py`.
     bound: Property | None = field(default=None, compare=False, repr=False)
+    # Whether the steps that `hot` counts were timed. Its header is then `stuck`.
+    is_stuck: bool = False
 
     def where(self, header: str) -> str:
         """Return the file and the line of `header`, for an error message."""
@@ -212,7 +215,7 @@ def dumps(trace: Trace) -> str:
         "reason": trace.reason,
         "found": trace.found,
         "cycle": "" if trace.cycle is None or trace.hot else str(trace.cycle),
-        "hot": str(trace.hot or ""),
+        "stuck" if trace.is_stuck else "hot": str(trace.hot or ""),
     }
     lines += [f"{name}: {text}" for name, text in headers.items() if text]
     lines += _course_lines(trace.course)

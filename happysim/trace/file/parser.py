@@ -45,6 +45,7 @@ _HEADERS = (
     "then",
     "cycle",
     "hot",
+    "stuck",
 )
 # A replay takes `hot` more steps, so this limit keeps a file from making it endless.
 _HOT_MAX = 1_000_000
@@ -125,26 +126,28 @@ class _Parser:
             self.source,
             self.places,
             *self.lasso(headers, len(steps)),
+            is_stuck="stuck" in headers,
         )
 
     def lasso(self, headers: dict[str, str], choices: int) -> tuple[int | None, int]:
-        """Return how a liveness counterexample goes on: the headers `cycle` and `hot`.
+        """Return how a liveness counterexample goes on: the header `cycle`, `hot` or `stuck`.
 
         `cycle` counts the final steps that repeat, of `choices` in all, and is None for other
-        traces. `hot` counts further steps that did not reach the goal.
+        traces. The others count further steps that did not reach the goal.
         """
-        for name, least, most in (("cycle", 0, choices), ("hot", 1, _HOT_MAX)):
+        limits = ("cycle", 0, choices), ("hot", 1, _HOT_MAX), ("stuck", 1, 10**9 - 1)
+        for name, least, most in limits:
             text = headers.get(name, str(least))
             if not re.fullmatch(r"[0-9]{1,9}", text) or not least <= int(text) <= most:
                 why = f"`{name}` must be a number of steps from {least} to {most}, not {text!r:.20}"
                 raise self.fail(why, self.places[name])
-        if "hot" not in headers:
-            return int(headers["cycle"]) if "cycle" in headers else None, 0
-        if "cycle" in headers:
-            raise self.fail(
-                "a trace cannot have both `hot` and `cycle`; remove one", self.places["hot"]
-            )
-        return 0, int(headers["hot"])
+        given = [name for name in ("stuck", "hot", "cycle") if name in headers]
+        if len(given) > 1:
+            why = f"a trace cannot have both `{given[0]}` and `{given[1]}`; remove one"
+            raise self.fail(why, self.places[given[0]])
+        if given in ([], ["cycle"]):
+            return int(headers["cycle"]) if given else None, 0
+        return 0, int(headers[given[0]])
 
     def check_version(self, line: str) -> None:
         if not line.startswith(MAGIC):

@@ -74,6 +74,7 @@ def record(  # noqa: PLR0913 - each is a keyword, and a line of the header
         course,
         cycle=run.cycle,
         hot=run.hot,
+        is_stuck=bool(run.hot and run.stall),
     )
 
 
@@ -101,6 +102,8 @@ def home_of(prop: Property) -> str:
             # The scenarios of two suites have the same names.
             if value.scenario.function is prop.scenario.function:
                 return f"{module_name}:{no_raise_beside(name)}"
+        if not originals and _is_error_recording_copy(prop, value):
+            return f"{module_name}:{name}"  # No later one can be more alike.
         if _is_loosened(prop, value) or _is_error_recording_copy(prop, value):
             # Properties made by `.over(...)` share their function, and differ in these.
             likeness = value.name == prop.name, len(value.scenario.arguments)

@@ -364,7 +364,8 @@ class _Diagram:
         lines += [f"  {other}" for other in others]
         rows = [row for line in lines for row in self._paragraph(line, self._end_style)]
         causes = cause_lines(self.run, self.error or self.run.wrong or "")
-        return rows + [row for line in causes for row in self._paragraph(f"  {line}", "")]
+        below = [*causes, *(self.run.stall.lines() if self.run.stall else ())]
+        return rows + [row for line in below for row in self._paragraph(f"  {line}", "")]
 
 
 def _ascii_caption(caption: Caption) -> Caption:

@@ -7,7 +7,7 @@ use pyo3::prelude::*;
 
 use super::archive::{Archive, Snapshot};
 use super::novelty::{Novelty, Step};
-use super::stepper::{remove_first, Outcome, Position, Setup, Stepper, DROP, DUPLICATE};
+use super::stepper::{ask, remove_first, Outcome, Position, Setup, Stepper, DROP, DUPLICATE};
 use super::Draws;
 use crate::random::Random;
 
@@ -40,6 +40,9 @@ const MESSAGE_FAULT: f64 = 0.08;
 const DROP_IN_THE_WAY: f64 = 0.3;
 const ANY_MESSAGE: f64 = 0.1;
 const ANY_DUPLICATE: f64 = 0.4;
+const SETTLE: f64 = 0.5;
+const LOSE_LATE: f64 = 0.6;
+const LOSE_ONE: f64 = 0.7;
 
 /// What `Model.outcomes` can be asked for.
 const DELIVERY: u32 = 0;
@@ -94,6 +97,10 @@ impl GuidedRuns {
         self.stepper.at.steps.clone()
     }
 
+    fn start(&self) -> usize {
+        self.stepper.at.start
+    }
+
     fn run(&mut self, py: Python<'_>, steps_max: u64) -> PyResult<i64> {
         let size = self.archive.size;
         if self.stepper.starts.is_empty() {
@@ -111,7 +118,7 @@ impl GuidedRuns {
         };
         (self.stepper.at, self.waiting, self.actor) = (snapshot.at.clone(), snapshot.waiting.clone(), snapshot.actor);
         self.group = vec![false; self.setup.slots];
-        self.uses_up = self.setup.uses_up && self.draws.chance(USE_UP);
+        self.uses_up = self.setup.seeks_stalls || (self.setup.uses_up && self.draws.chance(USE_UP));
         let mut bursts = BURSTS;
         while bursts < 64 * BURSTS && self.draws.chance(LONG_RUN) {
             bursts *= 4;
@@ -254,7 +261,7 @@ impl GuidedRuns {
         Ok(found)
     }
 
-    fn own_event(&mut self, py: Python<'_>, mut events: Vec<(usize, u32)>) -> PyResult<()> {
+    fn pick(&mut self, mut events: Vec<(usize, u32)>) -> (usize, u32) {
         if self.draws.chance(BY_KIND) {
             let mut kinds = Vec::new();
             for &(_, event) in &events {
@@ -265,7 +272,54 @@ impl GuidedRuns {
             let kind = kinds[self.draws.below(kinds.len())];
             events.retain(|each| each.1 == kind);
         }
-        let (slot, event) = events[self.draws.below(events.len())];
+        events[self.draws.below(events.len())]
+    }
+
+    fn next_arrival(&mut self, py: Python<'_>) -> PyResult<Option<u32>> {
+        let left = if self.setup.is_duplicating { self.waiting.clone() } else { self.stepper.at.flight.clone() };
+        for each in left {
+            if self.stepper.can_arrive(py, each)? {
+                return Ok(Some(each));
+            }
+        }
+        Ok(None)
+    }
+
+    fn settle(&mut self, py: Python<'_>) -> PyResult<bool> {
+        self.hops = 0;
+        let mut late = if self.draws.chance(LOSE_LATE) { self.waiting.len() } else { 0 };
+        for _ in 0..DRAIN_STEPS {
+            let Some(message) = self.next_arrival(py)? else { return Ok(true) };
+            if self.is_over() {
+                break;
+            }
+            let is_late = self.waiting.iter().take(late).any(|&each| each == message);
+            remove_first(&mut self.waiting, message);
+            late -= usize::from(is_late);
+            if is_late && self.setup.has_drops && self.draws.chance(LOSE_ONE) {
+                let before = self.stepper.drop_or_duplicate(py, message, DROP)?;
+                if self.observe_fault(py, before)? {
+                    continue;
+                }
+            }
+            self.deliver(py, message, 0)?;
+        }
+        Ok(false)
+    }
+
+    fn own_event(&mut self, py: Python<'_>, events: Vec<(usize, u32)>) -> PyResult<()> {
+        let (mut slot, mut event) = self.pick(events);
+        if self.setup.seeks_stalls
+            && (ask(py, &self.stepper.model, "is_patient", (slot, event))? || self.draws.chance(SETTLE))
+        {
+            let events = if self.settle(py)? { self.events(py)? } else { Vec::new() };
+            if events.is_empty() {
+                return Ok(());
+            }
+            if !events.contains(&(slot, event)) {
+                (slot, event) = self.pick(events);
+            }
+        }
         let outcomes = self.stepper.outcomes(py, slot, EVENT, event)?;
         let is_script = self.stepper.current(py, slot)?.is_script();
         if let Some(&request) = outcomes.first().and_then(|each| each.sent.first()).filter(|_| is_script) {

@@ -29,6 +29,7 @@ pub struct Setup {
     checks_steps: bool,
     pub checks_ends: bool,
     pub has_monitor: bool,
+    pub seeks_stalls: bool,
 }
 
 pub struct Local {
@@ -78,7 +79,7 @@ pub struct Position {
     pub flight: Vec<u32>,
     pub ledger: u32,
     pub history: u32,
-    start: usize,
+    pub start: usize,
     pub memory: u32,
     pub novelty: u32,
     pub faults: usize,

@@ -1,0 +1,114 @@
+"""Finds and replays counterexamples that end in a dead state; see `dead_states.py`."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from happysim.model.choice import Choice
+from happysim.search.liveness.prefix import Prefix
+from happysim.search.liveness.product_space import ProductSpace
+from happysim.search.liveness.walk import Lasso, Walk
+from happysim.spec.liveness.continuation import Continuation, Ending
+from happysim.spec.liveness.dead_states import ROUNDS, DeadStates, Goal, Trial, repairs
+from happysim.spec.liveness.stall import Stall
+
+# A continuation is suspicious after this many rounds, or twice as many as a recovery has taken.
+_PATIENCE = 6
+# The state that a failed continuation has reached after so many rounds, or all, may be dead.
+_ROUNDS_BEFORE_DEATH = (0, 1, 3, -1)
+# A dead state must also last this many times as long as the slowest recovery of the search.
+_MARGIN = 10
+# The continuations of a quick test.
+_QUICK_RUNS = 3
+
+
+class Violation(NamedTuple):
+    """A run whose last step raises an exception or violates a monitor."""
+
+    schedule: tuple[Choice, ...]
+
+
+class Stalls:
+    """Examines runs of `space` for dead states. Use it inside `Tables.using_up(True)`."""
+
+    def __init__(self, space: ProductSpace) -> None:
+        goal: Goal = "lasting" if space.stays else "once" if space.asks_at_start else "recurring"
+        self.space, self.dead = space, DeadStates(space.tables, goal, space.labels.duty)
+
+    @property
+    def patience(self) -> int:
+        return max(_PATIENCE, 2 * self.dead.slowest)
+
+    def probe(self, prefix: Prefix, trial: Trial, seed: int) -> Lasso | Violation | None:
+        """Continue `prefix` once, and return the counterexample to which that leads, if any.
+
+        `prefix` must have no `owed_repairs`.
+        """
+        patience = self.patience
+        run = self.dead.run(prefix.start, trial, seed, patience)
+        if run.ending is Ending.VIOLATED:
+            return Violation((*prefix.schedule, *_schedule_of(run)))
+        if run.ending is Ending.STOPPED:
+            return self._stopped(prefix, run)
+        if not self.dead.has_failed(run, patience):
+            return None
+        # The continuation may have caused the damage itself, by the order of its first steps.
+        ends = [0, *run.round_ends]
+        steps = (_schedule_of(run)[: ends[at]] for at in _ROUNDS_BEFORE_DEATH)
+        general = Trial(is_strict=trial.is_strict)
+        found = (self.confirmed(each, general) for each in map(prefix.along, steps) if each)
+        return next(filter(None, found), None) or self.confirmed(prefix, Trial(trial.phase))
+
+    def recovers(self, prefix: Prefix) -> bool:
+        """Return whether a few continuations of `prefix` all reach the goal."""
+        runs = (self.dead.run(prefix.start, Trial(is_strict=not at), at) for at in range(3))
+        return all(each.ending is Ending.RECOVERED for each in runs)
+
+    def confirmed(self, prefix: Prefix, trial: Trial) -> Lasso | None:
+        """Return `prefix` as a counterexample if its last state is dead under `trial`."""
+        if not self.seems_dead(prefix, trial, self.patience):
+            return None
+        stall = self.dead.stall(prefix.start, trial)
+        rounds = _MARGIN * self.dead.slowest
+        if stall is None or (
+            rounds > _MARGIN * ROUNDS and not self.dead.seems_dead(prefix.start, trial, 1, rounds)
+        ):
+            return None
+        return Lasso(prefix.schedule, self._reason(prefix, stall), 0, stall.steps, stall)
+
+    def replayed(self, prefix: Prefix, is_thorough: bool = True) -> tuple[Lasso, Trial] | None:
+        """End the faults of `prefix` that must end. If it is then dead, return it and its trial.
+
+        Unless `is_thorough`, only the first trial is made.
+        """
+        if (ended := prefix.repaired()) is None:
+            return None
+        for trial in self.dead.trials() if is_thorough else [Trial()]:
+            run = self.dead.run(ended.start, trial, 0)
+            if run.ending is Ending.STOPPED and (found := self._stopped(ended, run)):
+                return found, trial
+            if self.dead.has_failed(run) and (found := self.confirmed(ended, trial)):
+                return found, trial
+        return None
+
+    def seems_dead(self, prefix: Prefix, trial: Trial, rounds: int) -> bool:
+        """Return whether a few continuations of `prefix` all still wait after `rounds` rounds."""
+        return self.dead.seems_dead(prefix.start, trial, _QUICK_RUNS, rounds)
+
+    def _stopped(self, prefix: Prefix, run: Continuation) -> Lasso | None:
+        """Return `prefix` and its continuation `run`, after which nothing has to happen."""
+        walk = Walk(self.space, prefix.first)
+        for choice in (*prefix.schedule, *_schedule_of(run)):
+            walk.choose(choice)
+        return walk.lasso(0)
+
+    def _reason(self, prefix: Prefix, stall: Stall) -> str:
+        parts = [stall.unmet or self.space.unmet_text, stall.evidence]
+        for choice in repairs(prefix.state.world):
+            word = choice.kind.value
+            parts.append(f"no {word} has to happen, unless fair=weakly_fair({word!r})")
+        return "; ".join(dict.fromkeys(parts))
+
+
+def _schedule_of(run: Continuation) -> list[Choice]:
+    return [each.choice for each in run.taken]

@@ -1,0 +1,175 @@
+"""The search for dead states: guided runs reach rare states, and each is then left to recover.
+
+After a guided run, a *probe* spends some of the remaining fault budgets, ends the faults that the
+fairness rules end, and continues in virtual time (`stalls.py`). The search needs no bound or view,
+because it looks for no cycle.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Hashable, Iterator
+from dataclasses import replace
+from itertools import islice
+
+from happysim.content.prng import Random
+from happysim.model.choice import Choice
+from happysim.search.checked_search import CheckedSearch
+from happysim.search.guided.episode import Episode, Limits, Plan
+from happysim.search.liveness.last_faults import with_last_faults
+from happysim.search.liveness.prefix import Prefix
+from happysim.search.liveness.product_space import ProductSpace
+from happysim.search.liveness.stalls import Stalls, Violation
+from happysim.search.liveness.walk import Lasso
+from happysim.spec.liveness.dead_states import PHASES, Trial
+from happysim.spec.property import Property, Sort
+from happysim.spec.scenario import Bounds, Scenario
+from happysim.step.script_process import ScriptProcess
+from happysim.worlds.tables.tables import Tables
+from happysim.worlds.world import World
+
+# The share of guided runs that are probed although they have archived no new state.
+_UNFRUITFUL = 0.1
+# The share of probes in which a lasting goal must hold for long.
+_STRICT = 1 / 32
+# The work of a handler call, and of what counts as a state for `max_worlds`. That of a step is 1.
+_CALL, _STATE = 16, 10
+# The work for each state of an exhaustive search. It is small if that is likely to end, because it
+# has a bound or because no timer drives the nodes on.
+_SHARE, _SMALL_SHARE = 200, 4
+# Wear begins once the last so many runs take so many steps for each new handler call.
+_RECENT_RUNS, _STEPS_PER_CALL, _WEAR_MAX = 32, 16, 20_000
+_QUIET_RUNS = 1000
+# An episode ends after this many handler calls of its probes, to free their memory.
+_CALLS_MAX = 100_000
+
+
+def stuck_work(tables: Tables, bounds: Bounds, states: int) -> int:
+    """Return the work that is due to a `StuckSearch` once an exhaustive one has `states` states."""
+    has_timers = any(e.site.timers or isinstance(e, ScriptProcess) for e in tables.processes)
+    may_end = not has_timers or bounds.within is not None or bounds.max_depth is not None
+    work = states * (_SMALL_SHARE if may_end else _SHARE)
+    return work if bounds.max_worlds is None else min(work, _STATE * bounds.max_worlds)
+
+
+class StuckSearch:
+    """An endless series of probes for the liveness property `prop`, determined by `seed`.
+
+    The first episode (series of guided runs) shares the cached steps of `scenario`. `work`
+    estimates the cost so far. `worn_work` counts runs for more, the fewer handler calls they need:
+    an exhaustive search is then likely to end, and should get the time. The last `quiet_runs` of
+    all `runs` reached nothing new.
+    """
+
+    def __init__(self, scenario: Scenario, prop: Property, bounds: Bounds, seed: int) -> None:
+        self.prop, self.seed = prop, seed
+        self.bounds = replace(bounds, by=None, uses_up=True)
+        self.scenario = scenario
+        self.runs = self.quiet_runs = self.probes = self.undecided = 0
+        self.work = self.worn_work = 0
+        # Moving sums over the recent runs.
+        self._steps = self._calls = 0
+        self._random, self._episodes = Random(seed, "probes"), 0
+        self._begin_episode()
+
+    @property
+    def summary(self) -> str:
+        """What was tried so far, for a verdict."""
+        text = f"{self.probes:,} timed run{'s' * (self.probes != 1)} from rare states"
+        undecided = self.undecided + self._stalls.dead.undecided
+        return f"{text} ({undecided:,} too long to decide)" if undecided else text
+
+    @property
+    def is_saturated(self) -> bool:
+        """Whether further runs are unlikely to reach anything new."""
+        return self.quiet_runs >= _QUIET_RUNS
+
+    def run(self) -> list[tuple[str, Lasso | Violation]]:
+        """Make a guided run and its probes. Return each finding, with its initial state's name."""
+        with self._episode.search.setting_uses_up():
+            return [*self._run()]
+
+    def _run(self) -> Iterator[tuple[str, Lasso | Violation]]:
+        episode, dead = self._episode, self._stalls.dead
+        before = self._counts()
+        episode.run()
+        for hit in episode.result.hits.values():
+            yield self._roots[hit.start][0], Violation(hit.schedule)
+        episode.result.hits.clear()
+        if self._counts()[2] > before[2] or self._random.unit() < _UNFRUITFUL:
+            name, root = self._roots[episode.runs.start()]
+            probes = map(self._probe, self._rare_along(root))
+            yield from ((name, found) for found in islice(filter(None, probes), 1))
+        self._charge(*(now - then for now, then in zip(self._counts(), before, strict=True)))
+        if episode.is_over or dead.steps.calls > _CALLS_MAX:
+            self.undecided += dead.undecided
+            self._begin_episode()
+            self._stalls.dead.slowest = dead.slowest
+
+    def _charge(self, steps: int, calls: int, entries: int) -> None:
+        """Add a run with these numbers of `steps`, handler `calls` and new archive `entries`."""
+        self.runs += 1
+        self.quiet_runs = 0 if calls or entries else self.quiet_runs + 1
+        self._steps += steps - self._steps // _RECENT_RUNS
+        self._calls += calls * _RECENT_RUNS - self._calls // _RECENT_RUNS
+        staleness = self._steps * _RECENT_RUNS // (_STEPS_PER_CALL * (1 + self._calls))
+        work = steps + _CALL * (1 + calls)
+        self.work += work
+        self.worn_work += work * min(1 + staleness**2, _WEAR_MAX)
+
+    def _counts(self) -> tuple[int, int, int]:
+        """Return this episode's steps, handler calls and archived states."""
+        steps, calls, _, entries = self._episode.runs.counts()
+        dead = self._stalls.dead
+        return steps + dead.steps_taken, calls + dead.steps.calls, entries
+
+    def _rare_along(self, prefix: Prefix) -> Iterator[Prefix]:
+        """Follow the last guided run from `prefix`. Yield some of its new states, and its last."""
+        episode = self._episode
+        for choice in episode.model.schedule(episode.runs.steps()):
+            is_known = prefix.has_tried(choice)
+            if (after := prefix.then(choice)) is None:
+                break
+            prefix = after
+            if not is_known and self._is_rare(prefix):
+                yield prefix
+        yield prefix
+
+    def _is_rare(self, prefix: Prefix) -> bool:
+        """Draw whether to probe `prefix`: with a chance of 1/n at the nth visit to its nodes."""
+        world = prefix.state.world
+        key = tuple(map(world.state_number, range(len(world.cells))))
+        self._visits[key] += 1
+        return self._random.unit() * self._visits[key] < 1
+
+    def _probe(self, prefix: Prefix) -> Lasso | Violation | None:
+        random = self._random
+        ended = with_last_faults(prefix, random).repaired(random.choice)
+        if ended is None or (self._stalls.dead.goal == "once" and not ended.is_waiting):
+            return None
+        self.probes += 1
+        trial = Trial(random.below(PHASES), random.unit() < _STRICT)
+        return self._stalls.probe(ended, trial, self.probes)
+
+    def _begin_episode(self) -> None:
+        prop = self.prop
+        scenario = self.scenario.with_new_tables() if self._episodes else self.scenario
+        search = CheckedSearch(scenario, [prop] if prop.sort is Sort.MONITOR else [], self.bounds)
+        space = ProductSpace(prop, search.tables, self.bounds.within, search.history)
+
+        def progress(world: World) -> Hashable:
+            # Reading the budgets makes a lost message differ from one that is still in flight.
+            _ = world.faults_left
+            if space.is_monitor:
+                return None
+            when = prop.liveness.when
+            return prop.ask(prop.function, world) is None, when and when(world)
+
+        def is_patient(timer: Choice) -> bool:
+            return space.labels.duty(timer).is_patient
+
+        plan = Plan(scenario, (), self.bounds, self.seed, progress, True, is_patient)
+        self._episode = Episode(search, search.checker, plan, self._episodes, Limits())
+        self._roots = [(k, Prefix(space, space.first(each))) for k, each in search.starts.items()]
+        self._stalls, self._visits = Stalls(space), Counter[tuple[int, ...]]()
+        self._episodes += 1

@@ -1,0 +1,410 @@
+"""A continuation: one run from a given state, in virtual time and without new faults.
+
+It takes the steps of a search, so it shares their cache, and any part of it replays untimed. Timers
+keep their delays, and messages take microseconds. Its length is counted in *rounds*: a round ends
+once each message, timer and action that was pending at its start has happened, or was reset or
+cancelled. So the longest timer sets the scale, even if it keeps doubling.
+"""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Callable, Hashable, Mapping
+from functools import cache
+from heapq import heapify, heappop, heappush
+from typing import Any, NamedTuple, Protocol
+from zlib import crc32
+
+from happysim.content.random_streams import floats
+from happysim.content.snapshots.snapshot import Snapshot
+from happysim.model.choice import Choice, Kind
+from happysim.model.latency import NS_PER_S
+from happysim.model.timer import DEFAULT_DELAY, DefaultDelay, name_of
+from happysim.spec.liveness.fairness import Duty
+from happysim.step.local_step import DOWN, FAILING, Event
+from happysim.step.script_process import ScriptProcess
+from happysim.worlds.local_world import EmptyCells, LocalWorld
+from happysim.worlds.tables.rows import IGNORED, Cell, Effect
+from happysim.worlds.tables.tables import Tables
+from happysim.worlds.world import World
+
+# A message takes 1 to 1.5 times this many nanoseconds. The spread is less than the least latency,
+# so equal timers that one broadcast has set all fire before any of their messages arrives.
+_LATENCY = 10_000
+# The seconds that stand for a timer without a delay, and for an action.
+_SCALES = (0.125, 0.25, 0.5, 1.0, 2.0, 4.0, 8.0)
+_UNDECLARED = DEFAULT_DELAY, DEFAULT_DELAY
+# After this many steps without a new state, time skips to the next timer that they left alone.
+_IDLE_STEPS = 128
+# The work of a step is 1. A new state costs this much more, and 1 for so many values in a node.
+_NEW_STATE_WORK, _VALUES_PER_WORK = 12, 6
+# An adopted object counts as this many values.
+_SNAPSHOT_VALUES = 300
+
+
+class Ending(enum.Enum):
+    """Why a continuation cannot go on."""
+
+    RECOVERED = enum.auto()
+    # Nothing is left to happen, and the goal is unmet.
+    STOPPED = enum.auto()
+    # The last step raised an exception, or violated a monitor.
+    VIOLATED = enum.auto()
+    # It left the state constraint, or a node failed on its full disk.
+    ABANDONED = enum.auto()
+
+
+class Observer(Protocol):
+    """Follows one run for a property.
+
+    `wait` is None while nothing is awaited. Otherwise it identifies the wait, and changes if that
+    ends although another goes on. `memory` is whatever else the observer has stored; if that is
+    None, it need not see steps that change no state.
+    """
+
+    wait: Hashable
+    memory: Hashable
+
+    @property
+    def unmet(self) -> str:
+        """The property's message about the last state, which may be empty."""
+
+    def see(self, world: World, choice: Choice) -> Ending | None:
+        """Note that `choice` has led to `world`. Return an ending if the run must not go on."""
+
+
+class Start(NamedTuple):
+    """A state from which runs continue.
+
+    `observer` returns a new observer that has seen the steps so far. `delays` has the delay of each
+    pending timer, by process index and name, unless it was set before the initial state. On a
+    duplicating network, only the messages in `fresh` are still to arrive.
+    """
+
+    world: World
+    observer: Callable[[], Observer]
+    delays: Mapping[tuple[int, str], tuple[float, float]] = {}
+    fresh: frozenset[int] | None = None
+
+
+class Demand(NamedTuple):
+    """What counts as recovery: the end of a wait, once `after` rounds have passed.
+
+    If `lasting` is not 0, no wait may begin for that many rounds.
+    """
+
+    after: int = 0
+    lasting: int = 0
+
+
+class Steps:
+    """The steps that the continuations over `tables` have in common.
+
+    `calls` counts the handler calls that they would need if this were the only cache.
+    """
+
+    def __init__(self, tables: Tables, duty: Callable[[Choice], Duty]) -> None:
+        self.tables, self.calls = tables, 0
+        self.empty_cells = [EmptyCells(each.number) for each in tables.cells]
+        # Whether the observers need worlds with their messages, which are slower to make.
+        self.needs_inboxes = False
+        self._duty = duty
+        self.outcomes, self.events = cache(self._outcomes), cache(self._events)
+
+    def _events(self, slot: int, state: int) -> dict[Event, Duty]:
+        """Return the enabled timers, actions and requests that have to happen."""
+        name = self.tables.names[slot]
+        duties = {
+            each: self._duty(Choice(Kind(each.kind), name, "", str(each.what or "")))
+            for each in self.tables.events(slot, state)
+        }
+        return {event: duty for event, duty in duties.items() if duty.is_owed}
+
+    def _outcomes(
+        self, slot: int, state: int, cause: int | Event
+    ) -> list[tuple[Effect, list[int]]]:
+        """Return each fault-free outcome of a message or an event, with the messages it sends."""
+        tables = self.tables
+        self.calls += 1
+        if isinstance(cause, int):
+            effects = tables.delivery_effects(slot, state, cause)
+            effects = effects + tables.ignored_effects(slot, state, cause)
+        else:
+            effects = tables.event_effects(slot, state, cause)
+        effects = [each for each in effects if each.cost in (0, IGNORED)]
+        if not isinstance(cause, int) and cause.kind == "act":
+            # An outcome that changes nothing does not count as taking its action.
+            effects = [each for each in effects if not each.idle or each.delays] or effects
+        batches = tables.batches.values
+        return [(e, [*e.own, *(m for _, at in e.sends for m in batches[at])]) for e in effects]
+
+
+class Continuation:
+    """One run from `start`, which `advance` extends. Use it inside `Tables.using_up(True)`.
+
+    `phase` selects how much of its delay each pending timer has left; 0 means all of it. `seed`
+    selects all other draws. `taken` has the effects of the steps so far, `round_ends` their number
+    at the end of each round, and `relapses` the indexes of those that began a wait. `work`
+    estimates the cost so far, regardless of any cache.
+    """
+
+    def __init__(self, steps: Steps, start: Start, demand: Demand, phase: int, seed: int) -> None:
+        self.steps, self.tables, self.demand = steps, steps.tables, demand
+        self.observer = start.observer()
+        self._draw = floats(seed, "continuation")
+        world = start.world
+        self.states = [world.state_number(slot) for slot in range(len(world.cells))]
+        self.first_states = tuple(self.states)
+        self.fault_state, self.history = world.ledger, world.history_number
+        self.now = self.work = 0
+        self._new_state_work = _NEW_STATE_WORK
+        self.ending: Ending | None = None
+        self.taken: list[Effect] = []
+        self.round_ends: list[int] = []
+        self.relapses: list[int] = []
+        # For each event that strong fairness covers: the round since which it was passed over.
+        self.passed_over: dict[tuple[int, Event], int] = {}
+        self._seen: set[Hashable] = set()
+        # Entries are (time, ticket, process index, message or event). Tickets count up.
+        self._queue: list[tuple[int, int, int, Any]] = []
+        self._tickets = self._in_flight = 0
+        self._armed: list[dict[Event, int]] = [{} for _ in self.states]
+        self._arrivals: dict[tuple[int, int], int] = {}
+        self._scales: dict[str, float] = {}
+        # The tickets below `_round_ticket` belong to this round, and `_left` of them are pending.
+        self._round_ticket = self._left = self._waitless_rounds = 0
+        self._has_waited = self.observer.wait is not None
+        self._down = [self._status(slot) == DOWN for slot in range(len(self.states))]
+        cells = [each.values[at] for each, at in zip(self.tables.cells, world.cells, strict=True)]
+        self._inboxes = [each.inbox for each in cells] if steps.needs_inboxes else None
+        self._begin(start, cells, phase)
+
+    @property
+    def rounds(self) -> int:
+        return len(self.round_ends)
+
+    @property
+    def seconds(self) -> float:
+        return self.now / NS_PER_S
+
+    def can_arrive(self, message: int) -> bool:
+        """Return whether the receiver of `message` is up, and its link is not cut."""
+        source, target = self.tables.envelopes.values[message][:2]
+        return not (self._down[target] or self.tables.blocked(self.fault_state, source, target))
+
+    def advance(self, rounds: int, work_max: int) -> None:
+        """Run until it has ended, has cost `work_max`, or still waits after `rounds` rounds."""
+        mark = self._tickets, len(self._seen), self.rounds
+        while self.ending is None and self.work < work_max:
+            for _ in range(_IDLE_STEPS):
+                if len(self.round_ends) >= rounds and self.observer.wait is not None:
+                    return
+                self._step()
+                if self.ending is not None:
+                    return
+            if mark[1:] == (len(self._seen), self.rounds):
+                self._skip_time(mark[0])
+            mark = self._tickets, len(self._seen), self.rounds
+
+    # -- the event queue -------------------------------------------------------------------------
+
+    def _begin(self, start: Start, cells: list[Cell], phase: int) -> None:
+        tables = self.tables
+        for cell in cells:
+            for message, copies in tables.network.waiting(cell.inbox):
+                for _ in range(copies if start.fresh is None else message in start.fresh):
+                    self._send(message)
+        for slot, process in enumerate(tables.processes):
+            initial = process.site.initial_delays or {}
+            for event in self.steps.events(slot, self.states[slot]):
+                timer: Any = event.what
+                delay = start.delays.get((slot, timer)) or initial.get(timer, _UNDECLARED)
+                whole = self._delay(slot, event, delay)
+                share = crc32(f"{phase} {process.name} {timer}".encode()) ** 2 % 1021 + 1
+                self._arm(slot, event, whole * share // 1021 if phase else whole)
+        self._begin_round()
+        self._check_recovery(self.observer.wait is None)
+
+    def _send(self, message: int) -> None:
+        if self.can_arrive(message):
+            link: Any = self.tables.envelopes.values[message][:2]
+            due = self.now + _LATENCY + int(self._draw() * _LATENCY) // 2
+            if self.tables.network.kind == "ordered":
+                due = self._arrivals[link] = max(due, self._arrivals.get(link, 0))
+            heappush(self._queue, (due, self._tickets, link[1], message))
+            self._tickets += 1
+            self._in_flight += 1
+
+    def _delay(self, slot: int, event: Event, seconds: tuple[float, float]) -> int:
+        """Draw the nanoseconds until `event`. If it is a node's timer, `seconds` is its range."""
+        process, (low, high) = self.tables.processes[slot], seconds
+        if isinstance(process, ScriptProcess):
+            waits = process.waits_ns(self.tables.states[slot].values[self.states[slot]]) or (0, 0)
+            return waits[0] + int(self._draw() * (waits[1] - waits[0]))
+        if event.kind == "start":
+            return 0
+        if event.kind == "act" and self._draw() < 0.5:
+            # Its guard may be true only between two messages.
+            return int(self._draw() * 2 * _LATENCY)
+        if event.kind == "act" or isinstance(low, DefaultDelay):
+            name = name_of(event.what)  # type: ignore[arg-type]
+            if name not in self._scales:
+                self._scales[name] = _SCALES[int(self._draw() * len(_SCALES))]
+            low, high = 0.75 * self._scales[name], 1.25 * self._scales[name]
+        return int((low + self._draw() * (high - low)) * NS_PER_S)
+
+    def _arm(self, slot: int, event: Event, delay: int) -> None:
+        self._disarm(slot, event)
+        self._armed[slot][event] = self._tickets
+        heappush(self._queue, (self.now + max(delay, 1000), self._tickets, slot, event))
+        self._tickets += 1
+        if self.steps.events(slot, self.states[slot])[event].is_strong:
+            self.passed_over.setdefault((slot, event), self.rounds)
+
+    def _disarm(self, slot: int, event: Event) -> None:
+        self._left -= self._armed[slot].pop(event, self._round_ticket) < self._round_ticket
+
+    def _is_live(self, entry: tuple[int, int, int, Any]) -> bool:
+        _, ticket, slot, cause = entry
+        return type(cause) is int or self._armed[slot].get(cause) == ticket
+
+    def _skip_time(self, ticket: int) -> None:
+        """Move the clock, and the entries from `ticket` on, up to the first older entry.
+
+        The newer ones have led only to known states, and would go on doing so in the meantime.
+        """
+        live = [*filter(self._is_live, self._queue)]
+        gap = min((due for due, at, _, _ in live if at < ticket), default=self.now) - self.now
+        if gap > 0:
+            self.now += gap
+            self._arrivals = {link: due + gap for link, due in self._arrivals.items()}
+            self._queue = [(due + gap * (at >= ticket), at, *rest) for due, at, *rest in live]  # type: ignore[misc]
+            heapify(self._queue)
+
+    # -- steps -----------------------------------------------------------------------------------
+
+    def _step(self) -> None:
+        if not self._queue:
+            self.ending = Ending.RECOVERED if self.observer.wait is None else Ending.STOPPED
+            return
+        entry = heappop(self._queue)
+        if not self._is_live(entry):
+            return
+        self.now, ticket, slot, cause = entry
+        state = self.states[slot]
+        if type(cause) is int:
+            must_wait = not self.tables.receives(slot, state)
+        else:
+            must_wait = self._in_flight > 0 and self.steps.events(slot, state)[cause].is_patient
+        if must_wait:
+            heappush(self._queue, (self.now + _LATENCY, ticket, slot, cause))
+            return
+        if type(cause) is int:
+            self._in_flight -= 1
+            self._left -= ticket < self._round_ticket
+        else:
+            self._disarm(slot, cause)
+            self.passed_over.pop((slot, cause), None)
+        if outcomes := self.steps.outcomes(slot, state, cause):
+            self._take(slot, cause, *outcomes[int(self._draw() * len(outcomes))])
+        if self._left <= 0 and self.ending is None:
+            self._end_round()
+
+    def _take(self, slot: int, cause: int | Event, effect: Effect, sent: list[int]) -> None:
+        self.taken.append(effect)
+        self.work += 1
+        if effect.raised is not None:
+            self.ending = Ending.VIOLATED
+            return
+        has_changed, self.states[slot] = effect.state != self.states[slot], effect.state
+        if has_changed and self._status(slot) == FAILING:
+            self.ending = Ending.ABANDONED
+            return
+        if effect.record and self.history >= 0:
+            self.history = self.tables.record(self.history, effect.record)
+        for message in sent:
+            self._send(message)
+        if has_changed or effect.delays or (type(cause) is not int and not self._is_no_op(effect)):
+            self._rearm(slot, effect, has_changed)
+        observer, before = self.observer, self.observer.wait
+        if not (has_changed or effect.record or self._inboxes or observer.memory is not None):
+            return
+        self.ending = observer.see(self._world(slot, cause, effect, sent), effect.choice)
+        if (key := (*self.states, self.history, observer.memory)) not in self._seen:
+            self._seen.add(key)
+            self.work += self._new_state_work
+        if observer.wait != before and self.ending is None:
+            if observer.wait is not None:
+                self._has_waited = True
+                self.relapses.append(len(self.taken) - 1)
+            self._check_recovery(before is not None)
+
+    @staticmethod
+    def _is_no_op(effect: Effect) -> bool:
+        """Return whether an action did nothing, and so need not be tried again in this state."""
+        return effect.idle and effect.choice.kind is Kind.ACT
+
+    def _rearm(self, slot: int, effect: Effect, has_changed: bool) -> None:
+        events, armed = self.steps.events(slot, effect.state), self._armed[slot]
+        if has_changed:
+            # A script's timeout belongs to one call.
+            is_script = isinstance(self.tables.processes[slot], ScriptProcess)
+            for event in [each for each in armed if is_script or each not in events]:
+                self._disarm(slot, event)
+        delays: dict[Any, Any] = {timer: (low, high) for timer, low, high in effect.delays}
+        for event in events:
+            if event not in armed or (event.what in delays and event.kind == "fire"):
+                self._arm(
+                    slot, event, self._delay(slot, event, delays.get(event.what, _UNDECLARED))
+                )
+
+    def _status(self, slot: int) -> str:
+        return getattr(self.tables.states[slot].values[self.states[slot]], "status", "")
+
+    def _world(self, slot: int, cause: int | Event, effect: Effect, sent: list[int]) -> World:
+        """Return the state after `effect`, the outcome of `cause` at process `slot`."""
+        tables, inboxes = self.tables, self._inboxes
+        if inboxes is None:
+            cells = tuple(map(dict.__getitem__, self.steps.empty_cells, self.states))
+            return LocalWorld(tables, cells, self.fault_state, self.history)
+        network, envelopes = tables.network, tables.envelopes
+        if isinstance(cause, int):
+            consume = network.drop if effect.cost == IGNORED else network.take
+            inboxes[slot] = consume(inboxes[slot], cause, envelopes.values[cause].source)
+        for message in sent:
+            source, target = envelopes.values[message][:2]
+            inboxes[target] = network.put(inboxes[target], message, source, envelopes.rank)
+        parts = zip(tables.cells, self.states, inboxes, strict=True)
+        cells = tuple(each.number(Cell(state, inbox)) for each, state, inbox in parts)
+        return World(tables, cells, self.fault_state, self.history)
+
+    # -- rounds ----------------------------------------------------------------------------------
+
+    def _begin_round(self) -> None:
+        self._round_ticket = self._tickets
+        self._left = self._in_flight + sum(map(len, self._armed))
+
+    def _end_round(self) -> None:
+        self.round_ends.append(len(self.taken))
+        if self.rounds % 4 == 0:
+            values = (self.tables.states[slot].values[at] for slot, at in enumerate(self.states))
+            self._new_state_work = _NEW_STATE_WORK + max(map(_size, values)) // _VALUES_PER_WORK
+        self._waitless_rounds = 0 if self._has_waited else self._waitless_rounds + 1
+        if self._has_waited:
+            # Timers without delays try other ratios until one works.
+            self._scales.clear()
+        self._has_waited = self.observer.wait is not None
+        self._begin_round()
+        self._check_recovery(self.observer.wait is None)
+
+    def _check_recovery(self, has_wait_ended: bool) -> None:
+        after, lasting = self.demand
+        if has_wait_ended and self.rounds >= after and self._waitless_rounds >= lasting:
+            self.ending = Ending.RECOVERED
+
+
+def _size(frozen: object) -> int:
+    """Return the number of values in `frozen`, which grows with a log."""
+    if isinstance(frozen, tuple | frozenset):
+        return sum(map(_size, frozen), 1)
+    return _SNAPSHOT_VALUES if isinstance(frozen, Snapshot) else 1

@@ -1,0 +1,152 @@
+"""Decides whether a state is *dead*: whether the goal stays out of reach once faults have stopped.
+
+One continuation that misses the goal proves little, because recovery may be slow or need luck. So
+several must miss it, and one of them must be long. The result is evidence, not a proof.
+
+Source: Killian et al., *Life, Death, and the Critical Transition* (MaceMC), NSDI 2007.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import Literal, NamedTuple
+
+from happysim.model.choice import REPAIRS, Choice
+from happysim.spec.liveness.continuation import Continuation, Demand, Ending, Start, Steps
+from happysim.spec.liveness.fairness import Duty
+from happysim.spec.liveness.stall import Stall
+from happysim.spec.liveness.stall_analysis import stall_of
+from happysim.step.local_step import DOWN, FAILING, NodeState
+from happysim.worlds.local_world import MessagesRead
+from happysim.worlds.tables.rows import COSTS, FAIL, RESTART
+from happysim.worlds.tables.tables import Tables
+from happysim.worlds.world import World
+
+# The goal must be reached once; after each of several triggers; or for good.
+Goal = Literal["once", "recurring", "lasting"]
+
+# A dead state has `RUNS` continuations of `ROUNDS` rounds that fail, and one of `_LONG_ROUNDS`.
+RUNS, ROUNDS, _LONG_ROUNDS = 8, 16, 96
+# The long one goes on until it has cost `_LONG_WORK`, so cheap rounds give more evidence.
+_LONG_WORK = 30_000
+# A run is too slow to decide anything if it costs more than this for each round.
+_WORK_PER_ROUND = 4_000
+# A delay that doubles in each round would overflow a float long before the work is done.
+_CENTURY = 3e9
+# The number of phases between timers that are tried.
+PHASES = 32
+# The rounds in which a trigger may come, and for which a lasting goal must hold: briefly, or for
+# long enough to see timeouts that count ticks.
+_TRIGGER_ROUNDS, _BRIEFLY, _FOR_LONG = 3, 3, 32
+
+
+class Trial(NamedTuple):
+    """How to continue from a state. Without a `phase`, each run gets another one.
+
+    With `is_strict`, a lasting goal must hold for longer.
+    """
+
+    phase: int | None = None
+    is_strict: bool = False
+
+
+class DeadStates:
+    """Makes continuations over `tables` for one `goal`. Use it inside `Tables.using_up(True)`.
+
+    `duty` gives the fairness of timers and actions. `steps_taken` counts the steps of all runs, and
+    `undecided` the runs that were too slow or unfair to count as a failure. `slowest` is the most
+    rounds that a recovery has taken.
+    """
+
+    def __init__(self, tables: Tables, goal: Goal, duty: Callable[[Choice], Duty]) -> None:
+        self.steps, self.goal = Steps(tables, duty), goal
+        self.steps_taken = self.undecided = self.slowest = 0
+
+    def run(self, start: Start, trial: Trial, seed: int, rounds: int = ROUNDS) -> Continuation:
+        """Return the continuation number `seed` from `start`, after at most `rounds` rounds."""
+        return self._made(start, trial, seed, rounds, is_long=False)
+
+    def has_failed(self, run: Continuation, rounds: int = ROUNDS) -> bool:
+        """Return whether `run` was fair, and still waits after `rounds` rounds."""
+        if run.ending is not None:
+            return run.ending is Ending.STOPPED
+        is_fair = all(since > run.rounds // 2 for since in run.passed_over.values())
+        has_failed = is_fair and run.rounds >= rounds
+        self.undecided += not has_failed
+        return has_failed
+
+    def seems_dead(self, start: Start, trial: Trial, runs: int, rounds: int) -> bool:
+        """Return whether the first `runs` continuations all still wait after `rounds` rounds."""
+        made = (self.run(start, trial, seed, rounds) for seed in range(runs))
+        return all(self.has_failed(each, rounds) for each in made)
+
+    def stall(self, start: Start, trial: Trial) -> Stall | None:
+        """Return the full evidence that `start` is dead under `trial`, or None if it is not."""
+        first = self.run(start, trial, 0)
+        others = (self.run(start, trial, seed) for seed in range(1, RUNS - 1))
+        if first.ending or not self.has_failed(first) or not all(map(self.has_failed, others)):
+            return None
+        longest = self._made(start, trial, RUNS - 1, _LONG_ROUNDS, is_long=True)
+        if longest.ending or not self.has_failed(longest):
+            return None
+        return stall_of(first, longest, RUNS, trial.phase is not None)
+
+    def trials(self) -> Iterator[Trial]:
+        """Yield each trial under which a search may find a state dead, the most telling first."""
+        yield Trial()
+        if self.goal == "lasting":
+            yield Trial(is_strict=True)
+        yield from map(Trial, range(PHASES))
+
+    def _made(
+        self, start: Start, trial: Trial, seed: int, rounds: int, is_long: bool
+    ) -> Continuation:
+        lasting = _FOR_LONG if trial.is_strict else _BRIEFLY
+        demand = Demand(
+            after=_TRIGGER_ROUNDS * (self.goal == "recurring"),
+            lasting=lasting * (self.goal == "lasting"),
+        )
+        phase = seed if trial.phase is None else trial.phase
+        run = Continuation(self.steps, start, demand, phase, seed)
+        try:
+            if is_long:
+                _advance_far(run, rounds)
+            else:
+                run.advance(rounds, _WORK_PER_ROUND * (rounds + demand.lasting))
+        except MessagesRead:
+            self.steps.needs_inboxes = True
+            return self._made(start, trial, seed, rounds, is_long)
+        self.steps_taken += len(run.taken)
+        if run.ending is Ending.RECOVERED:
+            self.slowest = max(self.slowest, run.rounds - demand.lasting)
+        return run
+
+
+def repairs(world: World) -> list[Choice]:
+    """Return the enabled steps of `world` that end a fault without causing another.
+
+    They include the crash of a node that has failed on its full disk, which a restart needs.
+    """
+    tables, found = world.tables, list[Choice]()
+    for slot, states in enumerate(tables.states):
+        number = world.state_number(slot)
+        state = states.values[number]
+        if isinstance(state, NodeState) and (state.full or state.status in (DOWN, FAILING)):
+            found += (
+                each.choice
+                for each in tables.own_effects(slot, number)[1]
+                if each.cost in (RESTART, FAIL, COSTS["frees"]) and not each.choice.crashing
+                if tables.pay(world.ledger, each.cost) >= 0
+            )
+    network = tables.fault_budgets.network_faults(world.ledger)
+    return found + [choice for _, choice in network if choice.kind in REPAIRS]
+
+
+def _advance_far(run: Continuation, rounds: int) -> None:
+    """Advance `run` by `rounds` rounds, or by more if they are cheap and by fewer if not."""
+    while run.ending is None and (run.rounds < rounds or run.work < _LONG_WORK):
+        before = run.rounds
+        run.advance(before + ROUNDS, run.work + _WORK_PER_ROUND * ROUNDS)
+        is_costly = run.rounds < before + ROUNDS or run.work > 3 * _LONG_WORK
+        if is_costly or (run.seconds > _CENTURY and run.rounds > 2 * ROUNDS):
+            return

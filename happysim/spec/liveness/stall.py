@@ -1,0 +1,144 @@
+"""`Stall`: the evidence that a state is dead, and why nothing moves after it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+from difflib import SequenceMatcher
+from typing import NamedTuple
+
+# The most steps and fields in each list of a report, and the most characters of a value.
+_STEPS_MAX, _FIELDS_MAX, _WIDTH_MAX = 14, 6, 110
+# Splits the text of a value before each item that is a container or an object.
+_ITEMS = re.compile(r"(?=, \w*[(\[{])|(?<=[)\]}])")
+
+
+class Repeat(NamedTuple):
+    """A step that happens again and again.
+
+    Attributes:
+        step: The text of one occurrence.
+        also_to: The other receivers of such a message from the same sender, with the same effect.
+        varies: Whether other occurrences have other values in their message or timer.
+        effect: "changes nothing", "only resets" and its timers, "the goal is lost again", or "".
+        never_arrive: The messages that it sends to a node that is down, or over a link that is cut.
+    """
+
+    step: str
+    also_to: tuple[str, ...]
+    varies: bool
+    effect: str
+    never_arrive: tuple[str, ...]
+
+
+class Change(NamedTuple):
+    """Two values of a node's `field`, such as `n1.term`, as text."""
+
+    field: str
+    before: str
+    after: str
+
+    def __str__(self) -> str:
+        before, after = self.before, self.after
+        if len(before) + len(after) > _WIDTH_MAX:
+            # Show only the items that differ.
+            old, new = (_ITEMS.split(each) for each in (before, after))
+            edits = SequenceMatcher(None, old, new).get_opcodes()
+            _, *ends = next(each for each in edits if each[0] != "equal")
+            before, after = "".join(old[ends[0] : ends[1]]), "".join(new[ends[2] : ends[3]])
+            if not (before and after):
+                return (
+                    f"{self.field}: {'+' if after else '-'} {_short((before + after).strip(', '))}"
+                )
+            before, after = f"...{before}...", f"...{after}..."
+        return f"{self.field}: {_short(before)} -> {_short(after)}"
+
+
+class SetTimer(NamedTuple):
+    """A timer of a stuck node. `seconds` is its range, or None if it was set without a delay."""
+
+    node: str
+    name: str
+    seconds: tuple[float, float] | None
+    fires: bool
+
+    def __str__(self) -> str:
+        low, high = self.seconds or (0, 0)
+        delay = f"{low:g} s" if low == high else f"{low:g} to {high:g} s"
+        notes = [delay] * (self.seconds is not None) + ["never fires"] * (not self.fires)
+        return f"{self.name} ({', '.join(notes)})" if notes else self.name
+
+
+@dataclass(frozen=True)
+class Stall:
+    """Why a cluster stays stuck: what its fault-free runs in virtual time keep doing.
+
+    Attributes:
+        unmet: The property's message at the end of one such run, which may be empty.
+        runs: The number of such runs, none of which recovered.
+        steps: The length of the longest one.
+        seconds: Its virtual duration.
+        lasting: The faults that remain, such as "n3 is down".
+        repeats: The steps that repeat, in their order.
+        nodes: The nodes that are up.
+        timers: The timers that these have set.
+        settled: The fields that change after the counterexample's last step, and then no more.
+        changing: The fields that keep changing, each with two successive values.
+        depends_on_phase: Whether it recovers if its pending timers have other times left.
+    """
+
+    unmet: str
+    runs: int
+    steps: int
+    seconds: float
+    lasting: tuple[str, ...]
+    repeats: tuple[Repeat, ...]
+    nodes: tuple[str, ...]
+    timers: tuple[SetTimer, ...]
+    settled: tuple[Change, ...]
+    changing: tuple[Change, ...]
+    depends_on_phase: bool
+
+    @property
+    def evidence(self) -> str:
+        """The grounds for the verdict, in one sentence."""
+        seconds = f"{self.seconds:,.0f}" if 10 <= self.seconds < 1e9 else f"{self.seconds:.2g}"
+        return (
+            f"stuck: none of {self.runs} timed runs without new faults recovers, the longest in "
+            f"{self.steps:,} steps ({seconds} s); this is evidence, not a cycle"
+        )
+
+    def lines(self) -> Iterator[str]:
+        """Yield the explanation as lines of text. Items are indented below their heading."""
+        if self.lasting:
+            yield f"From here on, {'; '.join(self.lasting)}."
+        if self.depends_on_phase:
+            yield "It stays stuck only for some offsets between its timers."
+        yield from _listed("These fields settle:", [*map(str, self.settled)], _FIELDS_MAX)
+        yield from _listed("This repeats:", [*map(_repeat_text, self.repeats)], _STEPS_MAX)
+        yield from _listed("These fields keep changing:", [*map(str, self.changing)], _FIELDS_MAX)
+        yield "Timers that are set:"
+        for node in self.nodes:
+            timers = [str(each) for each in self.timers if each.node == node]
+            yield f"  {node}: {_short(', '.join(timers)) or 'none'}"
+
+
+def _repeat_text(repeat: Repeat) -> str:
+    lost = [f"never arrives: {_short(', '.join(repeat.never_arrive))}"] * bool(repeat.never_arrive)
+    others = [f"also to {', '.join(repeat.also_to)}"] * bool(repeat.also_to)
+    notes = "; ".join(filter(None, [*others, "values vary" * repeat.varies, repeat.effect, *lost]))
+    return f"{_short(repeat.step)}  <- {notes}" if notes else _short(repeat.step)
+
+
+def _listed(heading: str, items: list[str], most: int) -> Iterator[str]:
+    shown = items if len(items) <= most else items[: most - 1]
+    yield from [heading] * bool(items)
+    yield from (f"  {each}" for each in shown)
+    if len(shown) < len(items):
+        yield f"  and {len(items) - len(shown)} more, which the JSON output lists"
+
+
+def _short(text: str) -> str:
+    half = _WIDTH_MAX // 2
+    return text if len(text) <= _WIDTH_MAX else f"{text[: half - 2]} ... {text[3 - half :]}"
