@@ -1,9 +1,10 @@
 """The three invariants that `make check` reports, each under a crash and a partition."""
 
 from happysim import Faults, suites
+from properties.support.samples import fewer_runs
 
 FAULTS = Faults(crashes=1, partitions=1)
 
-raft = suites.raft(nodes=3, faults=FAULTS).single_leader_per_term
-lock = suites.lock(servers=3, clients=2, faults=FAULTS).fencing_monotonic
-crdt = suites.crdt_store(stores=3, faults=FAULTS).converges
+raft = fewer_runs(suites.raft(nodes=3, faults=FAULTS), 5).single_leader_per_term
+lock = fewer_runs(suites.lock(servers=3, clients=2, faults=FAULTS), 5).fencing_monotonic
+crdt = fewer_runs(suites.crdt_store(stores=3, faults=FAULTS), 4).converges

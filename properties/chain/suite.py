@@ -3,8 +3,9 @@
 import pytest
 
 from happysim import suites
+from properties.support.samples import fewer_runs
 
-chain = suites.chain().marked(
+chain = fewer_runs(suites.chain(), 4).marked(
     pytest.mark.slow,
     except_in=["2_nodes", "random_faults", "2_nodes_removal", "2_nodes_many_epochs"],
 )

@@ -1,7 +1,9 @@
 """The simulated runs of the suite of `CRDTStore`, which are cheap enough for `make test`."""
 
 from happysim import suites
+from properties.support.samples import fewer_runs
 
 simulated = suites.Suite(
-    "crdt", (each for each in suites.crdt_store() if each.name.endswith("_simulated]"))
+    "crdt",
+    (each for each in fewer_runs(suites.crdt_store(), 3) if each.name.endswith("_simulated]")),
 )

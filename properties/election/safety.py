@@ -127,7 +127,7 @@ def elections(
     return group(3, strategy, kind, heartbeats=True, network=duplicating())
 
 
-@bounded(by=bfs(), within=max_term(3))
+@bounded(by=bfs(), within=max_term(3), max_depth=sized(9, None))
 def elections_and_a_crash(
     strategy: str | type[Strategy] = "bully", kind: type[LeaderElection] = LeaderElection
 ) -> World:
@@ -173,7 +173,7 @@ def votes_left_to_others(kind: type[LeaderElection] = LeaderElection) -> World:
     return group(3, GivesUp, kind, network=duplicating())
 
 
-@bounded(by=bfs(), within=max_term(2))
+@bounded(by=bfs(), within=max_term(2), max_depth=sized(10, None))
 def votes_and_a_crash(kind: type[LeaderElection] = LeaderElection) -> World:
     """Three members that vote, of which n3 may crash and lose unsynced writes."""
     return elections_and_a_crash("randomized", kind)

@@ -3,8 +3,9 @@
 import pytest
 
 from happysim import suites
+from properties.support.samples import fewer_runs
 
-suite = suites.election().marked(
+suite = fewer_runs(suites.election(), 4).marked(
     pytest.mark.slow,
     except_in=[
         "ring_churn",

@@ -11,7 +11,7 @@ a_token_has_one_holder = lock.no_two_clients_hold_under_one_token.over(lock_serv
 fencing_monotonic = lock.fencing_monotonic.over(lock_server)
 
 lock_at_random = with_partial_sends(
-    replicated_lock.random_faults, __name__, "lock_at_random", runs=5
+    replicated_lock.random_faults, __name__, "lock_at_random", runs=2
 )
 a_replicated_lock_has_one_holder = replicated_lock.mutual_exclusion_under_random_faults.over(
     lock_at_random

@@ -184,7 +184,7 @@ def two_clients(**kinds: Any) -> World:
     )
 
 
-@bounded(by=bfs(), within=max_term(1))
+@bounded(by=bfs(), within=max_term(1), max_depth=sized(11, None))
 def three_clients(**kinds: Any) -> World:
     """Return one Raft server with a lock, and three clients. Only c1 releases; leases expire.
 
@@ -235,7 +235,7 @@ def a_new_leader(**kinds: Any) -> World:
     return searched(2, clients, "n2", **kinds)
 
 
-@bounded(by=uniform(seed=2, runs=sized(8, 25), steps=120), within=max_term(4), unknown_passes=True)
+@bounded(by=uniform(seed=2, runs=sized(4, 25), steps=120), within=max_term(4), unknown_passes=True)
 def random_faults(**kinds: Any) -> World:
     def clients(lock: DistributedLock) -> list[Script]:
         return [Script(f"c{number}", visit, lock, f"n{number}", 2) for number in (1, 2, 3)]

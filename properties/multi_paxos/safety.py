@@ -44,6 +44,7 @@ from happysim.suites.protocols.multi_paxos.invariants import leaders_of, servers
 from properties.support import log_clients
 from properties.support.log_clients import ask, client
 from properties.support.partial_sends import with_partial_sends
+from properties.support.sizes import sized
 
 
 def cluster(
@@ -150,7 +151,7 @@ def two_slots(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     return elect(cluster(3, *clients, kind=kind, network=duplicating()), "n1", "n2")
 
 
-@bounded(by=bfs(), within=rounds(2, "n2"))
+@bounded(by=bfs(), within=rounds(2, "n2"), max_depth=sized(12, None))
 def successor(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     """n1 leads and has a command. n2 may start an election."""
     return first_leader(kind)
@@ -176,7 +177,7 @@ def rivals_and_a_crash(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
 partial_broadcast = with_partial_sends(rivals_and_a_crash, __name__, "partial_broadcast")
 
 
-@bounded(by=bfs(), within=rounds(2, "n2"))
+@bounded(by=bfs(), within=rounds(2, "n2"), max_depth=sized(12, None))
 def in_order(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     """n1 leads and has a command, and n2 may start an election.
 
@@ -185,7 +186,7 @@ def in_order(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     return first_leader(kind, network=ordered())
 
 
-@bounded(by=bfs(), within=rounds(2, "n3"))
+@bounded(by=bfs(), within=rounds(2, "n3"), max_depth=sized(11, None))
 def gap(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     """n1 has proposed two slots. n3 has accepted only the second, and may start an election."""
     clients = [client("c1", ("n1", Write(1))), client("c2", ("n1", Write(2)))]

@@ -3,8 +3,9 @@
 import pytest
 
 from happysim import suites
+from properties.support.samples import fewer_runs
 
-suite = suites.multi_paxos().marked(
+suite = fewer_runs(suites.multi_paxos(), 4).marked(
     pytest.mark.slow,
     except_in=["churn", "deaf_leader", "fault_free", "fault_free_patient", "1_nodes_guided"],
 )

@@ -3,5 +3,8 @@
 import pytest
 
 from happysim import suites
+from properties.support.samples import fewer_runs
 
-suite = suites.paxos().marked(pytest.mark.slow, except_in=["churn", "1_nodes_clients_guided"])
+suite = fewer_runs(suites.paxos(), 4).marked(
+    pytest.mark.slow, except_in=["churn", "1_nodes_clients_guided"]
+)

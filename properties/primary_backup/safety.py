@@ -38,6 +38,7 @@ from happysim.protocols.primary_backup import (
 from happysim.suites.clients import is_linearizable, send_requests
 from happysim.suites.names import server_names
 from happysim.suites.protocols.primary_backup import invariants
+from properties.support.sizes import sized
 from properties.support.worlds import NETWORKS, ask, no_copy_in_flight
 
 X1, X2, X3, READ = Put("x", 1), Put("x", 2), Put("x", 3), Get("x")
@@ -115,14 +116,14 @@ def two_clients(kind: type[PrimaryBackupServer] = PrimaryBackupServer, **options
     return servers_and_service(2, *clients, kind=kind, suspects=False, **options)
 
 
-@bounded(within=epochs(2))
+@bounded(within=epochs(2), max_depth=sized(14, None))
 def failover(kind: type[PrimaryBackupServer] = PrimaryBackupServer, **options: Any) -> World:
     """The service suspects both servers; a client writes at n1, another reads at n2."""
     clients = [client("c1", ("n1", X1)), client("c2", ("n2", READ))]
     return suspect(servers_and_service(2, *clients, kind=kind, **options))
 
 
-@bounded(within=epochs(2))
+@bounded(within=epochs(2), max_depth=sized(12, None))
 def failover_and_a_crash(
     kind: type[PrimaryBackupServer] = PrimaryBackupServer, **options: Any
 ) -> World:
@@ -161,7 +162,7 @@ def a_deposed_primary_of_three(
     return succeed(suspect(world.follow(*ask("c1", "n1"))), "n2", "n3")
 
 
-@bounded(within=epochs(2))
+@bounded(within=epochs(2), max_depth=sized(12, None))
 def three_servers(kind: type[PrimaryBackupServer] = PrimaryBackupServer, **options: Any) -> World:
     """Of two backups, n3 has a write and n2 does not. The primary n1 misses the view change."""
     options = {"faults": Faults(drops=1), **options}

@@ -3,5 +3,8 @@
 import pytest
 
 from happysim import suites
+from properties.support.samples import fewer_runs
 
-primary_backup = suites.primary_backup().marked(pytest.mark.slow, except_in=["2_nodes_many_views"])
+primary_backup = fewer_runs(suites.primary_backup(), 4).marked(
+    pytest.mark.slow, except_in=["2_nodes_many_views"]
+)

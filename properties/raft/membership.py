@@ -51,6 +51,7 @@ from properties.raft.safety import (
 )
 from properties.raft.snapshots import snapshots_of_one_index_are_equal
 from properties.support.log_clients import ask, client
+from properties.support.sizes import sized
 
 # A sequence of target configurations, each as (voters, learners).
 Targets = tuple[tuple[tuple[str, ...], tuple[str, ...]], ...]
@@ -120,7 +121,7 @@ def the_leader_leaves(kind: type[RaftNode] = RaftNode) -> World:
     return ask(world, "a1")
 
 
-@bounded(by=bfs(), within=max_term(2, "n2"))
+@bounded(by=bfs(), within=max_term(2, "n2"), max_depth=sized(16, None))
 def two_changes(kind: type[RaftNode] = RaftNode) -> World:
     """n1 leads three servers, and removes n3 and then n2, which may crash or start an election."""
     clients = [admin("a1", "n1", "n1 n2", "n1"), client("c1", ("n1", Write(1)))]
@@ -161,7 +162,7 @@ def a_deposed_leader_is_asked(kind: type[RaftNode] = RaftNode) -> World:
     return ask(world.follow("deliver n3 -> n2 AppendEntriesReply"), "a2")
 
 
-@bounded(by=bfs(), within=max_term(2, "n2"))
+@bounded(by=bfs(), within=max_term(2, "n2"), max_depth=sized(15, None))
 def a_joint_change(kind: type[RaftNode] = RaftNode) -> World:
     """n1 leads n1, n2 and n3, and is to change the voters to n1 and n4. n2 may campaign."""
     admins = admin("a1", "n1", "n1 n4")

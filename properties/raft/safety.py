@@ -98,7 +98,7 @@ def elections(kind: type[RaftNode] = RaftNode) -> World:
     return cluster(3, kind=kind, network=duplicating())
 
 
-@bounded(by=bfs(), within=max_term(2))
+@bounded(by=bfs(), within=max_term(2), max_depth=sized(10, None))
 def elections_and_a_crash(kind: type[RaftNode] = RaftNode) -> World:
     """As `elections`, and n3 may crash and lose unsynced writes."""
     faults = Faults(crashes=1, crashable=("n3",), unsynced_loss=True)
@@ -134,7 +134,7 @@ def first_leader(kind: type[RaftNode] = RaftNode, *more: Script, **options: Any)
     return ask(elect(cluster(3, *clients, kind=kind, **options), "n1", "n2"), "c1")
 
 
-@bounded(by=bfs(), within=max_term(2))
+@bounded(by=bfs(), within=max_term(2), max_depth=sized(11, None))
 def rivals(kind: type[RaftNode] = RaftNode) -> World:
     """n1 has a command in term 1. n2 has won term 2 with n3's vote, and has a conflicting one.
 
@@ -155,7 +155,7 @@ def rivals_and_a_crash(kind: type[RaftNode] = RaftNode) -> World:
     return ask(elect(first_leader(kind, faults=faults), "n2", "n3"), "c2")
 
 
-@bounded(by=bfs(), within=max_term(2, "n2"))
+@bounded(by=bfs(), within=max_term(2, "n2"), max_depth=sized(15, None))
 def in_order(kind: type[RaftNode] = RaftNode) -> World:
     """n2 may challenge the leader n1, over FIFO links, where no message is held back forever."""
     return first_leader(kind, network=ordered())
@@ -214,7 +214,7 @@ def cluster_of_one(kind: type[RaftNode] = RaftNode) -> World:
     return cluster(1, asking, kind=kind, no_op=True, heartbeats=True, faults=faults)
 
 
-@bounded(by=uniform(seed=1, runs=sized(20, 120), steps=80), within=max_term(4), unknown_passes=True)
+@bounded(by=uniform(seed=1, runs=sized(8, 120), steps=80), within=max_term(4), unknown_passes=True)
 def random_faults(kind: type[RaftNode] = RaftNode) -> World:
     """Random runs with crashes and a partition. n1 leads first, and clients try each server."""
     clients = [

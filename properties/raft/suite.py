@@ -9,5 +9,5 @@ from properties.support.sizes import sized
 
 suite = suites.raft().marked(pytest.mark.slow)
 sample = suites.Suite(
-    "raft", simulated_cases(Subject.of("sample", RaftNode), seed=2, scale=sized(0.1, 0.2))
+    "raft", simulated_cases(Subject.of("sample", RaftNode), seed=2, scale=sized(0.03, 0.2))
 )

@@ -71,7 +71,7 @@ def poll_servers(servers: tuple[str, ...]) -> Iterator[Any]:
 @bounded(
     by=swarm(
         seed=1,
-        runs=sized(10, 60),
+        runs=sized(6, 60),
         until=FAULT_SECONDS,
         calm=30.0,
         arguments={

@@ -1,8 +1,8 @@
 """Small and full sizes of samples and bounds. `make test` and `make quick` use the small ones.
 
 A property is the same at both sizes. The small sample of a scenario still reaches every `reachable`
-goal, and catches every buggy variant. Some exhaustive searches of SWIM, leader election and Paxos
-have a tighter bound in the small one.
+goal, and catches every buggy variant. The costliest exhaustive searches have a tighter bound in the
+small one.
 """
 
 import os

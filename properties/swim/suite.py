@@ -3,8 +3,9 @@
 import pytest
 
 from happysim import suites
+from properties.support.samples import fewer_runs
 
-swim = suites.swim().marked(
+swim = fewer_runs(suites.swim(), 3).marked(
     pytest.mark.slow,
     except_in=["any_gossip", "5_nodes_crash", "4_nodes_split_at_start", "4_nodes_leave"],
 )

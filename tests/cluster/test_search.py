@@ -65,7 +65,9 @@ def two_commit(world):
 @pytest.mark.parametrize("max_worlds", [None, 100])
 @pytest.mark.parametrize(
     "within",
-    [None, lambda world: len(world.in_flight) != 5, lambda world: len(world.choices()) != 2],
+    [None, lambda world: len(world.in_flight) != 5, lambda world: len(world.choices()) != 2][
+        :: sized(2, 1)
+    ],
 )
 @pytest.mark.parametrize("prop", [managers_agree, two_commit])
 def test_it_stops_at_the_same_state_as_a_local_search(prop, within, max_worlds):

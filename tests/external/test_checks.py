@@ -60,7 +60,9 @@ def test_a_verdict_says_that_it_rests_on_keys() -> None:
     assert str(verdict) == "Holds (exhaustive, assuming that the audited state keys are complete)"
 
 
-@pytest.mark.parametrize("arguments", [("bell", 2, "part"), ("bell", 1000, "part"), ("latch",)])
+@pytest.mark.parametrize(
+    "arguments", [("bell", 2, "part"), ("bell", 1000, "part"), ("latch",)][:: sized(2, 1)]
+)
 def test_a_key_that_hides_the_alarm_is_rejected(arguments: tuple[object, ...]) -> None:
     with pytest.raises(DeterminismError, match=r"(?s)same key.*\"alarm\":false.*\"alarm\":true"):
         check(is_quiet.over(alone, arguments=arguments))
@@ -92,7 +94,8 @@ def test_an_interrupted_audit_does_not_hold(monkeypatch: pytest.MonkeyPatch) -> 
 
 
 @pytest.mark.parametrize(
-    ("source", "by"), [("clock", bfs()), ("process", bfs()), ("process", simulated())]
+    ("source", "by"),
+    [("clock", bfs()), ("process", bfs()), ("process", simulated())][:: sized(2, 1)],
 )
 def test_a_nondeterministic_child_is_rejected(source: str, by: Any) -> None:
     with pytest.raises(DeterminismError, match="n is not deterministic"):
@@ -152,7 +155,9 @@ def test_scripts_call_an_external_node(kind: str, holds: bool) -> None:
 
 @pytest.mark.parametrize(
     ("code", "takes_effect", "holds"),
-    [("11", "no", True), ("11", "yes", False), ("13", "no", True), ("13", "yes", True)],
+    [("11", "no", True), ("11", "yes", False), ("13", "no", True), ("13", "yes", True)][
+        :: sized(2, 1)
+    ],
 )
 def test_a_definite_error_has_no_effect_and_another_may(code, takes_effect, holds) -> None:
     def client() -> Any:

@@ -32,7 +32,7 @@ on_linux = pytest.mark.skipif(sys.platform != "linux", reason="only Linux can ad
         ("while True: os.write(2, b'about to misbehave' * 9999)", "flooded stderr"),
         ("say(dest='nobody', body=1)", "to 'nobody', but this world only has n"),
         ("os.write(1, b'{\"done\":true}\\nmore\\n')", "after the end of its reply"),
-    ],
+    ][:: sized(2, 1)],
 )
 def test_an_error_has_the_trace_and_stderr(code: str, text: str) -> None:
     with pytest.raises(ExternalError) as caught:

@@ -18,6 +18,7 @@ import pytest
 from happysim.front import cli
 from happysim.front.reporting import progress
 from happysim.trace import minimize
+from properties.support.sizes import sized
 from tests.support.project import Project
 
 GOLDEN = Path(__file__).parent / "golden"
@@ -322,7 +323,9 @@ WRONG = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize(("command", "said"), WRONG.values(), ids=WRONG)
+@pytest.mark.parametrize(
+    ("command", "said"), [*WRONG.values()][:: sized(2, 1)], ids=[*WRONG][:: sized(2, 1)]
+)
 def test_bad_usage_is_reported_in_a_line_and_exits_with_2(
     project: Project, command: str, said: str
 ) -> None:
@@ -483,7 +486,7 @@ def test_show_reports_a_trace_that_no_longer_fails(project: Project) -> None:
     assert "Broken" not in said.out
 
 
-@pytest.mark.parametrize("folder", ["traces/lock", "kept", "."])
+@pytest.mark.parametrize("folder", ["traces/lock", "kept", "."][:: sized(2, 1)])
 def test_shrink_leaves_the_old_trace_and_writes_beside_it(lock: Project, folder: str) -> None:
     text = longer(lock.trace())
     (lock.root / "traces").rename(lock.root / "old")

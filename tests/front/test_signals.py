@@ -11,6 +11,8 @@ from pathlib import Path
 
 import pytest
 
+from properties.support.sizes import sized
+
 STUCK = """
 import os
 from happysim import *
@@ -51,7 +53,7 @@ def is_alive(process: int) -> bool:
 
 
 @pytest.mark.skipif(not Path("/proc/self/stat").exists(), reason="asks /proc who is alive")
-@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL][:: sized(2, 1)])
 def test_no_worker_outlives_the_command(tmp_path: Path, number: signal.Signals) -> None:
     Path(tmp_path, "p.py").write_text(STUCK, encoding="utf-8")
     command = [sys.executable, "-m", "happysim", "check", "p.py", "--by", "simulated"]

@@ -172,7 +172,7 @@ def test_an_out_of_bounds_step_is_not_counted_after_an_interrupt(tmp_path: Path)
         assert (rest.worlds, rest.steps) == (whole.worlds, whole.steps), left
 
 
-@pytest.mark.parametrize("fingerprints", [False, True])
+@pytest.mark.parametrize("fingerprints", [False, True][:: sized(2, 1)])
 def test_an_interrupt_stops_at_the_same_point_on_any_number_of_threads(
     monkeypatch: pytest.MonkeyPatch, fingerprints: bool
 ) -> None:
@@ -334,7 +334,7 @@ def later_version(data: bytes) -> bytes:
         (later_version, "version 3; this happysim reads 1 and 2"),
         (lambda data: b"", "damaged"),
         (lambda data: b"a text\n" * 9, "not a happysim checkpoint"),
-    ],
+    ][:: sized(2, 1)],
 )
 def test_a_damaged_file_is_rejected(
     tmp_path: Path, damage: Callable[[bytes], bytes], said: str
@@ -393,7 +393,7 @@ def test_a_missing_file_is_rejected(tmp_path: Path) -> None:
         ({"max_depth": 9}, "another search; max_depth: None, and here 9"),
         ({"memory": "fingerprint"}, "another search; memory"),
         ({"within": lambda world: True}, "another search; within"),
-    ],
+    ][:: sized(2, 1)],
 )
 def test_a_checkpoint_of_another_search_is_rejected(
     tmp_path: Path, options: dict[str, Any], said: str

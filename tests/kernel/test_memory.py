@@ -11,6 +11,7 @@ from happysim.kernel.switch import VARIABLE, kernel
 from happysim.search.exhaustive import Memory
 from happysim.search.property_checker import PropertyChecker
 from happysim.spec.policy import Policy
+from properties.support.sizes import sized
 from tests.kernel.test_kernels_agree import Plan, kernel_named
 from tests.oracles.models import paxos, two_phase
 from tests.support.kernels import needs_native
@@ -33,7 +34,7 @@ def policies(memory: Memory) -> list[Policy]:
 
 
 @needs_native
-@pytest.mark.parametrize("memory", FINGERPRINTS)
+@pytest.mark.parametrize("memory", [*FINGERPRINTS][:: sized(2, 1)])
 def test_the_counts_are_the_same(native: None, memory: Memory) -> None:
     for policy in policies(memory):
         # Depth counts differ between the policies, so each is compared with its own exact search.

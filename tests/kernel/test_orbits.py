@@ -199,7 +199,7 @@ def verdicts(report: Report, by: Policy) -> list[str]:
     ]
 
 
-@pytest.mark.parametrize("seed", range(CASES))
+@pytest.mark.parametrize("seed", range(CASES)[:: sized(2, 1)])
 def test_one_state_per_orbit_is_visited_in_any_search_order(seed: int, kernel: str) -> None:
     start, _ = some_world(seed)
     slow = brute_force(seed)
@@ -213,7 +213,7 @@ def test_one_state_per_orbit_is_visited_in_any_search_order(seed: int, kernel: s
             assert found.depth == slow.depth
 
 
-@pytest.mark.parametrize("seed", range(CASES))
+@pytest.mark.parametrize("seed", range(CASES)[:: sized(2, 1)])
 def test_verdicts_are_those_of_a_search_without_symmetry(seed: int, kernel: str) -> None:
     start, _ = some_world(seed)
     properties = symmetric_properties(start)

@@ -146,7 +146,7 @@ QUICK = [each for each in SEARCHES if each != "symmetric"]
 SYMMETRIC = pytest.param("symmetric", marks=pytest.mark.slow)
 
 
-@pytest.mark.parametrize("search", [*QUICK, SYMMETRIC][:: sized(2, 1)])
+@pytest.mark.parametrize("search", [*QUICK, SYMMETRIC][:: sized(4, 1)])
 def test_any_number_of_threads_matches_the_reference_kernel(search):
     planned, judged = SEARCHES[search]
     plan = Plan(histories=False, **planned)
@@ -191,7 +191,7 @@ class Pausing:
             self.pauses.append(explored.expanded)
 
 
-@pytest.mark.parametrize("search", [*[*QUICK][:: sized(3, 1)], "depth first", SYMMETRIC])
+@pytest.mark.parametrize("search", [*[*QUICK][:: sized(9, 1)], "depth first", SYMMETRIC])
 def test_pauses_change_nothing(search):
     planned, judged = SEARCHES.get(search, ({"depth_first": True}, {}))
     plan, native = Plan(histories=False, **planned), kernel_named("native")
@@ -224,7 +224,7 @@ def test_a_search_that_is_finished_early_is_interrupted_and_keeps_its_paths(name
 
 
 @pytest.mark.parametrize(
-    "search", [each for each in SEARCHES if each != "interrupted"][:: sized(3, 1)]
+    "search", [each for each in SEARCHES if each != "interrupted"][:: sized(5, 1)]
 )
 def test_a_search_on_a_disk_matches_except_that_it_runs_handlers_earlier(search, tmp_path):
     planned, judged = SEARCHES[search]

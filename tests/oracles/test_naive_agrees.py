@@ -40,7 +40,7 @@ from tests.oracles.models.tabled import Blue, Grant, Red, Rule, Tabled, asks
 from tests.support.kernels import NATIVE_IS_BUILT, one_kernel
 
 # A larger space is compared up to the last depth that fits.
-WORLDS_MAX = 120
+WORLDS_MAX = sized(50, 120)
 
 
 class Case(NamedTuple):

@@ -23,6 +23,7 @@ from happysim.programs.net import approximations
 from happysim.programs.servers.postgres.engine import Postgres
 from happysim.programs.servers.postgres.fidelity import features_of
 from happysim.programs.shims.files import virtual_disk as files
+from properties.support.sizes import sized
 from tests.support.approximations import approximations_in, searched
 from tests.support.postgres import URL, WALLETS, needs_postgres
 from tests.support.redis import connect, needs_redis
@@ -108,7 +109,7 @@ LARGE = f"HSET h a {'x' * 65} b 1"
         ([("EVAL", "redis.call('smembers', 's')", 0)], "sorted SMEMBERS in Lua"),
         ([LARGE, ("EVAL", "redis.call('hkeys', 'h')", 0)], "sorted HKEYS in Lua"),
         ([("EVAL", "redis.call(ARGV[1])", 0, "ping")], "computed commands in Lua"),
-    ],
+    ][:: sized(2, 1)],
 )
 def test_redis_commands_are_approximated_unless_they_are_listed(commands, expected):
     assert noted(sends, *commands, server=redis_server("db")) == {expected} - {None}
@@ -310,7 +311,7 @@ def writes(names, looks=None):
         ((writes, "a", lambda path: Path(path).stat().st_nlink), "made-up st_nlink"),
         ((writes, "a", lambda path: Path(path, "a").stat().st_blocks), "made-up st_blocks"),
         ((writes, "a", lambda path: os.statvfs(path)), "os.statvfs()"),  # noqa: PLW0108
-    ],
+    ][:: sized(2, 1)],
     ids=lambda each: each[0].__name__ if type(each) is tuple else each,
 )
 def test_sockets_and_files_name_what_they_approximate(monkeypatch, tmp_path, call, expected):

@@ -60,7 +60,7 @@ def test_every_bug_and_every_fault_is_in_the_table() -> None:
     assert sorted(fault for *_, fault in BUGS.values()) == sorted(MENU)
 
 
-@pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda each: each.__name__)
+@pytest.mark.parametrize("scenario", [*SCENARIOS][:: sized(2, 1)], ids=lambda each: each.__name__)
 def test_correct_protocols_survive_all_faults_except_documented_ones(scenario: Any) -> None:
     shown = {
         fault for fault in ("", *MENU) for seed in SEEDS if violated_property(scenario, fault, seed)
@@ -68,7 +68,7 @@ def test_correct_protocols_survive_all_faults_except_documented_ones(scenario: A
     assert shown == {*OUTSIDE.get(scenario, [])}
 
 
-@pytest.mark.parametrize("bug", BUGS)
+@pytest.mark.parametrize("bug", [*BUGS][:: sized(3, 1)])
 def test_one_fault_exposes_a_bug_with_every_seed_and_no_other_with_any(
     bug: str,
 ) -> None:

@@ -9,6 +9,7 @@ import pytest
 
 from happysim import Property, World, check
 from happysim.model.byzantine import byzantine
+from properties.support.sizes import sized
 from tests.models import byzantine as right
 from tests.models.broken import byzantine as broken
 from tests.models.byzantine import Account, Deposit, Member, Payer
@@ -89,7 +90,7 @@ def test_correct_protocols_survive_every_lie(
     assert shown(scenario, prop, told) == set()
 
 
-@pytest.mark.parametrize("told", WITH_FORGED_NAMES)
+@pytest.mark.parametrize("told", [*WITH_FORGED_NAMES][:: sized(2, 1)])
 @pytest.mark.parametrize("bug", BUGS)
 def test_a_bug_is_exposed_only_by_its_lies(bug: str, told: tuple[str, ...]) -> None:
     scenario, wrong, prop, lies = BUGS[bug]

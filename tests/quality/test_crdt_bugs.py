@@ -6,6 +6,7 @@ import pytest
 
 from happysim import Property
 from properties.crdt.bugs import safety as crdt
+from properties.support.sizes import sized
 from tests.quality.bugs import ADD_LENGTH, counterexample, listed, name_of, steps
 
 # Deliveries and timers of the counterexample. An update takes one step, and gossiping it two.
@@ -33,7 +34,7 @@ def test_every_bug_has_a_length() -> None:
     assert listed(crdt) == list(STEPS), ADD_LENGTH
 
 
-@pytest.mark.parametrize("bug", STEPS, ids=name_of)
+@pytest.mark.parametrize("bug", [*STEPS][:: sized(3, 1)], ids=name_of)
 def test_the_bug_is_caught_and_shrinks(bug: Property) -> None:
     found = steps(counterexample(bug))
     assert len(found) <= STEPS[bug], found

@@ -46,7 +46,7 @@ LONG = byzantine.two_values_are_delivered_by_forged_echoes
 @pytest.mark.parametrize(
     "bug",
     [pytest.param(each, marks=[pytest.mark.slow] * (each is LONG)) for each in STEPS][
-        :: sized(3, 1)
+        :: sized(6, 1)
     ],
     ids=name_of,
 )

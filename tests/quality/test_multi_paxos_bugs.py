@@ -7,6 +7,7 @@ import pytest
 from happysim import Property
 from properties.multi_paxos import safety as right
 from properties.multi_paxos.bugs import safety as multi_paxos
+from properties.support.sizes import sized
 from tests.quality.bugs import (
     ADD_LENGTH,
     assert_keeps,
@@ -65,12 +66,12 @@ def test_every_bug_has_a_length() -> None:
     assert listed(multi_paxos) == list(STEPS), ADD_LENGTH
 
 
-@pytest.mark.parametrize("bug", STEPS, ids=name_of)
+@pytest.mark.parametrize("bug", [*STEPS][:: sized(3, 1)], ids=name_of)
 def test_the_bug_is_caught_and_shrinks(bug: Property) -> None:
     found = steps(counterexample(bug))
     assert len(found) <= STEPS[bug], found
 
 
-@pytest.mark.parametrize("bug", KEPT, ids=name_of)
+@pytest.mark.parametrize("bug", [*KEPT][:: sized(3, 1)], ids=name_of)
 def test_the_variant_has_no_other_bug(bug: Property) -> None:
     assert_keeps(bug, KEPT[bug])

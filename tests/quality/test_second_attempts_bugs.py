@@ -7,6 +7,7 @@ import pytest
 from happysim import Property
 from properties.chain.bugs import regressions as chain
 from properties.multi_paxos.bugs import regressions as multi_paxos
+from properties.support.sizes import sized
 from tests.quality.bugs import cases, counterexample, name_of, steps
 
 # Deliveries and timers of the counterexample.
@@ -18,7 +19,7 @@ STEPS = {
 }
 
 
-@pytest.mark.parametrize("bug", cases(STEPS), ids=name_of)
+@pytest.mark.parametrize("bug", cases(STEPS)[:: sized(2, 1)], ids=name_of)
 def test_the_bug_is_caught_and_shrinks(bug: Property) -> None:
     found = steps(counterexample(bug))
     assert len(found) <= STEPS[bug], found

@@ -48,7 +48,7 @@ BUGS = [
 ]
 
 
-@pytest.mark.parametrize("prop", [*BUGS][:: sized(2, 1)], ids=lambda prop: prop.name)
+@pytest.mark.parametrize("prop", [*BUGS][:: sized(4, 1)], ids=lambda prop: prop.name)
 def test_a_bug_found_at_random_shrinks_to_what_a_full_search_finds(prop: Property) -> None:
     best = check(prop, by=bfs())
     assert isinstance(best, Broken)

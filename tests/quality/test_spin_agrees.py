@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from happysim import Property, check, eventually, leads_to, strongly_fair, unfair
+from properties.support.sizes import sized
 from tests.oracles.models import fair
 
 PROMELA = Path(__file__).parents[1] / "oracles" / "promela"
@@ -63,7 +64,7 @@ def holds(prop: Property, variant: bool) -> bool:
     return verdict.holds
 
 
-@pytest.mark.parametrize("name", CLAIMS)
+@pytest.mark.parametrize("name", [*CLAIMS][:: sized(2, 1)])
 def test_the_verdicts_are_those_recorded_from_spin(name: str) -> None:
     prop, expected = CLAIMS[name]
     assert (holds(prop, False), holds(prop, True)) == (expected, False)

@@ -26,6 +26,7 @@ from happysim.protocols.chain import ChainServer, first_chain
 from happysim.protocols.lock import LockTable
 from happysim.protocols.lock.commands import TryLock
 from happysim.protocols.primary_backup import PrimaryBackupServer, ViewService, first_view
+from properties.support.sizes import sized
 
 QUICK = {"machine": KeyValue(), "election_seconds": (0.01, 0.02), "heartbeat_seconds": 0.004}
 SERVERS = {
@@ -62,7 +63,7 @@ def test_a_bad_command_is_an_error_of_its_client_also_after_a_restart(
     asyncio.run(asyncio.wait_for(main(), 60))
 
 
-@pytest.mark.parametrize("name", SERVERS)
+@pytest.mark.parametrize("name", [*SERVERS][:: sized(2, 1)])
 def test_clients_that_follow_each_other_leave_one_session(name: str, tmp_path: Any) -> None:
     async def main() -> None:
         for block in range(2):

@@ -109,7 +109,7 @@ def test_a_handler_that_never_returns_is_ended_and_named(habit: str, by: Policy 
     assert "Stubborn.tick of n1 (test_limits.py, line " in said
 
 
-@pytest.mark.parametrize("by", POLICIES)
+@pytest.mark.parametrize("by", [*POLICIES][:: sized(2, 1)])
 def test_a_property_that_never_returns_is_ended_and_named(by: Policy | None) -> None:
     @always(lone, habit="")
     def undecided(world: World) -> bool:

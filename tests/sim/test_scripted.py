@@ -96,7 +96,7 @@ def timed_steps(simulation: Simulation) -> list[str]:
 
 
 @settings(
-    max_examples=sized(12, 80),
+    max_examples=sized(6, 80),
     suppress_health_check=list(HealthCheck),
     phases=[Phase.explicit, Phase.reuse, Phase.generate, Phase.shrink],
 )

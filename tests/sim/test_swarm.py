@@ -47,6 +47,7 @@ from properties.lock.bugs import single_server as wrong_lock
 from properties.lock.simulation import lock_under_load
 from properties.raft import under_load as raft_under_load
 from properties.raft.bugs import safety as wrong_raft
+from properties.support.sizes import sized
 from tests.sim.clubs import Member, club
 
 # -- what is drawn --------------------------------------------------------------------------------
@@ -421,7 +422,7 @@ def test_every_buggy_variant_is_listed() -> None:
     assert known == {*HUNTS, *ELUSIVE}
 
 
-@pytest.mark.parametrize("name", QUICK)
+@pytest.mark.parametrize("name", [*QUICK][:: sized(2, 1)])
 def test_a_bug_is_found_in_a_few_runs(name: str) -> None:
     runs, _, _ = caught(name)
     assert runs <= 40

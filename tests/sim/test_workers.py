@@ -48,7 +48,9 @@ def outcome_of(workers: int) -> list[Any]:
 
 
 def test_the_number_of_workers_changes_no_result() -> None:
-    assert outcome_of(1) == outcome_of(2) == outcome_of(4)
+    alone = outcome_of(1)
+    for workers in sized([2], [2, 4]):
+        assert outcome_of(workers) == alone
 
 
 def processes_of(runs: int) -> set[int]:
@@ -88,7 +90,7 @@ def test_the_hash_seed_changes_no_result() -> None:
     assert said == {"\n".join(map(str, outcome_of(2))) + "\n"}
 
 
-@pytest.mark.parametrize("workers", [1, 2, 3])
+@pytest.mark.parametrize("workers", [1, 2, 3][:: sized(2, 1)])
 def test_the_first_failure_is_the_last_run(workers: int) -> None:
     policy = simulated(runs=40, until=5.0, workers=workers)
     report = explore(club, nobody_greets_long, nobody_greets_for_ever, by=policy)

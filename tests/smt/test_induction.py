@@ -206,7 +206,7 @@ def test_paxos_agreement_is_proved_from_its_inductive_invariant() -> None:
     assert str(check(agreement.over(two_ballots), by=induction(*PAXOS))) == "Holds (proved)"
 
 
-@pytest.mark.parametrize("left_out", range(3))
+@pytest.mark.parametrize("left_out", range(3)[:: sized(3, 1)])
 def test_each_part_of_the_invariant_is_needed(left_out: int) -> None:
     rest = [each for at, each in enumerate(PAXOS) if at != left_out]
     assert check(agreement.over(two_ballots), by=induction(*rest)).unknown

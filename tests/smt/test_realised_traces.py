@@ -74,7 +74,7 @@ def happens(made: RealisedTrace, folder: Path, **options: Any) -> None:
         ("raft/same_term_double_vote", NEAR),
         ("raft/stale_tail_counted", NEAR),
         ("swim/an_incarnation_is_forgotten", NEAR),
-    ][:: sized(3, 1)],
+    ][:: sized(5, 1)],
 )
 def test_a_saved_counterexample_is_realisable(name: str, timing: Timing, tmp_path: Path) -> None:
     happens(realise_trace(saved(name), ROOT, timing), tmp_path)
@@ -125,7 +125,9 @@ LATE: dict[str, Any] = {"probe": ("0.3", 9), "period": ("1", 9)}
 LATE_IN_TIME = {name: (float(least), most) for name, (least, most) in LATE.items()}
 
 
-@pytest.mark.parametrize("name", ["an_old_claim_comes_back", "an_incarnation_is_made_up"])
+@pytest.mark.parametrize(
+    "name", ["an_old_claim_comes_back", "an_incarnation_is_made_up"][:: sized(2, 1)]
+)
 def test_some_swim_counterexamples_need_late_timers(name: str, tmp_path: Path) -> None:
     """The schedule needs timers that fire much later than they were set to.
 

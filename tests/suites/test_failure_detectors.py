@@ -8,6 +8,7 @@ import pytest
 
 from happysim import Faults, PhiAccrualDetector, ProtocolError, ScenarioError, check, suites
 from properties.phi_accrual.bugs import safety as detector_bugs
+from properties.support.sizes import sized
 from properties.swim.bugs import regressions as swim_regressions
 from properties.swim.bugs import safety as swim_bugs
 from tests.quality.bugs import variants
@@ -29,7 +30,7 @@ class UsesNaturalLogarithms(PhiAccrualDetector):
         ("ProbesWhomItHasHeard", "completeness[5_nodes_crash_at_start]"),
         ("PingsTheDelegate", "accuracy[5_nodes_one_link_cut]"),
         ("AsksWhileAlone", "converges[4_nodes_split_at_start]"),
-    ],
+    ][:: sized(3, 1)],
 )
 def test_a_broken_member_is_caught(variant: str, member: str) -> None:
     assert check(suites.swim(MEMBERS[variant])[member]).broken

@@ -11,6 +11,7 @@ from happysim import Faults, LockServer, MultiPaxosNode, ScenarioError, check, e
 from properties.lock.bugs import safety as replicated
 from properties.lock.bugs import single_server as single
 from properties.lock.bugs.regressions import OnlySaysRenewed
+from properties.support.sizes import sized
 
 
 def test_classes_sizes_and_faults_are_those_given() -> None:
@@ -58,7 +59,7 @@ def test_the_shipped_locks_pass_a_few_runs(kinds: tuple[type, ...]) -> None:
         (OnlySaysRenewed, "mutual_exclusion[random_faults]"),
         (replicated.LastComeFirstServed, "first_come_first_served[queue]"),
         (replicated.TrustsStaleWriters, "store_token_monotonic[two_holders]"),
-    ],
+    ][:: sized(2, 1)],
 )
 def test_a_bug_breaks_its_invariant(kind: type, member: str) -> None:
     assert check(suites.lock(kind)[member]).broken

@@ -7,6 +7,7 @@ from hypothesis import find, given, settings
 
 from happysim import HappysimError, ScenarioError, check, explore, suites
 from happysim.protocols import crdt as shipped
+from properties.support.sizes import sized
 from tests.support import own_crdts as own
 
 SMALL = {"replicas": 2, "operations": 2}
@@ -43,8 +44,10 @@ def violations(suite):
             lambda name: frozenset(),
             {"updates": [lambda it: it | {1}], "merge": lambda a, b: a | b, "value": sorted},
         ),
+    ][sized(1, 0) :: sized(2, 1)],
+    ids=["counter", "clock", "uuids", "merges_replicas", "frozen", "deltas", "shipped", "builtin"][
+        sized(1, 0) :: sized(2, 1)
     ],
-    ids=["counter", "clock", "uuids", "merges_replicas", "frozen", "deltas", "shipped", "builtin"],
 )
 def test_a_correct_state_based_crdt_passes(kind, arguments):
     suite = suites.state_crdt(kind, **{**SMALL, **arguments})
@@ -134,7 +137,7 @@ def test_an_exception_that_is_not_a_precondition_is_a_violation():
         (own.OpSet, [own.OpSet.add, own.OpSet.remove], "causal", "fifo"),
         (own.Slots, [own.Slots.write], "fifo", "any"),
         (own.OpCounter, [own.OpCounter.add], "any", "at_least_once"),
-    ],
+    ][:: sized(2, 1)],
 )
 def test_each_delivery_allows_more_orders(kind, updates, enough, too_weak):
     arguments = {"updates": updates, "operations": 2}

@@ -24,6 +24,7 @@ from happysim.search.schedule import initial_world
 from happysim.sim.scripted import replay_in_time
 from happysim.suites.protocols.raft import cluster, elect, max_term
 from properties.raft.bugs import reads
+from properties.support.sizes import sized
 from tests.support import raft_variants as variants
 
 
@@ -108,7 +109,7 @@ class ErasesVote(RaftNode):
         (variants.PreVoteRaisesTerm, "one_faulty_server", "stable_leader"),
         (variants.TransferUsesPreVote, "one_faulty_server", "progress"),
         (reads.TrustsItself, "random_faults", "confirmed_by_quorum"),
-    ],
+    ][:: sized(3, 1)],
 )
 def test_a_bug_breaks_its_invariant(kind: type[RaftNode], case: str, invariant: str) -> None:
     assert check(suites.raft(kind)[f"{invariant}[{case}]"]).broken
@@ -140,7 +141,9 @@ class ResumesLeaseAfterTransfer(RaftNode):
 
 @pytest.mark.parametrize(
     ("kind", "case"),
-    [(VotesAtOnceAfterRestart, "random_faults"), (ResumesLeaseAfterTransfer, "one_faulty_server")],
+    [(VotesAtOnceAfterRestart, "random_faults"), (ResumesLeaseAfterTransfer, "one_faulty_server")][
+        sized(1, 0) :: sized(2, 1)
+    ],
 )
 def test_a_lease_must_survive_restarts_and_transfers(kind: type[RaftNode], case: str) -> None:
     assert check(suites.raft(kind, lease_reads=True)[f"lease_safety[{case}]"]).broken

@@ -26,6 +26,7 @@ from properties.chain.bugs import regressions as chain_regressions
 from properties.chain.bugs import safety as chain_bugs
 from properties.primary_backup.bugs import regressions as backup_regressions
 from properties.primary_backup.bugs import safety as backup_bugs
+from properties.support.sizes import sized
 from tests.quality.bugs import variants
 
 CHAINS = variants(chain_bugs, chain_regressions, chain_links, craq)
@@ -49,7 +50,7 @@ def first_world(suite: Suite, member: str) -> World:
         ("TakesAnyJoining", "state_transfer[2_nodes_no_clients]"),
         ("LooksForOneKey", "clean_keys_are_committed[2_nodes]"),
         ("NeverComplains", "progress[3_nodes_one_link_cut]"),
-    ],
+    ][:: sized(2, 1)],
 )
 def test_a_broken_chain_is_caught(variant: str, member: str) -> None:
     assert check(suites.chain(CHAINS[variant])[member]).broken
@@ -62,7 +63,7 @@ def test_a_broken_chain_is_caught(variant: str, member: str) -> None:
         ("SettlesAnyView", "state_transfer[2_nodes_many_views]"),
         ("KeepsConfirmations", "sound_confirmations[3_nodes_churn]"),
         ("NeverComplains", "progress[3_nodes_one_link_cut]"),
-    ],
+    ][:: sized(2, 1)],
 )
 def test_a_broken_primary_backup_is_caught(variant: str, member: str) -> None:
     assert check(suites.primary_backup(BACKUPS[variant])[member]).broken

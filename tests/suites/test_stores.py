@@ -15,6 +15,7 @@ from properties.crdt.bugs import regressions as stale_stores
 from properties.crdt.bugs import safety as wrong_stores
 from properties.multi_leader.bugs import regressions as stale_leaders
 from properties.multi_leader.bugs import safety as wrong_leaders
+from properties.support.sizes import sized
 
 SUITES = {CRDTStore: suites.crdt_store, MultiLeaderNode: suites.multi_leader}
 
@@ -81,7 +82,7 @@ def test_two_leaders_converge_in_an_exhaustive_search():
         (wrong_leaders.ComparesOnce, "converges[3_nodes]"),
         (wrong_leaders.OverwritesWhatItHasNotRead, "no_lost_updates[3_nodes_siblings]"),
         (wrong_leaders.ShowsTheWriteAlone, "reads_show_siblings[3_nodes_siblings]"),
-    ],
+    ][:: sized(3, 1)],
 )
 def test_a_member_catches_its_bug(kind, member):
     assert check(suite_of(kind)[member]).broken

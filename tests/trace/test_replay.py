@@ -24,6 +24,7 @@ from happysim.trace.file.record import home_of, record, trace_of
 from happysim.trace.file.resolve import resolve
 from happysim.trace.file.storage import read, save
 from happysim.trace.replay import Replayed, replay
+from properties.support.sizes import sized
 from tests.support.project import fresh_imports
 
 # A store that takes what comes, in order of arrival; two writes may overtake each other.
@@ -251,7 +252,11 @@ CHANGES = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize(("old", "new", "broken", "drift"), CHANGES.values(), ids=CHANGES)
+@pytest.mark.parametrize(
+    ("old", "new", "broken", "drift"),
+    [*CHANGES.values()][:: sized(2, 1)],
+    ids=[*CHANGES][:: sized(2, 1)],
+)
 def test_a_code_change_is_reported_by_the_first_node_and_field_that_diverged(
     project: Project, old: str, new: str, broken: bool, drift: str
 ) -> None:

@@ -57,7 +57,7 @@ def test_the_diagram_links_the_end_of_the_cycle_to_its_start() -> None:
         ("outbidding", "cycle: 8"),
         ("stuck", "cycle: 0"),
         ("hot", "hot: 1000"),
-    ][:: sized(2, 1)],
+    ][:: sized(4, 1)],
 )
 def test_a_saved_lasso_replays_and_shrinks_to_itself(
     project: Project, name: str, header: str
@@ -108,7 +108,7 @@ def test_a_replay_follows_the_code(
         ("cycle: -1", "from 0 to 7"),
         ("hot: 99999999", "from 1 to"),
         ("cycle: 7\nhot: 5", "remove one"),
-    ],
+    ][:: sized(2, 1)],
 )
 def test_a_wrong_header_is_rejected(project: Project, header: str, said: str) -> None:
     path = saved(project)

@@ -8,8 +8,11 @@ import time
 
 import pytest
 
+from happysim.cluster import forked_workers
+from happysim.front.commands.mutate import forking
 from happysim.front.commands.mutate.forking import Job, run_forked
 from happysim.front.commands.mutate.selection import wanted_mutants
+from happysim.sandbox.forking import can_fork
 from properties.support.sizes import sized
 from tests.support.project import Project
 
@@ -35,6 +38,12 @@ def room():
 
 shines = reachable(room)(lambda world: world["a"].state == "on")
 """
+
+
+@pytest.fixture(autouse=True)
+def _forks(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Fork under xdist too in the small sample, because a new interpreter takes a second."""
+    monkeypatch.setattr(forking, "can_fork", sized(forked_workers.can_fork, forking.can_fork))
 
 
 @pytest.fixture
@@ -67,6 +76,7 @@ def test_it_passes_once_all_mutants_are_killed_or_excluded(lamp: Project) -> Non
 
 def test_no_mutant_is_left_as_bytecode(lamp: Project, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "dont_write_bytecode", False)
+    monkeypatch.setattr(forking, "can_fork", can_fork)
     assert "mutants: 2 of 3;" in lamp.run("mutate", "lamp.py", "--sample", "2").out
     assert not list(lamp.root.rglob("lamp*.pyc"))
 

@@ -44,7 +44,7 @@ EACH_BUG = [
 ]  # fmt: skip
 
 
-@pytest.mark.parametrize("name", sized(EACH_BUG[::2], [*FAILURES]))
+@pytest.mark.parametrize("name", sized(EACH_BUG[::3], [*FAILURES]))
 def test_a_trace_fails_after_each_refactoring_and_passes_after_the_fix(
     project: Project, name: str
 ) -> None:
@@ -79,7 +79,7 @@ def combination(project: Project, monkeypatch: pytest.MonkeyPatch) -> str:
         return str(save(trace_of(verdict), Path("traces")))
 
 
-@pytest.mark.parametrize("refactoring", FAILURES["lost update"].refactorings)
+@pytest.mark.parametrize("refactoring", [*FAILURES["lost update"].refactorings][:: sized(3, 1)])
 def test_the_schedule_guides_the_search_to_a_bug_that_is_too_deep_for_the_scenario_s(
     project: Project, combination: str, refactoring: str
 ) -> None:
@@ -100,7 +100,9 @@ def test_a_pass_in_a_large_scenario_gives_the_same_counts_each_time(
     assert re.search(pattern + "not exhaustive", first.flat), first.out
 
 
-@pytest.mark.parametrize("name", ["double booking", "failed assertion", "beside a node"])
+@pytest.mark.parametrize(
+    "name", ["double booking", "failed assertion", "beside a node"][:: sized(3, 1)]
+)
 def test_the_captions_of_a_program_s_events_do_not_matter(project: Project, name: str) -> None:
     path = saved(project, FAILURES[name].source)
     project.edit(path, ("0.01 s are over, in", "timer of"))
@@ -155,7 +157,9 @@ def test_a_bug_one_step_beyond_a_schedule_that_is_followed_exactly_fails(
     assert "is violated in 3 steps, on a schedule near the saved one" in said.out
 
 
-@pytest.mark.parametrize("name", ["paid twice", "paid twice, timed", "no retry, timed"])
+@pytest.mark.parametrize(
+    "name", ["paid twice", "paid twice, timed", "no retry, timed"][:: sized(2, 1)]
+)
 def test_a_handler_that_now_raises_before_the_bug_is_not_a_fix(project: Project, name: str) -> None:
     path = saved(project, FAILURES[name].source)
     project.edit("system.py", ("host.send(to, body)", "raise KeyError(to)"))
@@ -208,7 +212,7 @@ twin = calm.over(bell, most=2)
 """
 
 
-@pytest.mark.parametrize("name", ["hasty", "twin"])
+@pytest.mark.parametrize("name", ["hasty", "twin"][:: sized(2, 1)])
 def test_a_timed_trace_is_saved_under_the_property_that_broke(project: Project, name: str) -> None:
     project.write("system.py", VARIANTS)
     path = project.trace(f"system.py::{name}")

@@ -11,6 +11,7 @@ from collections.abc import Callable
 import pytest
 
 from happysim.sandbox.debugger import PROMPT
+from properties.support.sizes import sized
 from tests.support.project import Project
 
 Typed = Callable[..., None]
@@ -27,7 +28,7 @@ Typed = Callable[..., None]
             *("sums.py::with_threads", 1, "threads", ["b bump", "c", "p name*3", "cl 1"], "'aaa'"),
             marks=pytest.mark.slow,
         ),
-    ],
+    ][:: sized(3, 1)],
 )
 def test_replay_stops_in_the_code_of_a_step(
     shop: Project,
@@ -53,7 +54,7 @@ def test_replay_stops_in_the_code_of_a_step(
         ("6", "this run has 5 steps"),
         ("1", "none of your code runs in step 1"),
         ("two", "'two' is not the number of a step"),
-    ],
+    ][:: sized(2, 1)],
 )
 def test_a_bad_step_is_an_error(shop: Project, step: str, message: str) -> None:
     said = shop.run("replay", str(shop.trace("shop.py")), "--pdb", step)
@@ -69,7 +70,7 @@ def test_a_bad_step_is_an_error(shop: Project, step: str, message: str) -> None:
         ("shop.py", "limit = 23"),
         ("shop.py", 'print("got", sold)'),
         ("sums.py::with_tasks", 'print("read", name, seen)'),
-    ],
+    ][:: sized(3, 1)],
 )
 def test_q_at_a_breakpoint_quits(
     shop: Project, typed: Typed, command: str, target: str, line: str

@@ -7,6 +7,7 @@ import re
 
 import pytest
 
+from properties.support.sizes import sized
 from tests.support.json_output import document_of
 from tests.support.project import Project
 
@@ -99,7 +100,7 @@ def boots_once(world):
         ("early", ["--in-time"], ["boot 1", "tick", "tick", "tick"]),
         ("reboots", [], ["boot 1", "tick"]),
         ("boots_once", [], ["boot 1", "boot 2"]),
-    ],
+    ][:: sized(2, 1)],
 )
 def test_equal_steps_restarts_and_cycles_print_each_time(
     project: Project, prop: str, options: list[str], expected: list[str]

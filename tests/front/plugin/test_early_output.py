@@ -7,6 +7,7 @@ import pytest
 from happysim.front import time_slicing
 from happysim.front.reporting import search_listener
 from happysim.trace import minimize
+from properties.support.sizes import sized
 from tests.front.commands.test_check_early_output import AFTER, BESIDE, ENDLESS, explore_by_worlds
 from tests.front.plugin.conftest import Runner
 from tests.front.test_cli import BREAKS, HOLDS, interrupted
@@ -14,7 +15,7 @@ from tests.support.project import Project
 
 
 @pytest.mark.usefixtures("_no_hurry")
-@pytest.mark.parametrize("more", [AFTER, BESIDE])
+@pytest.mark.parametrize("more", [AFTER, BESIDE][:: sized(2, 1)])
 def test_a_counterexample_does_not_wait_for_its_turn(
     project: Project, run: Runner, monkeypatch: pytest.MonkeyPatch, more: str
 ) -> None:
@@ -40,7 +41,11 @@ def _in_a_hurry(monkeypatch: pytest.MonkeyPatch, _no_hurry: None) -> None:
 
 
 @pytest.mark.usefixtures("_in_a_hurry")
-@pytest.mark.parametrize("more", [AFTER, BESIDE], ids=["after", "beside"])
+@pytest.mark.parametrize(
+    "more",
+    [AFTER, BESIDE][sized(1, 0) :: sized(2, 1)],
+    ids=["after", "beside"][sized(1, 0) :: sized(2, 1)],
+)
 def test_exitfirst_stops_at_the_first_counterexample(project: Project, run: Runner, more: str):
     project.write("properties/p.py", ENDLESS + more)
     for _ in ("searched", "replayed from its trace"):

@@ -47,7 +47,7 @@ def marked(mark: str) -> str:
         ("@pytest.mark.xfail(raises=AssertionError)", {"passed": 1, "xfailed": 2}),
         ("@pytest.mark.xfail(raises=KeyError)", {"passed": 1, "failed": 2}),
         ("@pytest.mark.xfail(run=False)", {"passed": 1, "xfailed": 2}),
-    ][:: sized(2, 1)],
+    ][:: sized(4, 1)],
 )
 def test_a_mark_does_to_a_property_what_it_does_to_a_test(
     project: Project, run: Runner, mark: str, outcomes: dict[str, int]

@@ -25,7 +25,9 @@ def names(run, *options):
     return [each.partition("::")[2] for each in run.collected(*options) if "test_other" not in each]
 
 
-@pytest.mark.parametrize("options", [(), ("tests/test_p.py",), ("--import-mode=importlib",)])
+@pytest.mark.parametrize(
+    "options", [(), ("tests/test_p.py",), ("--import-mode=importlib",)][:: sized(2, 1)]
+)
 def test_a_broken_property_fails_the_run(project, run, options):
     project.count("tests/test_p.py", HEAD + BROKEN)
     result = run(*options)
@@ -75,7 +77,9 @@ COLLECTED = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize(("rest", "wanted"), COLLECTED.values(), ids=COLLECTED)
+@pytest.mark.parametrize(
+    ("rest", "wanted"), [*COLLECTED.values()][:: sized(2, 1)], ids=[*COLLECTED][:: sized(2, 1)]
+)
 def test_what_is_collected(project, run, rest, wanted):
     project.count("test_p.py", f"{HEAD}{BROKEN}\n{rest}\n")
     # Running them adds little to the cases above, so only `make soak` does.
@@ -102,7 +106,7 @@ USES = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize("rest", USES.values(), ids=USES)
+@pytest.mark.parametrize("rest", [*USES.values()][:: sized(3, 1)], ids=[*USES][:: sized(3, 1)])
 def test_a_property_that_the_module_uses_is_left_to_it_and_named(project, run, rest):
     project.count("test_p.py", f"{HEAD}{BROKEN}\n{rest}\n")
     result = run("-v")
@@ -134,7 +138,7 @@ def test_marks_and_fixtures_apply(project, run):
             "Case.b: pytest cannot collect a property from a unittest.TestCase*",
         ),
         ("@pytest.mark.happysim" + BROKEN, "small: write @pytest.mark.happysim(collect=True)*"),
-    ],
+    ][:: sized(2, 1)],
 )
 def test_a_property_that_cannot_be_collected_is_an_error(project, run, text, said):
     project.count("test_p.py", HEAD + text)

@@ -40,7 +40,7 @@ LOCK_IDS = [
         (("-o", "python_files=*.py"), LOCK_IDS),
         (("-o", "python_files=lock.py", "properties/lock.py"), LOCK_IDS),
         (("--import-mode=importlib",), LOCK_IDS),
-    ],
+    ][:: sized(2, 1)],
 )
 def test_a_test_id_names_the_property_and_each_is_collected_once(
     project: Project, run: Runner, options: tuple[str, ...], wanted: list[str]
@@ -88,7 +88,7 @@ def test_a_project_without_properties_is_left_alone(project: Project, run: Runne
         ("import happysim\ndef f(:", "SyntaxError: "),
         ("import happysim\nraise SystemExit(0)", "SystemExit: 0"),
         (f"{COUNTER}\n@always\ndef p(world):\n    return True", "write @always(scenario)"),
-    ],
+    ][:: sized(3, 1)],
 )
 def test_a_file_that_cannot_be_read_is_an_error_with_its_place(
     project: Project, run: Runner, text: str, said: str
@@ -343,7 +343,7 @@ def test_a_trace_is_a_test_that_its_property_holds_now(
         (("    n: int = 0", "    n: float = 0.0"), "tiny is violated, but not as recorded"),
         (("def go", "def went"), "a no longer has the action go; it has went"),
         (("def tiny", "def huge"), "no longer has a property 'tiny'; it has huge"),
-    ][:: sized(3, 1)],
+    ][:: sized(4, 1)],
 )
 def test_the_trace_of_an_expected_violation_must_break_as_recorded(
     project: Project, run: Runner, trace: Path, change: tuple[str, str], said: str

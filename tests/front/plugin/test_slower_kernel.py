@@ -6,13 +6,16 @@ import pytest
 
 from happysim.front import pytest_plugin
 from happysim.front.commands import check_results, doctor
+from properties.support.sizes import sized
 from tests.front.plugin.conftest import Runner
 from tests.support.project import LOCK, Project
 
 
 @pytest.mark.parametrize(
     ("built", "chosen", "long", "times"),
-    [(None, "", 0, 1), (None, "", 600, 0), (None, "reference", 0, 0), (object(), "", 0, 0)],
+    [(None, "", 0, 1), (None, "", 600, 0), (None, "reference", 0, 0), (object(), "", 0, 0)][
+        :: sized(2, 1)
+    ],
 )
 def test_a_missing_kernel_is_named_after_a_long_search(
     project: Project,

@@ -47,7 +47,7 @@ WAY = """
         ("host.set_timer('t', seconds=1)", "host.set_timer: no handler for the timer 't'"),
         ("self.m = 1", "a.m is not a declared field of Counter"),
         ("import time; time.time()", "Counter.go on a calls time.time()"),
-    ],
+    ][:: sized(2, 1)],
 )
 @pytest.mark.parametrize("by", sized(["bfs", "pct"], ["bfs", "dfs", "uniform", "pct"]))
 def test_a_handler_error_is_a_counterexample(
@@ -88,7 +88,7 @@ def test_a_handler_error_is_a_counterexample(
             "raised Zero",
         ),
         ("p = must_break(always(counting)(lambda w: 1 // (3 - w['a'].n) < 9))\n", "raised Zero"),
-    ],
+    ][:: sized(2, 1)],
 )
 def test_a_property_error_is_a_counterexample(project: Project, judged: str, said: str) -> None:
     project.write("p.py", WRONG.format(handler="pass") + judged)
@@ -99,7 +99,8 @@ def test_a_property_error_is_a_counterexample(project: Project, judged: str, sai
 
 
 @pytest.mark.parametrize(
-    ("by", "steps"), [("bfs", 0), ("bfs", 2), ("uniform", 2), ("simulated", 2), ("swarm", 2)]
+    ("by", "steps"),
+    [("bfs", 0), ("bfs", 2), ("uniform", 2), ("simulated", 2), ("swarm", 2)][:: sized(3, 1)],
 )
 def test_a_guard_that_raises_is_a_counterexample(project: Project, by: str, steps: int) -> None:
     guard = f"self.n < 3 and (not self.wrong or 1 / ({steps} - self.n))"
@@ -203,7 +204,7 @@ NEVER = RAISES.replace("<", ">")
             "    def __call__(self, world, name): return world['a'].n < 3 or None",
             "returned None",
         ),
-    ],
+    ][:: sized(2, 1)],
 )
 def test_a_timed_error_is_a_counterexample_without_needless_faults(
     project: Project, handler: str, judged: str, said: str, by: str
@@ -240,7 +241,9 @@ def test_an_error_in_one_of_several_properties_is_not_an_expected_violation(
     assert project.run("check", "p.py").code == 2
 
 
-@pytest.mark.parametrize(("handler", "code"), [("host.choose([])", 2), ("raise KeyError(7)", 1)])
+@pytest.mark.parametrize(
+    ("handler", "code"), [("host.choose([])", 2), ("raise KeyError(7)", 1)][:: sized(2, 1)]
+)
 def test_a_long_timed_run_is_shown(
     project: Project, monkeypatch: pytest.MonkeyPatch, handler: str, code: int
 ) -> None:

@@ -89,7 +89,9 @@ def test_set_agrees_with_its_definition() -> None:
     assert len(verdicts) == 3
 
 
-@pytest.mark.parametrize(("name", "f"), [("set-full", "add"), ("broadcast", "broadcast")])
+@pytest.mark.parametrize(
+    ("name", "f"), [("set-full", "add"), ("broadcast", "broadcast")][:: sized(2, 1)]
+)
 @pytest.mark.parametrize("is_strict", [False, True])
 def test_set_full_agrees_with_its_definition(name: str, f: str, is_strict: bool) -> None:
     verdicts = set()
@@ -156,7 +158,7 @@ BANK_FAULTS: dict[str, Callable[[dict[int, Any]], dict[int, Any]]] = {
 
 @pytest.mark.parametrize("fault", BANK_FAULTS)
 def test_a_fault_planted_in_a_bank_is_found_in_its_read(fault: str) -> None:
-    for seed in range(sized(10, 200)):
+    for seed in range(sized(4, 200)):
         random, held, calls, states = Random(seed), {0: 10, 1: 0, 2: 0}, list[Op](), {}
         for at in range(0, 12, 2):
             (source, target), amount = random.sample(range(3), 2), random.randint(1, 5)

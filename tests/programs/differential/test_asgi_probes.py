@@ -12,6 +12,7 @@ import socket
 import pytest
 
 from happysim import World, always, bfs, check, program
+from properties.support.sizes import sized
 from tests.support.probes import as_parameters, assert_agrees, awaited, racy, slow
 
 uvicorn, wsproto = map(pytest.importorskip, ("uvicorn", "wsproto"))
@@ -240,7 +241,7 @@ def searched(function):
 
 
 @pytest.mark.filterwarnings("ignore::ResourceWarning")
-@pytest.mark.parametrize("function", as_parameters(PROBES))
+@pytest.mark.parametrize("function", [*as_parameters(PROBES)][:: sized(2, 1)])
 def test_a_probe_has_the_outcomes_of_uvicorn(function) -> None:
     def stock(patience):
         return asyncio.run(under_uvicorn(function, PAUSE * patience))

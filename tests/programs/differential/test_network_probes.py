@@ -24,6 +24,7 @@ from pathlib import Path
 
 import pytest
 
+from properties.support.sizes import sized
 from tests.support.probes import as_parameters, assert_agrees, on_stock, racy, runner_of, slow
 from tests.support.programs import outcomes_of
 
@@ -561,7 +562,7 @@ async def sockets_of_anyio(pause):
             return await served.receive()
 
 
-@pytest.mark.parametrize("function", as_parameters(PROBES))
+@pytest.mark.parametrize("function", [*as_parameters(PROBES)][:: sized(2, 1)])
 def test_a_probe_has_the_outcomes_of_stock_python(function) -> None:
     found = outcomes_of(runner_of(function), function, PAUSE, latency=LATENCY)
     assert_agrees(function, lambda patience: on_stock(function, PAUSE * patience), found)

@@ -13,6 +13,7 @@ from happysim import program, redis_server, run_programs
 from happysim.programs.fidelity.behavior import Status
 from happysim.programs.fidelity.redis import TABLE
 from happysim.programs.servers.redis import commands, resp
+from properties.support.sizes import sized
 from tests.support.approximations import searched
 from tests.support.plain_servers import plain_redis
 from tests.support.redis import needs_redis
@@ -100,13 +101,15 @@ def last_reply(address, script):
     return replies(address, script)[-1][1]
 
 
-@pytest.mark.parametrize("protocol", [2, 3])
+@pytest.mark.parametrize("protocol", [2, 3][:: sized(2, 1)])
 def test_exact_commands_reply_as_on_a_plain_server(plain, protocol):
     ann = program("ann", replies, ("db", 6379), EXACT, protocol)
     assert run_programs(redis_server("db"), ann)["ann"] == replies(plain, EXACT, protocol)
 
 
-@pytest.mark.parametrize("script", UNORDERED, ids=lambda script: lines_of(script)[-1])
+@pytest.mark.parametrize(
+    "script", [*UNORDERED][:: sized(3, 1)], ids=lambda script: lines_of(script)[-1]
+)
 def test_the_search_finds_the_reply_of_a_plain_server(plain, script):
     ann = program("ann", last_reply, ("db", 6379), f"{FILL}; {script}")
     found, approximations = searched(redis_server("db"), ann)

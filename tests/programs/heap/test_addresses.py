@@ -14,6 +14,7 @@ import pytest
 from happysim import program
 from happysim.programs.heap import fingerprint
 from happysim.programs.heap.fingerprint import digest
+from properties.support.sizes import sized
 from tests.support.programs import assert_holds, outcomes_of, verdict_on
 
 
@@ -72,7 +73,7 @@ KINDS = {
 }
 
 
-@pytest.mark.parametrize("kind", KINDS.values(), ids=KINDS)
+@pytest.mark.parametrize("kind", [*KINDS.values()][:: sized(3, 1)], ids=[*KINDS][:: sized(3, 1)])
 def test_a_set_of_objects_has_one_order(kind) -> None:
     async def main():
         make = kind()

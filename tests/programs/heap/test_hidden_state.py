@@ -22,6 +22,7 @@ from happysim.programs.heap.copies import CACHED, COPIES
 from happysim.programs.heap.difference import first_difference
 from happysim.programs.heap.fingerprint import digest, with_walk
 from happysim.programs.heap.places import Attributes, Entries, Items
+from properties.support.sizes import sized
 from tests.support.programs import assert_holds, outcomes_of, verdict_on
 
 
@@ -103,7 +104,7 @@ def test_the_bases_of_a_class_are_restored() -> None:
     assert Switch.__bases__ == (Plugin,)
 
 
-@pytest.mark.parametrize("make", [mock.MagicMock, mock.AsyncMock])
+@pytest.mark.parametrize("make", [mock.MagicMock, mock.AsyncMock][:: sized(2, 1)])
 def test_magic_methods_of_a_mock_are_isolated(make) -> None:
     async def main(client):
         def write(number):

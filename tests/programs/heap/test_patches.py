@@ -52,7 +52,7 @@ async def patches(way, patcher, wrong):
     patch.stopall()
 
 
-@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize("way", [*WAYS][:: sized(2, 1)])
 def test_a_patch_is_part_of_its_run_and_of_no_other(way, monkeypatch) -> None:
     assert_holds(verdict_on(program("main", patches, WAYS[way], monkeypatch, "")))
     found = verdict_on(program("main", patches, WAYS[way], monkeypatch, SHUFFLED))
@@ -97,7 +97,7 @@ async def takes_turns(wrong):
     assert answers != wrong, answers
 
 
-@pytest.mark.parametrize("path", [PATH, "textwrap.dedent"])
+@pytest.mark.parametrize("path", [PATH, "textwrap.dedent"][:: sized(2, 1)])
 @pytest.mark.parametrize("way", ["new", "side_effect", "autospec"])
 def test_an_existing_fake_is_reset_in_each_run(path, way) -> None:
     left = [2, 1]

@@ -8,6 +8,7 @@ import contextlib
 import pytest
 
 from happysim import Faults, World, always, check, program, quiescent
+from properties.support.sizes import sized
 from tests.support.programs import assert_holds, verdict_on
 
 aiohttp, aiosqlite, fastapi, httpx = map(
@@ -173,7 +174,7 @@ async def moves_money(commits_early, mode):
         await db.commit()
 
 
-@pytest.mark.parametrize("mode", ["delete", "wal"])
+@pytest.mark.parametrize("mode", ["delete", "wal"][:: sized(2, 1)])
 def test_a_crash_leaves_what_sqlite_has_committed(mode) -> None:
     def crashing(early):
         bank = program("bank", moves_money, early, mode, folder="bank.db", **QUICK)

@@ -15,6 +15,7 @@ import pytest
 from happysim import Node, World, program, run_programs, simulate
 from happysim.programs.scheduler import Scheduler
 from happysim.programs.states.recording_scheduler import RecordingScheduler, ask
+from properties.support.sizes import sized
 from tests.support.programs import assert_holds, verdict_on
 
 
@@ -147,12 +148,12 @@ class Idle(Node):
 
 
 @pytest.mark.parametrize("beside", [(), (Idle("idle"),)], ids=["alone", "beside a node"])
-@pytest.mark.parametrize("case", CASES)
+@pytest.mark.parametrize("case", [*CASES][:: sized(2, 1)])
 def test_in_a_search(case, beside) -> None:
     assert_holds(verdict_on(*CASES[case](), *beside))
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", range(3)[:: sized(3, 1)])
 @pytest.mark.parametrize("case", CASES)
 def test_in_a_simulation(case, seed) -> None:
     programs = CASES[case]()
@@ -160,7 +161,7 @@ def test_in_a_simulation(case, seed) -> None:
     assert run.world[programs[-1].name].is_done
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", range(3)[:: sized(3, 1)])
 @pytest.mark.parametrize("case", CASES)
 def test_in_a_single_run(case, seed) -> None:
     programs = CASES[case]()

@@ -42,6 +42,7 @@ from happysim.errors import HandlerRaised
 from happysim.search.programs.until_raised import until_raised
 from happysim.trace.file.record import trace_of
 from happysim.trace.replay import replay as replay_trace
+from properties.support.sizes import sized
 from tests.programs.net.test_network import Store, ask
 from tests.programs.schedulers.search.test_search_with_nodes import adding
 from tests.programs.test_program import borrows, both_wait, polls_for_jobs
@@ -66,7 +67,7 @@ def asking(**world) -> World:
         Pause("ann"),
         Crash("ann"),
         Drift("ann", -0.9),
-    ],
+    ][:: sized(2, 1)],
     ids=str,
 )
 def test_a_fault_hits_one_program_and_not_the_other(fault) -> None:

@@ -18,6 +18,7 @@ from happysim import ProgramError, World, program, redis_server, run_programs
 from happysim.front.commands import doctor
 from happysim.programs.servers import machine, virtual_clock
 from happysim.programs.servers.redis.engine import Redis
+from properties.support.sizes import sized
 from tests.support.commands import Command, commands
 from tests.support.redis import connect, needs_redis, redis
 
@@ -165,7 +166,7 @@ def processes_in(folder: Path) -> list[str]:
     return found
 
 
-@pytest.mark.parametrize("how", [signal.SIGKILL, signal.SIGINT])
+@pytest.mark.parametrize("how", [signal.SIGKILL, signal.SIGINT][:: sized(2, 1)])
 def test_the_server_and_its_folder_go_with_the_process(how: int) -> None:
     pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
     with subprocess.Popen([sys.executable, "-c", STARTS], text=True, **pipes) as child:

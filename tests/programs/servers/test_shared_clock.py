@@ -17,6 +17,7 @@ from happysim import (
     redis_server,
     run_programs,
 )
+from properties.support.sizes import sized
 from tests.support.postgres import URL, needs_postgres, outcomes
 from tests.support.redis import connect, needs_redis, redis
 
@@ -52,7 +53,7 @@ def reads_all_clocks():
     return True
 
 
-@pytest.mark.parametrize("real_clocks", [False, True])
+@pytest.mark.parametrize("real_clocks", [False, True][:: sized(2, 1)])
 def test_readings_of_any_clocks_increase(real_clocks):
     def parts():
         ann = program("ann", reads_all_clocks, real_clocks=real_clocks)
@@ -212,7 +213,7 @@ def stamps_its_write():
     return time.time()
 
 
-@pytest.mark.parametrize("reader", [stamps_its_read, stamps_its_read_in_a_task])
+@pytest.mark.parametrize("reader", [stamps_its_read, stamps_its_read_in_a_task][:: sized(2, 1)])
 def test_others_can_run_between_a_reply_and_a_reading(reader):
     found = results_of(lambda read, at: (read[0], read[1] > at), reader, stamps_its_write)
     assert found == {(value, is_later) for value in (None, b"1") for is_later in (False, True)}

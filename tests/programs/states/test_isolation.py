@@ -15,6 +15,7 @@ import pytest
 
 from happysim import World, check, program, quiescent
 from happysim.programs.errors import ProgramError
+from properties.support.sizes import sized
 from tests.support.programs import assert_holds, outcomes_of, verdict_on
 
 
@@ -101,7 +102,9 @@ async def counts(counter, most):
     assert counter() <= most, "too many"
 
 
-@pytest.mark.parametrize("counter", COUNTERS.values(), ids=COUNTERS)
+@pytest.mark.parametrize(
+    "counter", [*COUNTERS.values()][:: sized(2, 1)], ids=[*COUNTERS][:: sized(2, 1)]
+)
 def test_each_run_counts_for_itself_and_the_count_is_part_of_its_state(counter) -> None:
     assert_holds(verdict_on(*(program(name, counts, counter, 2) for name in "ab")))
     assert "too many" in str(verdict_on(program("a", counts, counter, 1)))
@@ -178,7 +181,9 @@ class Computed(property):
 
 @pytest.mark.parametrize(
     "wrap",
-    [property, Computed, classmethod, staticmethod, "method", "partial", "default", "dunder"],
+    [property, Computed, classmethod, staticmethod, "method", "partial", "default", "dunder"][
+        :: sized(2, 1)
+    ],
 )
 def test_a_cache_under_a_descriptor_is_isolated(wrap) -> None:
     calls = []

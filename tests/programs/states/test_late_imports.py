@@ -76,7 +76,7 @@ LOOKUPS = {
 }
 
 
-@pytest.mark.parametrize("how", [*LOOKUPS][:: sized(3, 1)])
+@pytest.mark.parametrize("how", [*LOOKUPS][:: sized(5, 1)])
 def test_a_loaded_module_that_is_found_by_name_is_isolated(shop, how) -> None:
     importlib.import_module("late_shop.late")
     real_import, lookup = __import__, LOOKUPS[how]

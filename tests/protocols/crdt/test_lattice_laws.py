@@ -172,7 +172,7 @@ def law(test: Callable[[Run, Any], None]) -> Any:
     """Try `test` on many runs of each type, with `pick` to draw states of the run."""
 
     @pytest.mark.parametrize("kind", CRDTS)
-    @settings(max_examples=sized(15, 60), deadline=None, derandomize=True)
+    @settings(max_examples=sized(6, 60), deadline=None, derandomize=True)
     @given(data=st.data())
     def examine(kind: str, data: st.DataObject) -> None:
         run = data.draw(runs(CRDTS[kind]))

@@ -35,6 +35,7 @@ from properties.election.safety import (
     leader_outranks_followers,
     safety,
 )
+from properties.support.sizes import sized
 from tests.support.hosts import Noting
 
 
@@ -343,7 +344,7 @@ def leader_in(simulation: Simulation) -> str | None:
     return leaders_of(world)[0].name if agreed(world) else None
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", range(3)[:: sized(3, 1)])
 @pytest.mark.parametrize("size", [1, 2, 3, 7])
 @pytest.mark.parametrize("strategy", TIMED)
 def test_a_leader_is_elected_within_a_second_and_stays(strategy: str, size: int, seed: int) -> None:

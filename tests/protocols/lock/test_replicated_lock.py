@@ -57,6 +57,7 @@ from happysim.protocols.machine import Addressed
 from happysim.protocols.multi_paxos import MultiPaxosNode
 from happysim.protocols.raft import Answered, KeyValue, RaftNode
 from properties.lock.safety import Writer
+from properties.support.sizes import sized
 
 Kind = Callable[[str], Node]
 KINDS = [
@@ -389,7 +390,7 @@ class Holder(ClientNode):
             self.ask(host, AcquireLock("mutex"))
 
 
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("kind", [*KINDS][:: sized(2, 1)])
 def test_nodes_share_a_lock_through_restarts(kind: Kind) -> None:
     names = ("n1", "n2", "n3")
     holders = tuple(Holder(name, names) for name in ("a", "b"))

@@ -246,7 +246,7 @@ def assert_repeats(scenario, names, read, count):
 
 
 @pytest.mark.parametrize("count", [sized(6, 60)])
-@pytest.mark.parametrize("name", WORLDS)
+@pytest.mark.parametrize("name", [*WORLDS][:: sized(2, 1)])
 def test_the_search_repeats_every_live_run(name, count):
     names = ["n0", "n1"] if name in ("network faults", "pauses") else ["p"]
     assert_repeats(WORLDS[name], names, lambda: log, count)

@@ -69,7 +69,7 @@ def both():
     return World.of(program("p", rolls), Cheap("b"), faults=Faults(crashes=1))
 
 
-@pytest.mark.parametrize("kind", [always, quiescent])
+@pytest.mark.parametrize("kind", [always, quiescent][:: sized(2, 1)])
 @pytest.mark.parametrize("scenario", [nodes, programs, both][:: sized(2, 1)])
 def test_runs_reach_exactly_the_states_of_a_search(scenario, kind):
     def seen_by(policy):

@@ -40,6 +40,7 @@ from happysim.search.shrinking.plans import PlanRun
 from happysim.spec.property import no_handler_raises
 from properties.raft.bugs.safety import CommitsByCountingAlone
 from properties.raft.safety import leader_completeness
+from properties.support.sizes import sized
 from tests.support.kernels import one_kernel
 
 pytestmark = one_kernel
@@ -160,7 +161,7 @@ def test_a_scenario_that_a_short_search_decides_is_not_searched() -> None:
     assert len(shrink(verdict_of(prop, by_ones), prove_worlds=1).schedule) == 20
 
 
-@pytest.mark.parametrize("network", [unordered, ordered, duplicating])
+@pytest.mark.parametrize("network", [unordered, ordered, duplicating][:: sized(2, 1)])
 def test_an_election_is_removed_on_every_network(network: Any) -> None:
     prop = always(voters, network=network())(a_wins_at_most_four)
     assert len(searched(prop, NEEDLESS)[-1].schedule) == SHORTEST
@@ -200,7 +201,9 @@ nothing_raises = no_handler_raises(always(voters, kind=RaisesAtFive)(bool).scena
 
 
 @pytest.mark.parametrize(
-    "prop", [no_fifth_win, at_most_four_wins_are_seen, nothing_raises], ids=lambda prop: prop.name
+    "prop",
+    [no_fifth_win, at_most_four_wins_are_seen, nothing_raises][:: sized(2, 1)],
+    ids=lambda prop: prop.name,
 )
 def test_an_election_is_removed_for_other_kinds_of_property(prop: Property) -> None:
     assert len(searched(prop, NEEDLESS)[-1].schedule) == SHORTEST

@@ -220,7 +220,7 @@ def assert_is_minimal(broken: Broken) -> None:
 # -- the result ------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("prop", [*EVERY][:: sized(2, 1)])
+@pytest.mark.parametrize("prop", [*EVERY][:: sized(4, 1)])
 @one_kernel
 def test_the_result_breaks_the_property_and_no_choice_can_be_left_out(prop: Property) -> None:
     for broken in long_ones(prop, sized(1, 2)):
@@ -231,7 +231,7 @@ def test_the_result_breaks_the_property_and_no_choice_can_be_left_out(prop: Prop
         assert schedule_of(shrink(small, prove_worlds=0)) == schedule_of(small)
 
 
-@pytest.mark.parametrize("kind", [*NEEDS][:: sized(3, 1)], ids=lambda kind: kind.value)
+@pytest.mark.parametrize("kind", [*NEEDS][:: sized(6, 1)], ids=lambda kind: kind.value)
 def test_a_kind_of_choice_that_the_violation_needs_is_kept(kind: Kind) -> None:
     (broken,) = long_ones(never(kind))
     small = schedule_of(shrink(broken, prove_worlds=0))
@@ -326,7 +326,7 @@ def test_an_exception_stays_in_the_same_handler() -> None:
 # -- progress and determinism ----------------------------------------------------------------
 
 
-@pytest.mark.parametrize("prop", [EVERY[3], EVERY[-2]])
+@pytest.mark.parametrize("prop", [EVERY[3], EVERY[-2]][sized(1, 0) :: sized(2, 1)])
 @one_kernel
 def test_progress_is_reported_and_never_gets_worse(prop: Property) -> None:
     told: list[tuple[Choice, ...]] = []
@@ -638,7 +638,7 @@ class never_ten_turns_of_an_iterator:
         return self.count < 10
 
 
-@pytest.mark.parametrize("every", [1, 7])
+@pytest.mark.parametrize("every", [1, 7][:: sized(2, 1)])
 def test_a_copyable_monitor_gives_the_same_result_with_less_effort(
     monkeypatch: pytest.MonkeyPatch, every: int
 ) -> None:

@@ -296,7 +296,7 @@ def dispatch(node):
     node.on_event(None)
 
 
-@pytest.mark.parametrize("by", [None, SAMPLE, SIMULATION][:: sized(2, 1)])
+@pytest.mark.parametrize("by", [None, SAMPLE, SIMULATION][:: sized(3, 1)])
 def test_methods_that_nothing_calls(by):
     notes = explore(counter(Sloppier), _small, by=by).warnings
     assert [note.split(" is never called; ")[0] for note in notes] == [

@@ -62,7 +62,9 @@ def crashes_inside(world: World, fault: Any = CRASHES) -> set[str]:
     return {choice.crashing for run in runs for choice in run.schedule} - {""}
 
 
-@pytest.mark.parametrize("prop", [money_stays, news_is_on_disk], ids=lambda prop: prop.name)
+@pytest.mark.parametrize(
+    "prop", [money_stays, news_is_on_disk][:: sized(2, 1)], ids=lambda prop: prop.name
+)
 def test_a_swarm_finds_a_crash_inside_a_handler_and_its_trace_replays(
     prop: Any, tmp_path: Path
 ) -> None:
@@ -91,7 +93,7 @@ class BetweenHandlers(Crash):
     interrupts = False
 
 
-@pytest.mark.parametrize("network", NETWORKS)
+@pytest.mark.parametrize("network", [*NETWORKS][:: sized(3, 1)])
 def test_a_run_without_new_outcomes_is_not_changed_by_looking_for_them(network: str) -> None:
     for seed in range(20):
         one, other = (

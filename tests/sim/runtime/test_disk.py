@@ -348,7 +348,7 @@ ALL = [
 ]
 
 
-@pytest.mark.parametrize("network", [unordered, ordered])
+@pytest.mark.parametrize("network", [unordered, ordered][:: sized(2, 1)])
 @pytest.mark.parametrize("seed", range(sized(2, 8)))
 def test_a_run_under_disk_faults_replays_without_time_to_the_same_fields(
     seed: int, network: Any

@@ -24,6 +24,7 @@ from happysim import (
 )
 from happysim.smt.runs.bounded_search import BoundedSearch
 from happysim.spec.scenario import Bounds
+from properties.support.sizes import sized
 from tests.smt.random_protocols import NETWORKS, all_pairs
 from tests.smt.test_prove import never_late, one_token, slow, takes_what_was_given
 from tests.support.nodes import Counter
@@ -52,7 +53,7 @@ def test_a_shallow_violation_is_found_by_the_search_and_noted() -> None:
     assert [str(choice) for choice in gentle.schedule or ()] == ["act n go"] * 5
 
 
-@pytest.mark.parametrize("network", NETWORKS)
+@pytest.mark.parametrize("network", [*NETWORKS][:: sized(3, 1)])
 def test_excluded_lengths_have_no_counterexample(network: str) -> None:
     """This holds for every state budget."""
     found = 0

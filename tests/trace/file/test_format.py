@@ -100,7 +100,7 @@ def meeting(lines: tuple[str, ...]) -> World:
     ),
     reason=texts,
 )
-@settings(max_examples=sized(50, 150))
+@settings(max_examples=sized(25, 150))
 def test_a_trace_round_trips(
     lines: tuple[str, ...], picks: list[int], argument: Any, reason: str
 ) -> None:

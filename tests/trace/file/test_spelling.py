@@ -64,7 +64,7 @@ values = hashable | st.lists(hashable, max_size=3).flatmap(
 
 
 @given(values)
-@settings(max_examples=sized(100, 300))
+@settings(max_examples=sized(40, 300))
 def test_the_text_of_any_value_is_recognized(value: Any) -> None:
     text = describe(freeze(value))
     assert as_described(text) == text

@@ -396,7 +396,7 @@ def test_a_run_looks_like_its_golden_file(name: str) -> None:
 
 # -- every picture ---------------------------------------------------------------------------------
 
-EXAMPLES = settings(max_examples=sized(15, 40))
+EXAMPLES = settings(max_examples=sized(6, 40))
 
 
 def number_of(line: str, run: Run) -> int | None:

@@ -13,6 +13,7 @@ from happysim.sim.replay.fault_events import FAULT_KINDS
 from happysim.sim.scripted import replay_in_time
 from happysim.trace.timed.shrink import shrink_in_time
 from properties.raft.bugs.safety import same_term_double_vote
+from properties.support.sizes import sized
 from tests.models import bad_nodes
 from tests.models.broken.bad_links import a_copy_counts_twice, a_write_comes_late
 from tests.models.broken.bad_nodes import (
@@ -50,7 +51,7 @@ def check_happens(broken: Broken) -> None:
         (a_log_is_lost_in_a_crash, "crash", ["crash n2", "restart n2"]),
         (all_are_suspected_at_once, "clock jumps ahead", ["clock n2 by 5 s"]),
         (a_buffer_is_never_emptied, "clock stops", ["clock n2 by 0 s stopped"]),
-    ],
+    ][:: sized(2, 1)],
 )
 def test_only_the_fault_that_matters_is_left(prop: Property, fault: str, needed: list[str]) -> None:
     harmless = at(1.0, Jump("n1", 5, wall=True)), at(1.0, Partition(["n1"], ["n2"]), lasting=0.001)

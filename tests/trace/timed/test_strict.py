@@ -18,6 +18,7 @@ from happysim.trace.timed.strict import replay_trace
 from properties.primary_backup.bugs.safety import two_copies_differ
 from properties.raft.bugs.safety import same_term_double_vote
 from properties.raft.bugs.simulation import a_read_by_lease_is_stale
+from properties.support.sizes import sized
 
 ROOT = Path(__file__).resolve().parents[3]
 
@@ -38,7 +39,7 @@ def timed() -> list[Path]:
 IMPOSSIBLE = {"a_message_crosses_a_partition", "one_end_heals_another_partition"}
 
 
-@pytest.mark.parametrize("path", timed(), ids=lambda path: path.stem)
+@pytest.mark.parametrize("path", [*timed()][:: sized(2, 1)], ids=lambda path: path.stem)
 def test_a_saved_trace_replays_in_virtual_time(path: Path) -> None:
     trace = read(path)
     if trace.prop.partition(":")[2] in IMPOSSIBLE:

@@ -150,7 +150,7 @@ def faults_in(broken: Broken) -> list[tuple[str, int | None]]:
         f.FillDisk("sender"),
         f.Degrade(QUICK.with_(loss=1.0), "sender", "watcher"),
         f.Degrade(Link(constant(4)), "sender", "watcher"),
-    ][:: sized(3, 1)],
+    ][:: sized(5, 1)],
     ids=lambda fault: type(fault).__name__,
 )
 def test_the_healthy_rounds_before_a_random_fault_disappear(fault: Fault) -> None:

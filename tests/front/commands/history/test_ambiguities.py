@@ -10,6 +10,7 @@ import pytest
 
 from happysim import History, read_transactions
 from happysim.histories.fields.edn_types import NESTING_MAX
+from properties.support.sizes import sized
 from tests.support.histories import RECORDED
 from tests.support.project import Project
 
@@ -96,7 +97,7 @@ CASES = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize("case", CASES)
+@pytest.mark.parametrize("case", [*CASES][:: sized(2, 1)])
 def test_a_file_gets_its_verdict(project: Project, case: str) -> None:
     text, options, code, said = CASES[case]
     project.write("h", text)

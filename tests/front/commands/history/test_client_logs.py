@@ -6,6 +6,7 @@ import json
 
 import pytest
 
+from properties.support.sizes import sized
 from tests.front.commands.history.test_ambiguities import table
 from tests.support.project import Project
 
@@ -56,7 +57,11 @@ CASES = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize(("text", "options", "code", "said"), CASES.values(), ids=CASES)
+@pytest.mark.parametrize(
+    ("text", "options", "code", "said"),
+    [*CASES.values()][:: sized(2, 1)],
+    ids=[*CASES][:: sized(2, 1)],
+)
 def test_answers(project: Project, text: str, options: str, code: int, said: str) -> None:
     project.write("calls", text)
     done = project.run("history", "check", "calls", *options.split())

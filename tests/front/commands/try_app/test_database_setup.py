@@ -14,6 +14,7 @@ from happysim.front.commands.try_app import time_budget
 from happysim.front.commands.try_app.planner import Plan
 from happysim.front.commands.try_app.trials import trials_of
 from happysim.programs.http_clients import Answer, Request
+from properties.support.sizes import sized
 from tests.support.postgres import needs_postgres
 
 pytest.importorskip("starlette")
@@ -69,7 +70,7 @@ def replay_in(out: str) -> list[str]:
     return shlex.split(line)[2:]
 
 
-@pytest.mark.parametrize("setup", ["schema.sql", "migrations", "shop:migrate"])
+@pytest.mark.parametrize("setup", ["schema.sql", "migrations", "shop:migrate"][:: sized(2, 1)])
 def test_a_setup_fills_a_copy_of_the_sqlite_file(project, setup) -> None:
     project.write("shop.py", HEAD + SQLITE)
     project.write("schema.sql", SCHEMA)

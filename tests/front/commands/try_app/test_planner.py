@@ -12,6 +12,7 @@ from happysim.front.commands.try_app import time_budget
 from happysim.front.commands.try_app.example_values import ExampleValues, Style
 from happysim.front.commands.try_app.volatile_fields import VolatileFields
 from happysim.programs.http_clients import Request
+from properties.support.sizes import sized
 
 pytest.importorskip("fastapi")
 
@@ -250,7 +251,7 @@ def test_a_random_run_finds_an_answer_that_a_crash_takes_back(tried, monkeypatch
     assert "the request was acknowledged, but its effect was lost" in text
 
 
-@pytest.mark.parametrize("token", ["uuid.uuid4()", "secrets.token_urlsafe()"])
+@pytest.mark.parametrize("token", ["uuid.uuid4()", "secrets.token_urlsafe()"][:: sized(2, 1)])
 def test_two_tokens_instead_of_one_are_a_failure(tried, token) -> None:
     code, text = tried(SESSION.format(token))
     assert code == 1, text

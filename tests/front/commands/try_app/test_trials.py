@@ -10,6 +10,7 @@ from happysim.front.cli import main
 from happysim.front.commands.try_app import time_budget
 from happysim.front.commands.try_app.example_values import Style
 from happysim.front.commands.try_app.routes import routes_of
+from properties.support.sizes import sized
 
 fastapi, pydantic = map(pytest.importorskip, ("fastapi", "pydantic"))
 
@@ -72,8 +73,10 @@ def tried(tmp_path, monkeypatch, capsys, request):
         ("os.system('true')", [], 2, ["tried_app.py, line 11", "os.system"]),
         ("pass", ["--request", "add"], 2, ["'add' is not a request"]),
         ("pass", ["--seconds", "1e-9"], 3, ["the time ran out"]),
+    ][:: sized(2, 1)],
+    ids=["right", "race", "cancel", "error", "unsynced", "synced", "rejected", "usage", "time"][
+        :: sized(2, 1)
     ],
-    ids=["right", "race", "cancel", "error", "unsynced", "synced", "rejected", "usage", "time"],
 )
 def test_it_says_what_went_wrong(tried, body, options, code, said) -> None:
     found, text = tried(body, "tried_app:app", *options)

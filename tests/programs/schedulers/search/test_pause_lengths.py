@@ -7,6 +7,7 @@ import time
 import pytest
 
 from happysim import Faults, World, always, check, explore, program, quiescent
+from properties.support.sizes import sized
 
 
 def overtakes(naps):
@@ -29,7 +30,7 @@ def overtakes(naps):
         ((0.1, 4000), Faults(pauses=1), False),
         ((0.1, 4000), Faults(pauses=1, pause_max=5000), True),
         ((0.1, 2), Faults(pauses=1, pause_max=1), False),
-    ],
+    ][:: sized(2, 1)],
 )
 def test_a_pause_outlasts_later_timers_up_to_its_limit(naps, faults, is_found):
     def scenario():

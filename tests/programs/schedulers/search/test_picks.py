@@ -21,6 +21,7 @@ from happysim import (
 from happysim.front.time_slicing import explore_for
 from happysim.spec.property import no_handler_raises
 from happysim.spec.scenario import scenario_of
+from properties.support.sizes import sized
 
 
 class Bystander(Node):
@@ -51,7 +52,10 @@ async def fails_for_some_seeds():
 
 @pytest.mark.parametrize("others", [(), (Bystander("n"),)])
 @pytest.mark.parametrize(
-    "main", [fails_in_a_tenth, fails_for_some_floats, fails_in_its_fifth_draw, fails_for_some_seeds]
+    "main",
+    [fails_in_a_tenth, fails_for_some_floats, fails_in_its_fifth_draw, fails_for_some_seeds][
+        :: sized(3, 1)
+    ],
 )
 def test_a_sampled_value_is_found_and_replays(main, others):
     verdict = check(never_raises(main, *others))

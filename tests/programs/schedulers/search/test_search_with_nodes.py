@@ -115,7 +115,9 @@ async def as_a_program(value):
     return await call("cell", Read())
 
 
-@pytest.mark.parametrize("network", [unordered(), ordered(), duplicating()], ids=lambda n: n.kind)
+@pytest.mark.parametrize(
+    "network", [unordered(), ordered(), duplicating()][:: sized(2, 1)], ids=lambda n: n.kind
+)
 def test_programs_are_answered_as_scripts_are(network) -> None:
     def outcomes(make, function, answers, **options):
         clients = make("a", function, 1, **options), make("b", function, 2, **options)

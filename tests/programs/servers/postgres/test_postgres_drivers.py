@@ -249,7 +249,9 @@ async def asyncpg_protocol():
     return "".join(parts).replace("\n", ""), fetched, fetched, large == [LARGE, LARGE]
 
 
-@pytest.mark.parametrize("worker", [psycopg_protocol, psycopg2_protocol, asyncpg_protocol])
+@pytest.mark.parametrize(
+    "worker", [psycopg_protocol, psycopg2_protocol, asyncpg_protocol][:: sized(2, 1)]
+)
 def test_copy_cursors_prepared_statements_and_large_messages_work(worker):
     assert outcomes(worker, allows_history=True) == {(("abcd", "abcd", "abcd", True),)}
 
@@ -284,7 +286,9 @@ async def asyncpg_listens():
     return None if heard.empty() else heard.get_nowait()
 
 
-@pytest.mark.parametrize("listen", [psycopg_listens, psycopg2_listens, asyncpg_listens])
+@pytest.mark.parametrize(
+    "listen", [psycopg_listens, psycopg2_listens, asyncpg_listens][:: sized(2, 1)]
+)
 def test_a_notification_reaches_a_listener_unless_it_comes_first(listen):
     assert {each[0] for each in outcomes(listen, notify, allows_history=True)} == {"new", None}
 
@@ -305,7 +309,7 @@ async def psycopg_gives_up():
         return (await (await db.execute("select 1")).fetchone())[0]
 
 
-@pytest.mark.parametrize("worker", [asyncpg_gives_up, psycopg_gives_up])
+@pytest.mark.parametrize("worker", [asyncpg_gives_up, psycopg_gives_up][:: sized(2, 1)])
 def test_a_cancel_request_interrupts_the_statement(worker):
     async def timed():
         began = time.monotonic()
@@ -367,7 +371,7 @@ def log_once():
         db.execute("insert into log default values")
 
 
-@pytest.mark.parametrize("driver", ["psycopg", "psycopg2"])
+@pytest.mark.parametrize("driver", ["psycopg", "psycopg2"][:: sized(2, 1)])
 def test_rows_that_were_not_fetched_yet_keep_states_apart(driver):
     found = outcomes((holds_unread_rows, sys.modules[driver].connect), log_once)
     assert found == {(0, None), (1, None)}

@@ -67,8 +67,10 @@ def has_write_skew(level):
 @pytest.mark.parametrize("level", sized(LEVELS[1:], LEVELS))
 @pytest.mark.parametrize(
     ("has_anomaly", "allowed_at"),
-    [(has_lost_update, LEVELS[:2]), (has_read_skew, LEVELS[:2]), (has_write_skew, LEVELS[:3])],
-    ids=["lost update", "read skew", "write skew"],
+    [(has_lost_update, LEVELS[:2]), (has_read_skew, LEVELS[:2]), (has_write_skew, LEVELS[:3])][
+        :: sized(2, 1)
+    ],
+    ids=["lost update", "read skew", "write skew"][:: sized(2, 1)],
 )
 def test_an_anomaly_is_found_at_exactly_the_levels_that_allow_it(has_anomaly, allowed_at, level):
     assert has_anomaly(level) == (level in allowed_at)

@@ -13,6 +13,7 @@ from happysim import Faults, Unknown, World, always, check, postgres_server, pro
 from happysim.errors import HappysimError, ScenarioError
 from happysim.programs.errors import ProgramError
 from happysim.programs.servers.postgres import engine
+from properties.support.sizes import sized
 from tests.support.postgres import URL, WALLETS, explored, needs_postgres, outcomes, world_of
 
 psycopg = pytest.importorskip("psycopg")
@@ -68,8 +69,8 @@ def test_row_locks_are_granted_in_the_order_of_postgresqls_queue():
 
 @pytest.mark.parametrize(
     ("delay", "expected"),
-    [(1.5, (("40P01", 2), (None, 2))), (5, ((None, 6), ("40P01", 6)))],
-    ids=["the first waiter's timer finds it", "only the second one's does"],
+    [(1.5, (("40P01", 2), (None, 2))), (5, ((None, 6), ("40P01", 6)))][:: sized(2, 1)],
+    ids=["the first waiter's timer finds it", "only the second one's does"][:: sized(2, 1)],
 )
 def test_a_deadlock_is_detected_one_second_after_a_wait_begins(delay, expected):
     ann = timed, "begin", LOCK.format(1), 1, LOCK.format(2)
@@ -89,7 +90,7 @@ def test_a_deadlock_is_detected_one_second_after_a_wait_begins(delay, expected):
         (("set lock_timeout = '1min'", LOCK.format(1)), (None, 10)),
         (("set statement_timeout = 500", "select pg_sleep(2)"), ("57014", 1.5)),
         (("select pg_sleep(0.25), pg_sleep_for('1 min')",), ("", 61.25)),
-    ],
+    ][:: sized(2, 1)],
 )
 def test_timeouts_and_sleeps_follow_virtual_time(statements, expected):
     found = outcomes((run, "begin", LOCK.format(1), 10, "commit"), (timed, 1, *statements))
@@ -294,7 +295,7 @@ HIDDEN = {
 }
 
 
-@pytest.mark.parametrize("kind", HIDDEN)
+@pytest.mark.parametrize("kind", [*HIDDEN][:: sized(2, 1)])
 def test_state_that_no_reply_has_shown_keeps_states_apart(kind):
     keeps, shows = HIDDEN[kind]
     found = outcomes((run, keeps, 1, "select 1", shows), (run, logs("bob")))

@@ -7,6 +7,7 @@ import time
 import pytest
 
 from happysim import program, redis_server, run_programs
+from properties.support.sizes import sized
 from tests.support.approximations import searched
 from tests.support.redis import connect, needs_redis
 
@@ -52,7 +53,7 @@ def test_a_property_sees_sorted_replies_whatever_the_run_has_seen():
 SCANS = {"SCAN": (), "SSCAN": ("set",), "HSCAN": ("hash",), "ZSCAN": ("zset",)}
 
 
-@pytest.mark.parametrize("name", SCANS)
+@pytest.mark.parametrize("name", [*SCANS][:: sized(2, 1)])
 def test_a_scan_may_need_a_second_page_and_returns_each_member(name):
     def pages():
         scan, cursor, found = getattr(connect(), name.lower()), None, []
@@ -94,7 +95,7 @@ def test_each_connection_has_an_id_of_its_own_even_after_another_has_closed():
     assert outcomes(ids) == ([(True, 3)], {"made-up client IDs"})
 
 
-@pytest.mark.parametrize("protocol", [2, 3])
+@pytest.mark.parametrize("protocol", [2, 3][:: sized(2, 1)])
 def test_the_clients_of_all_programs_are_listed_and_counted(protocol):
     def idles():
         store = connect()

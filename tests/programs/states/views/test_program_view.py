@@ -9,6 +9,7 @@ from collections.abc import Callable, Hashable, Iterable, Sized
 import pytest
 
 from happysim import World, always, check, program
+from properties.support.sizes import sized
 
 
 @dataclasses.dataclass
@@ -60,7 +61,7 @@ EXPRESSIONS = {
 }
 
 
-@pytest.mark.parametrize("name", EXPRESSIONS)
+@pytest.mark.parametrize("name", [*EXPRESSIONS][:: sized(2, 1)])
 def test_an_expression_gives_the_same_on_a_proxy_as_on_the_object(name):
     expression = EXPRESSIONS[name]
     wanted = expression(Bank())
