@@ -63,7 +63,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     if "run" not in options:
         top.print_help(sys.stderr)
         return BAD_INPUT
-    document = getattr(options, "document", Document(""))
+    document = options.document = Document(getattr(options, "documented", ""))
     is_json = getattr(options, "json", False)
     if not (is_json or getattr(options, "exports", False)):
         return _run(options, document)

@@ -34,13 +34,13 @@ Fields = dict[str, Any]
 
 
 def add_json(command: argparse.ArgumentParser) -> None:
-    """Add `--json` to `command`, whose options then always have a `document`."""
+    """Add `--json` to `command`, and note its name for the `document` of its options."""
     command.add_argument(
         "--json",
         action="store_true",
         help="write the results to stdout as one JSON document; all other output goes to stderr",
     )
-    command.set_defaults(document=Document(command.prog.partition(" ")[2]))
+    command.set_defaults(documented=command.prog.partition(" ")[2])
 
 
 @dataclass
