@@ -35,12 +35,15 @@ from happysim.programs.servers.machine import missing
 from happysim.programs.servers.postgres.engine import Postgres
 from happysim.programs.servers.redis.engine import Redis
 from happysim.programs.servers.virtual_clock import unsupported
+from properties.support.sizes import sized
 from tests.support.commands import Command, commands
 
 ROOT = Path(__file__).resolve().parents[1]
 PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md"))]
 TUTORIAL = ROOT / "docs" / "tutorial.md"
 LINES_MAX = 300
+# The examples of these pages take seconds, and tests/programs and tests/front cover their features.
+COSTLY = ("postgres.md", "try.md")
 SERVERS = {"servers.md": Redis, "postgres.md": Postgres}
 
 # Turns off progress output, because it depends on the speed of the machine.
@@ -244,7 +247,7 @@ def namespace(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[dict[
 
 @pytest.mark.parametrize(
     "page",
-    [page for page in PAGES if page != TUTORIAL],
+    [page for page in PAGES if page != TUTORIAL and page.name not in sized(COSTLY, ())],
     ids=lambda page: page.relative_to(ROOT).as_posix(),
 )
 def test_the_examples_of_a_page_run(

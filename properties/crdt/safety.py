@@ -24,6 +24,7 @@ from happysim.suites import Suite
 from happysim.suites.clients import send_requests
 from happysim.suites.protocols.crdt_store import invariants as crdt_invariants
 from happysim.suites.protocols.crdt_store.suite import GOSSIP
+from properties.support.sizes import sized
 from properties.support.worlds import NETWORKS, no_copy_in_flight
 
 ONE = Increment("n")
@@ -82,7 +83,7 @@ def values(kind: type[CRDTStore] = CRDTStore) -> World:
     return store_world(requests, kind=kind, network="duplicating")
 
 
-@bounded(within=no_copy_in_flight)
+@bounded(within=no_copy_in_flight, max_depth=sized(16, None))
 def three_increments(kind: type[CRDTStore] = CRDTStore) -> World:
     return store_world({"a": (ONE, ONE), "b": (ONE,)}, kind=kind)
 

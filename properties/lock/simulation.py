@@ -64,7 +64,7 @@ def work(name: str, rounds: int, timeout: float) -> Iterator[Any]:
 @bounded(
     by=swarm(
         seed=1,
-        runs=sized(35, 100),
+        runs=sized(12, 100),
         until=FAULT_SECONDS,
         calm=30.0,
         arguments={"workers": (1, 2, 3, 4), "timeout": (0.1, 0.5, 2.0)},

@@ -39,6 +39,7 @@ from happysim.suites.clients import send_requests
 from happysim.suites.protocols.gossip_stores import in_flight_at_most
 from happysim.suites.protocols.multi_leader import invariants as multi_leader_invariants
 from happysim.suites.protocols.multi_leader.suite import REPLICATION
+from properties.support.sizes import sized
 from properties.support.worlds import NETWORKS, ask
 
 # Keyed by the names that traces use.
@@ -189,7 +190,7 @@ def two_keys(kind: type[MultiLeaderNode] = MultiLeaderNode) -> World:
     return leaders_and_clients(requests, kind=kind, network="unordered", faults=Faults(drops=1))
 
 
-@bounded(within=one_per_link)
+@bounded(within=one_per_link, max_depth=sized(12, None))
 def a_leader_restarts(
     kind: type[MultiLeaderNode] = MultiLeaderNode, resolver: str = "siblings"
 ) -> World:

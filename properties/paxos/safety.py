@@ -79,7 +79,7 @@ def acceptor_crashes(kind: type[PaxosNode] = PaxosNode) -> World:
     return duel(kind, faults=Faults(crashes=1, crashable=("n3",), unsynced_loss=True))
 
 
-@bounded(by=bfs(), within=max_round(1, n1=2))
+@bounded(by=bfs(), within=max_round(1, n1=2), max_depth=sized(12, None))
 def proposer_crashes(kind: type[PaxosNode] = PaxosNode) -> World:
     """n1 may crash and lose unsynced writes. After a restart it proposes again."""
     faults = Faults(crashes=1, crashable=("n1",), unsynced_loss=True)

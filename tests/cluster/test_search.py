@@ -62,7 +62,7 @@ def two_commit(world):
     return sum(each.state == "committed" for each in world.nodes()) == 3
 
 
-@pytest.mark.parametrize("max_worlds", [None, 100])
+@pytest.mark.parametrize("max_worlds", [None, 100][:: sized(2, 1)])
 @pytest.mark.parametrize(
     "within",
     [None, lambda world: len(world.in_flight) != 5, lambda world: len(world.choices()) != 2][

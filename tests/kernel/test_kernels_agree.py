@@ -311,7 +311,7 @@ def test_the_built_kernel_is_of_this_version() -> None:
     assert kernel_named("native").CONTRACT == contract.VERSION
 
 
-@settings(max_examples=sized(10, 20), suppress_health_check=list(HealthCheck))
+@settings(max_examples=sized(5, 20), suppress_health_check=list(HealthCheck))
 @given(cases(), st.booleans(), st.none() | st.integers(1, 9))
 def test_both_kernels_leave_out_the_same_dead_messages(
     case: Case, depth_first: bool, max_depth: int | None

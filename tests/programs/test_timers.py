@@ -13,6 +13,7 @@ import pytest
 
 from happysim import program, run_programs
 from happysim.programs.errors import ProgramError
+from properties.support.sizes import sized
 from tests.support.programs import assert_holds, outcomes_of, verdict_on
 
 
@@ -104,7 +105,7 @@ async def collected_tasks():
     [
         *(due_timer, one_deadline, nested_timeouts, elapsed, tiny_rests, polls_for_a_timer),
         *(patched_clock, exception_handler, collected_tasks),
-    ],
+    ][:: sized(2, 1)],
 )
 def test_the_only_outcome_is_that_of_stock_asyncio(function) -> None:
     assert outcomes_of(function) == {asyncio.run(function(), debug=False)}

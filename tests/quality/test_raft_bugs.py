@@ -127,7 +127,7 @@ def test_every_bug_has_a_length() -> None:
     assert listed(*MODULES) == list(STEPS), ADD_LENGTH
 
 
-@pytest.mark.parametrize("bug", [*STEPS][:: sized(5, 1)], ids=name_of)
+@pytest.mark.parametrize("bug", [*STEPS][:: sized(7, 1)], ids=name_of)
 def test_the_bug_is_caught_and_shrinks(bug: Property, monkeypatch: pytest.MonkeyPatch) -> None:
     schedule = [*begun_with(bug, monkeypatch), *counterexample(bug)]
     found = [choice for choice in steps(schedule) if is_between_servers(choice)]

@@ -150,7 +150,7 @@ def found(report: Report) -> Any:
         ("rules.py", "90", "5", "b_keeps_the_rules gives other results"),
         ("counting_up.py", "].at >= ", "].at > ", "c_grows gives other results"),
         ("counting_up.py", '["c"].at < 15', '["c"].at < 5', "within gives other results"),
-    ][:: sized(2, 1)],
+    ][:: sized(3, 1)],
     ids=[
         "a handler",
         "a guard",
@@ -163,7 +163,7 @@ def found(report: Report) -> Any:
         "a module that a property uses",
         "a property of steps",
         "the bound",
-    ][:: sized(2, 1)],
+    ][:: sized(3, 1)],
 )
 def test_a_change_that_affects_earlier_results_is_rejected(
     project: Project, name: str, old: str, new: str, said: str

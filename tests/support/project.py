@@ -5,8 +5,10 @@ from __future__ import annotations
 import importlib
 import os
 import sys
+from argparse import ArgumentParser
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import cache
 from pathlib import Path
 from types import ModuleType
 from typing import NamedTuple
@@ -14,8 +16,9 @@ from typing import NamedTuple
 import pytest
 
 from happysim import Holds, check
-from happysim.front.cli import main
+from happysim.front import cli
 from happysim.front.discovery.property_files import import_file
+from happysim.spec.policy import POLICIES
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import save
 
@@ -138,6 +141,12 @@ def _is_below(folder: str, module: ModuleType) -> bool:
     return any(f"{home}{os.sep}".startswith(folder) for home in known.get("__path__", ()))
 
 
+@cache
+def _parser(*_policies: str) -> ArgumentParser:
+    """Return one parser for each set of policies. Building it costs more than most commands."""
+    return cli.parser()
+
+
 class Said(NamedTuple):
     """A command's exit code and output."""
 
@@ -178,8 +187,10 @@ class Project:
         """Run a command with fresh imports, as a new process would."""
         self.capsys.readouterr()
         try:
-            with fresh_imports(self.root):
-                code = main(arguments)
+            with fresh_imports(self.root), pytest.MonkeyPatch.context() as patch:
+                shared = _parser(*POLICIES)
+                patch.setattr(cli, "parser", lambda: shared)
+                code = cli.main(arguments)
         except SystemExit as stop:  # argparse
             code = int(str(stop.code))
         return Said(code, *self.capsys.readouterr())

@@ -92,7 +92,7 @@ def home_of(prop: Property) -> str:
     while prop.case_of is not None:
         prop = prop.case_of
     classes = [value for _, value in prop.scenario.arguments if isinstance(value, type)]
-    originals = []
+    originals: list[tuple[tuple[bool, int], str]] = []
     for module_name, name, value in _loaded_properties(prop, classes):
         if value is prop:
             return f"{module_name}:{name}"

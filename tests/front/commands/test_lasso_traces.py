@@ -88,7 +88,7 @@ def test_the_page_and_the_plot_show_the_cycle(project: Project) -> None:
             1,
             "diverged",
         ),
-    ],
+    ][:: sized(2, 1)],
 )
 def test_a_replay_follows_the_code(
     project: Project, change: tuple[str, str], code: int, said: str

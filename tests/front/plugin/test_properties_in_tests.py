@@ -78,7 +78,7 @@ COLLECTED = {
 
 
 @pytest.mark.parametrize(
-    ("rest", "wanted"), [*COLLECTED.values()][:: sized(2, 1)], ids=[*COLLECTED][:: sized(2, 1)]
+    ("rest", "wanted"), [*COLLECTED.values()][:: sized(3, 1)], ids=[*COLLECTED][:: sized(3, 1)]
 )
 def test_what_is_collected(project, run, rest, wanted):
     project.count("test_p.py", f"{HEAD}{BROKEN}\n{rest}\n")
@@ -106,7 +106,7 @@ USES = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize("rest", [*USES.values()][:: sized(3, 1)], ids=[*USES][:: sized(3, 1)])
+@pytest.mark.parametrize("rest", [*USES.values()][:: sized(5, 1)], ids=[*USES][:: sized(5, 1)])
 def test_a_property_that_the_module_uses_is_left_to_it_and_named(project, run, rest):
     project.count("test_p.py", f"{HEAD}{BROKEN}\n{rest}\n")
     result = run("-v")

@@ -223,7 +223,9 @@ def test_a_timed_error_is_a_counterexample_without_needless_faults(
 
 
 @pytest.mark.parametrize("by", ["bfs", "simulated"])
-@pytest.mark.parametrize("wrong", ["7", "call('nobody', Add())", "post('nobody', Add())"])
+@pytest.mark.parametrize(
+    "wrong", ["7", "call('nobody', Add())", "post('nobody', Add())"][:: sized(2, 1)]
+)
 def test_a_client_script_error_is_a_counterexample(project: Project, wrong: str, by: str) -> None:
     script = f"def user():\n    yield sleep(0.5)\n    yield {wrong}\n"
     project.write("p.py", IN_TIME.format(handler="pass") + script + TRUE)

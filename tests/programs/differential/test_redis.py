@@ -108,7 +108,7 @@ def test_exact_commands_reply_as_on_a_plain_server(plain, protocol):
 
 
 @pytest.mark.parametrize(
-    "script", [*UNORDERED][:: sized(3, 1)], ids=lambda script: lines_of(script)[-1]
+    "script", [*UNORDERED][:: sized(6, 1)], ids=lambda script: lines_of(script)[-1]
 )
 def test_the_search_finds_the_reply_of_a_plain_server(plain, script):
     ann = program("ann", last_reply, ("db", 6379), f"{FILL}; {script}")

@@ -158,7 +158,7 @@ async def overlapping():
     return most
 
 
-@pytest.mark.parametrize(("overlaps", "most"), [(0, 1), (1, 2), (unlimited, 3)])
+@pytest.mark.parametrize(("overlaps", "most"), [(0, 1), (1, 2), (unlimited, 3)][:: sized(2, 1)])
 def test_overlaps_limits_the_overlapping_arrivals(overlaps, most) -> None:
     assert max(results_of(overlapping, overlaps=overlaps)) == most
 

@@ -94,7 +94,7 @@ CASES = {
 
 
 @needs_native
-@pytest.mark.parametrize("case", [*CASES][:: sized(4, 1)])
+@pytest.mark.parametrize("case", [*CASES][:: sized(6, 1)])
 @one_kernel
 def test_both_kernels_make_the_same_runs(monkeypatch, case):
     def runs():

@@ -32,7 +32,7 @@ def is_linearizable(history: History, object: Any) -> bool:
     return linearize(history, object).outcome is Outcome.LINEARIZABLE
 
 
-@pytest.mark.parametrize(("object", "operations"), OBJECTS)
+@pytest.mark.parametrize(("object", "operations"), [*OBJECTS][:: sized(2, 1)])
 @settings(max_examples=sized(20, 60))
 @given(data=st.data())
 def test_every_prefix_gets_the_same_verdict_as_from_the_checker(object, operations, data) -> None:

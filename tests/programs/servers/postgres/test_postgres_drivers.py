@@ -178,7 +178,8 @@ def test_without_a_server_in_the_world_libpq_is_rejected(decoy, deposit):
 
 
 @pytest.mark.parametrize(
-    ("package", "deposit"), [(psycopg, by_psycopg), (psycopg2, by_psycopg2), (asyncpg, by_asyncpg)]
+    ("package", "deposit"),
+    [(psycopg, by_psycopg), (psycopg2, by_psycopg2), (asyncpg, by_asyncpg)][:: sized(2, 1)],
 )
 def test_an_unknown_version_is_rejected(decoy, monkeypatch, package, deposit):
     outcomes((deposit, URL, ""))

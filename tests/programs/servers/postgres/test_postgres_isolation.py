@@ -68,9 +68,9 @@ def has_write_skew(level):
 @pytest.mark.parametrize(
     ("has_anomaly", "allowed_at"),
     [(has_lost_update, LEVELS[:2]), (has_read_skew, LEVELS[:2]), (has_write_skew, LEVELS[:3])][
-        :: sized(2, 1)
+        :: sized(3, 1)
     ],
-    ids=["lost update", "read skew", "write skew"][:: sized(2, 1)],
+    ids=["lost update", "read skew", "write skew"][:: sized(3, 1)],
 )
 def test_an_anomaly_is_found_at_exactly_the_levels_that_allow_it(has_anomaly, allowed_at, level):
     assert has_anomaly(level) == (level in allowed_at)
