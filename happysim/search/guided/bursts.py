@@ -46,9 +46,8 @@ _MESSAGE_FAULT, _DROP_IN_THE_WAY = 0.08, 0.3
 # The probabilities that an old message is drawn from all in flight, even those already delivered or
 # ignored: on other networks, and on a duplicating one.
 _ANY_MESSAGE, _ANY_DUPLICATE = 0.1, 0.4
-# In a search for dead states, the probabilities that no message stays in flight when a timer fires
-# that need not wait for them; that some of the delayed ones are then lost; and that one of them is.
-_SETTLE, _LOSE_LATE, _LOSE_ONE = 0.5, 0.6, 0.7
+# The probabilities, before a patient timer, that some delayed messages are lost, and that one is.
+_LOSE_LATE, _LOSE_ONE = 0.6, 0.7
 
 
 class GuidedRuns:
@@ -102,7 +101,7 @@ class GuidedRuns:
             snapshot = borrowed[1]
         stepper.at, self._waiting, self._actor = snapshot.at, snapshot.waiting[:], snapshot.actor
         self._group = [False] * self._setup.slots
-        self._uses_up = self._setup.seeks_stalls or (
+        self._uses_up = self._setup.has_patience or (
             self._setup.uses_up and self._with_probability(_USE_UP)
         )
         bursts = _BURSTS
@@ -259,9 +258,7 @@ class GuidedRuns:
     def _own_event(self, events: list[tuple[int, int]]) -> None:
         stepper = self._stepper
         slot, event = self._pick(events)
-        if self._setup.seeks_stalls and (
-            stepper.model.is_patient(slot, event) or self._with_probability(_SETTLE)
-        ):
+        if self._setup.has_patience and stepper.model.is_patient(slot, event):
             if not self._settle() or not (events := self._events()):
                 return
             if (slot, event) not in events:

@@ -35,7 +35,7 @@ class Setup(NamedTuple):
     """The constants of a scenario that guided runs need.
 
     `slots` is the number of processes, and `nodes` has the indexes of those that are not scripts.
-    If `seeks_stalls`, a message that is never delivered must be dropped at the cost of the budget.
+    If `has_patience`, some timers may fire only if no message can be delivered.
     """
 
     slots: int
@@ -51,7 +51,7 @@ class Setup(NamedTuple):
     checks_steps: bool
     checks_ends: bool
     has_monitor: bool
-    seeks_stalls: bool
+    has_patience: bool
 
 
 class Local(NamedTuple):
@@ -99,7 +99,7 @@ class Model:
 
     `found` has the initial state and the schedule of each violated or reached property. With
     `fills_rows`, every step of a local state other than a delivery is computed even if no run takes
-    it, because coverage needs them. `patience` is given if the runs are for a liveness property.
+    it, because coverage needs them. `patience` is given if the property has `patient` rules.
     """
 
     def __init__(
@@ -137,7 +137,7 @@ class Model:
             checks_steps=property_checker.judges_steps,
             checks_ends=property_checker.judges_quiescence,
             has_monitor=checker.monitor is not None,
-            seeks_stalls=patience is not None,
+            has_patience=patience is not None,
         )
         self.pay, self.blocked, self.record = tables.pay, tables.blocked, tables.record
 

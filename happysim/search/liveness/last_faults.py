@@ -6,17 +6,20 @@ stays down although the others have come to depend on it.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
+
 from happysim.content.prng import Random
 from happysim.model.choice import Choice, Kind
 from happysim.search.liveness.prefix import Prefix
+from happysim.spec.liveness.continuation import Start
 
-# The probabilities that a probe crashes a node, splits the network, cuts links and loses messages,
-# and that it does so once more.
-_CRASH, _PARTITION, _CUT, _DROP, _AGAIN = 0.5, 0.3, 0.8, 0.7, 0.6
+# The probabilities that a probe crashes a node, splits the network and cuts links, and that a fault
+# is followed by another of its kind.
+_CRASH, _PARTITION, _CUT, _AGAIN = 0.5, 0.3, 0.8, 0.6
 
 
 def with_last_faults(prefix: Prefix, random: Random) -> Prefix:
-    """Return `prefix` with random faults added, as far as its budgets allow."""
+    """Return `prefix` with random crashes, partitions and cuts, as far as its budgets allow."""
     faults = prefix.space.tables.faults
     if faults.crashes and random.unit() < _CRASH:
         names = [*prefix.state.world.node_classes]
@@ -25,8 +28,52 @@ def with_last_faults(prefix: Prefix, random: Random) -> Prefix:
         prefix = _some(prefix, _of_network(prefix, Kind.PARTITION), random)
     if faults.cuts and random.unit() < _CUT:
         prefix = _cut(prefix, random)
-    if faults.drops and random.unit() < _DROP:
-        prefix = _some(prefix, _drops(prefix), random)
+    return prefix
+
+
+def with_losses(prefix: Prefix, random: Random) -> Prefix:
+    """Return `prefix` with the loss of some random messages, as far as its budget allows."""
+    return _some(prefix, [*drops_of(prefix).values()], random)
+
+
+def with_needed_losses(
+    prefix: Prefix, is_dead: Callable[[Start], bool], random: Random
+) -> Prefix | None:
+    """If `prefix` is dead once all its messages are lost, add the losses that it needs for that.
+
+    Return None if it is not, or if the budget does not cover them. Few of the messages in flight
+    matter as a rule, and a random draw would seldom pick those.
+    """
+    start, drops = prefix.start_after_fault, drops_of(prefix)
+    if not is_dead(start._replace(lost=frozenset(drops))):
+        return None
+    lost, order, left = set(drops), [*drops], prefix.state.world.faults_left["drops"]
+    random.shuffle(order)
+    for message in order:
+        if is_dead(start._replace(lost=frozenset(lost - {message}))):
+            lost.remove(message)
+        elif (left := left - 1) < 0:
+            return None
+    at = prefix
+    for message, copies in _in_flight(prefix):
+        drop = drops.get(message)
+        for _ in range(copies * (message in lost)):
+            assert drop is not None
+            if (after := _first_on_link(at, drop).then(drop)) is None:
+                return None
+            at = after
+    return at
+
+
+def _first_on_link(prefix: Prefix, drop: Choice) -> Prefix:
+    """Deliver the messages that precede that of `drop` on an ordered link."""
+    if prefix.space.tables.network.kind != "ordered":
+        return prefix
+    for source, text in [*prefix.state.world.arriving(drop.node)]:
+        if (source, text) == (drop.source, drop.what):
+            break
+        if source == drop.source:
+            prefix = prefix.then(Choice(Kind.DELIVER, drop.node, source, text)) or prefix
     return prefix
 
 
@@ -61,15 +108,23 @@ def _cut(prefix: Prefix, random: Random) -> Prefix:
     return prefix
 
 
-def _drops(prefix: Prefix) -> list[Choice]:
-    """Return the losses of the messages that would otherwise arrive, now or after a repair."""
-    ended, world = prefix.repaired() or prefix, prefix.state.world
-    tables, found = world.tables, list[Choice]()
-    for slot, name in enumerate(tables.names):
-        if tables.receives(slot, ended.state.world.state_number(slot)):
-            found += (
-                Choice(Kind.DROP, name, source, text)
-                for source, text in world.arriving(name)
-                if not tables.blocked(ended.state.world.ledger, tables.slot_of[source], slot)
-            )
-    return found
+def drops_of(prefix: Prefix) -> dict[int, Choice]:
+    """Map each message that can arrive, and may be lost, to the step that drops it."""
+    world, tables = prefix.state.world, prefix.space.tables
+    found = {}
+    for message, _ in _in_flight(prefix) if world.faults_left["drops"] else ():
+        source, target, _, _, text, _ = tables.envelopes.values[message]
+        ends = tables.names[source], tables.names[target]
+        is_up = tables.receives(target, world.state_number(target))
+        if is_up and not tables.blocked(world.ledger, source, target):
+            found[message] = Choice(Kind.DROP, ends[1], ends[0], text)
+    return {
+        at: each for at, each in found.items() if tables.faults.may_drop(each.source, each.node)
+    }
+
+
+def _in_flight(prefix: Prefix) -> Iterator[tuple[int, int]]:
+    """Yield the number of each message in flight, and its number of copies."""
+    world = prefix.state.world
+    for slot in range(len(world.cells)):
+        yield from world.tables.network.waiting(world.read(("inbox", slot)))

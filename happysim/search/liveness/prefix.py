@@ -64,7 +64,17 @@ class Prefix:
     def start(self) -> Start:
         """The last state, for continuations."""
         fresh = self.state.fresh if self.space.tracks_fresh else None
-        return Start(self.state.world, partial(_Observer, self), self.delays, fresh)
+        return Start(
+            self.state.world, partial(_Observer, self, self.is_waiting), self.delays, fresh
+        )
+
+    @property
+    def start_after_fault(self) -> Start:
+        """The last state, for continuations, as if the last step had lost a message."""
+        is_waiting = _is_waiting(
+            self.space, self.state, self.is_waiting or self.space.asks_at_start
+        )
+        return self.start._replace(observer=partial(_Observer, self, is_waiting))
 
     @property
     def identity(self) -> Hashable:
@@ -175,10 +185,10 @@ def _is_waiting(space: ProductSpace, state: State, is_asked: bool) -> bool:
 class _Observer:
     """Follows a continuation of `prefix` for its property; see `Observer`."""
 
-    def __init__(self, prefix: Prefix) -> None:
+    def __init__(self, prefix: Prefix, is_waiting: bool) -> None:
         self._space, self._state = prefix.space, prefix.state
         self._oldest: MemoizedProperty | None = prefix.space.oldest_wait
-        self.wait = self._wait_in(prefix.state.world) if prefix.is_waiting else None
+        self.wait = self._wait_in(prefix.state.world) if is_waiting else None
         self.memory: Hashable = prefix.state.memory and prefix.state.memory.content
 
     @property
@@ -198,6 +208,11 @@ class _Observer:
         is_waiting = _is_waiting(space, self._state, self.wait is not None)
         self.wait = self._wait_in(world) if is_waiting else None
         return None
+
+    def moved_to(self, world: World) -> _Observer:
+        space = ProductSpace(self._space.prop, world.tables, None, self._space.history)
+        prefix = Prefix(space, State(world, self._state.memory, frozenset()))
+        return _Observer(prefix, _is_waiting(space, prefix.state, is_asked=True))
 
     def _wait_in(self, world: World) -> Hashable:
         return True if self._oldest is None else self._oldest(world).wrong

@@ -8,7 +8,7 @@ from happysim.model.choice import Choice
 from happysim.search.liveness.prefix import Prefix
 from happysim.search.liveness.product_space import ProductSpace
 from happysim.search.liveness.walk import Lasso, Walk
-from happysim.spec.liveness.continuation import Continuation, Ending
+from happysim.spec.liveness.continuation import Continuation, Ending, Start
 from happysim.spec.liveness.dead_states import ROUNDS, DeadStates, Goal, Trial, repairs
 from happysim.spec.liveness.stall import Stall
 
@@ -58,6 +58,11 @@ class Stalls:
         general = Trial(is_strict=trial.is_strict)
         found = (self.confirmed(each, general) for each in map(prefix.along, steps) if each)
         return next(filter(None, found), None) or self.confirmed(prefix, Trial(trial.phase))
+
+    def fails_once(self, trial: Trial, seed: int, start: Start) -> bool:
+        """Return whether the continuation number `seed` from `start` misses the goal."""
+        patience = self.patience
+        return self.dead.has_failed(self.dead.run(start, trial, seed, patience), patience)
 
     def recovers(self, prefix: Prefix) -> bool:
         """Return whether a few continuations of `prefix` all reach the goal."""

@@ -10,13 +10,19 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Hashable, Iterator
 from dataclasses import replace
+from functools import partial
 from itertools import islice
 
 from happysim.content.prng import Random
 from happysim.model.choice import Choice
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.guided.episode import Episode, Limits, Plan
-from happysim.search.liveness.last_faults import with_last_faults
+from happysim.search.liveness.last_faults import (
+    drops_of,
+    with_last_faults,
+    with_losses,
+    with_needed_losses,
+)
 from happysim.search.liveness.prefix import Prefix
 from happysim.search.liveness.product_space import ProductSpace
 from happysim.search.liveness.stalls import Stalls, Violation
@@ -30,8 +36,10 @@ from happysim.worlds.world import World
 
 # The share of guided runs that are probed although they have archived no new state.
 _UNFRUITFUL = 0.1
-# The share of probes in which a lasting goal must hold for long.
-_STRICT = 1 / 32
+# The shares of probes that begin by losing all messages in flight, and some of them.
+_LOSE_ALL, _LOSE_SOME = 0.6, 0.15
+# The shares of probes that are not hasty, and that are strict too; see `Trial`.
+_CAREFUL, _STRICT = 1 / 8, 1 / 48
 # The work of a handler call, and of what counts as a state for `max_worlds`. That of a step is 1.
 _CALL, _STATE = 16, 10
 # The work for each state of an exhaustive search. It is small if that is likely to end, because it
@@ -143,13 +151,24 @@ class StuckSearch:
         return self._random.unit() * self._visits[key] < 1
 
     def _probe(self, prefix: Prefix) -> Lasso | Violation | None:
-        random = self._random
+        random, stalls = self._random, self._stalls
         ended = with_last_faults(prefix, random).repaired(random.choice)
-        if ended is None or (self._stalls.dead.goal == "once" and not ended.is_waiting):
+        if ended is None:
             return None
-        self.probes += 1
-        trial = Trial(random.below(PHASES), random.unit() < _STRICT)
-        return self._stalls.probe(ended, trial, self.probes)
+        care = random.unit()
+        trial = Trial(random.below(PHASES), care < _STRICT, is_hasty=care >= _CAREFUL)
+        drawn = random.unit()
+        if drawn < _LOSE_ALL and drops_of(ended):
+            self.probes += 1
+            ended = with_needed_losses(
+                ended, partial(stalls.fails_once, trial, self.probes), random
+            )
+        else:
+            ended = with_losses(ended, random) if drawn < _LOSE_ALL + _LOSE_SOME else ended
+            if stalls.dead.goal == "once" and not ended.is_waiting:
+                return None
+            self.probes += 1
+        return ended and stalls.probe(ended, trial, self.probes)
 
     def _begin_episode(self) -> None:
         prop = self.prop
@@ -157,9 +176,12 @@ class StuckSearch:
         search = CheckedSearch(scenario, [prop] if prop.sort is Sort.MONITOR else [], self.bounds)
         space = ProductSpace(prop, search.tables, self.bounds.within, search.history)
 
+        # Otherwise a message can wait for free, and the probe decides whether it is lost.
+        has_patience = any(rule.how == "patient" for rule in prop.liveness.rules)
+
         def progress(world: World) -> Hashable:
-            # Reading the budgets makes a lost message differ from one that is still in flight.
-            _ = world.faults_left
+            if has_patience:
+                _ = world.faults_left  # A lost message must differ from one that is in flight.
             if space.is_monitor:
                 return None
             when = prop.liveness.when
@@ -168,7 +190,8 @@ class StuckSearch:
         def is_patient(timer: Choice) -> bool:
             return space.labels.duty(timer).is_patient
 
-        plan = Plan(scenario, (), self.bounds, self.seed, progress, True, is_patient)
+        patience = is_patient if has_patience else None
+        plan = Plan(scenario, (), self.bounds, self.seed, progress, True, patience)
         self._episode = Episode(search, search.checker, plan, self._episodes, Limits())
         self._roots = [(k, Prefix(space, space.first(each))) for k, each in search.starts.items()]
         self._stalls, self._visits = Stalls(space), Counter[tuple[int, ...]]()

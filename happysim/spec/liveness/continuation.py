@@ -9,7 +9,7 @@ cancelled. So the longest timer sets the scale, even if it keeps doubling.
 from __future__ import annotations
 
 import enum
-from collections.abc import Callable, Hashable, Mapping
+from collections.abc import Callable, Container, Hashable, Mapping
 from functools import cache
 from heapq import heapify, heappop, heappush
 from typing import Any, NamedTuple, Protocol
@@ -72,19 +72,24 @@ class Observer(Protocol):
     def see(self, world: World, choice: Choice) -> Ending | None:
         """Note that `choice` has led to `world`. Return an ending if the run must not go on."""
 
+    def moved_to(self, world: World) -> Observer:
+        """Return an observer that goes on waiting in `world`, a state of other tables."""
+
 
 class Start(NamedTuple):
     """A state from which runs continue.
 
     `observer` returns a new observer that has seen the steps so far. `delays` has the delay of each
     pending timer, by process index and name, unless it was set before the initial state. On a
-    duplicating network, only the messages in `fresh` are still to arrive.
+    duplicating network, only the messages in `fresh` are still to arrive. Those in `lost` do not
+    arrive either, although no step has dropped them: such a run is only an experiment.
     """
 
     world: World
     observer: Callable[[], Observer]
     delays: Mapping[tuple[int, str], tuple[float, float]] = {}
     fresh: frozenset[int] | None = None
+    lost: frozenset[int] = frozenset()
 
 
 class Demand(NamedTuple):
@@ -100,22 +105,24 @@ class Demand(NamedTuple):
 class Steps:
     """The steps that the continuations over `tables` have in common.
 
-    `calls` counts the handler calls that they would need if this were the only cache.
+    `calls` counts the handler calls that they would need if this were the only cache. With
+    `fills_rows`, all timers and actions of a local state are computed together, because a
+    checkpoint can restore the tables only in that way.
     """
 
-    def __init__(self, tables: Tables, duty: Callable[[Choice], Duty]) -> None:
-        self.tables, self.calls = tables, 0
+    def __init__(self, tables: Tables, duty: Callable[[Choice], Duty], fills_rows: bool) -> None:
+        self.tables, self.duty, self._fills_rows = tables, duty, fills_rows
+        self.calls = 0
         self.empty_cells = [EmptyCells(each.number) for each in tables.cells]
         # Whether the observers need worlds with their messages, which are slower to make.
         self.needs_inboxes = False
-        self._duty = duty
         self.outcomes, self.events = cache(self._outcomes), cache(self._events)
 
     def _events(self, slot: int, state: int) -> dict[Event, Duty]:
         """Return the enabled timers, actions and requests that have to happen."""
         name = self.tables.names[slot]
         duties = {
-            each: self._duty(Choice(Kind(each.kind), name, "", str(each.what or "")))
+            each: self.duty(Choice(Kind(each.kind), name, "", str(each.what or "")))
             for each in self.tables.events(slot, state)
         }
         return {event: duty for event, duty in duties.items() if duty.is_owed}
@@ -130,6 +137,8 @@ class Steps:
             effects = tables.delivery_effects(slot, state, cause)
             effects = effects + tables.ignored_effects(slot, state, cause)
         else:
+            if self._fills_rows:
+                tables.own_effects(slot, state)
             effects = tables.event_effects(slot, state, cause)
         effects = [each for each in effects if each.cost in (0, IGNORED)]
         if not isinstance(cause, int) and cause.kind == "act":
@@ -164,6 +173,9 @@ class Continuation:
         self.relapses: list[int] = []
         # For each event that strong fairness covers: the round since which it was passed over.
         self.passed_over: dict[tuple[int, Event], int] = {}
+        # The states with no message in flight, and those from which a run is assumed to recover.
+        self.quiet_states: list[Hashable] = []
+        self.recovering: Container[Hashable] = ()
         self._seen: set[Hashable] = set()
         # Entries are (time, ticket, process index, message or event). Tickets count up.
         self._queue: list[tuple[int, int, int, Any]] = []
@@ -212,7 +224,10 @@ class Continuation:
         tables = self.tables
         for cell in cells:
             for message, copies in tables.network.waiting(cell.inbox):
-                for _ in range(copies if start.fresh is None else message in start.fresh):
+                is_due = message not in start.lost and (
+                    start.fresh is None or message in start.fresh
+                )
+                for _ in range(copies * is_due):
                     self._send(message)
         for slot, process in enumerate(tables.processes):
             initial = process.site.initial_delays or {}
@@ -287,6 +302,13 @@ class Continuation:
         if not self._queue:
             self.ending = Ending.RECOVERED if self.observer.wait is None else Ending.STOPPED
             return
+        if not self._in_flight:
+            observer = self.observer
+            key = *self.states, self.fault_state, self.history, observer.memory, observer.wait
+            if key in self.recovering:
+                self.ending = Ending.RECOVERED
+                return
+            self.quiet_states.append(key)
         entry = heappop(self._queue)
         if not self._is_live(entry):
             return

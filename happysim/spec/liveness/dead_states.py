@@ -8,11 +8,14 @@ Source: Killian et al., *Life, Death, and the Critical Transition* (MaceMC), NSD
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Hashable, Iterator
+from contextlib import suppress
 from typing import Literal, NamedTuple
 
+from happysim.errors import HappysimError
 from happysim.model.choice import REPAIRS, Choice
 from happysim.spec.liveness.continuation import Continuation, Demand, Ending, Start, Steps
+from happysim.spec.liveness.counters import fast_forwarded
 from happysim.spec.liveness.fairness import Duty
 from happysim.spec.liveness.stall import Stall
 from happysim.spec.liveness.stall_analysis import stall_of
@@ -43,24 +46,30 @@ _TRIGGER_ROUNDS, _BRIEFLY, _FOR_LONG = 3, 3, 32
 class Trial(NamedTuple):
     """How to continue from a state. Without a `phase`, each run gets another one.
 
-    With `is_strict`, a lasting goal must hold for longer.
+    With `is_strict`, a lasting goal must hold for longer. With `is_hasty`, a run counts as
+    recovered once it reaches a state from which another has recovered, whatever its timers' phase.
     """
 
     phase: int | None = None
     is_strict: bool = False
+    is_hasty: bool = False
 
 
 class DeadStates:
     """Makes continuations over `tables` for one `goal`. Use it inside `Tables.using_up(True)`.
 
-    `duty` gives the fairness of timers and actions. `steps_taken` counts the steps of all runs, and
+    `duty` gives the fairness of timers and actions, and `fills_rows` is as for `Steps`.
+    `steps_taken` counts the steps of all runs, and
     `undecided` the runs that were too slow or unfair to count as a failure. `slowest` is the most
     rounds that a recovery has taken.
     """
 
-    def __init__(self, tables: Tables, goal: Goal, duty: Callable[[Choice], Duty]) -> None:
-        self.steps, self.goal = Steps(tables, duty), goal
+    def __init__(
+        self, tables: Tables, goal: Goal, duty: Callable[[Choice], Duty], fills_rows: bool = False
+    ) -> None:
+        self.steps, self.goal = Steps(tables, duty, fills_rows), goal
         self.steps_taken = self.undecided = self.slowest = 0
+        self._recovering: set[Hashable] = set()
 
     def run(self, start: Start, trial: Trial, seed: int, rounds: int = ROUNDS) -> Continuation:
         """Return the continuation number `seed` from `start`, after at most `rounds` rounds."""
@@ -89,6 +98,9 @@ class DeadStates:
         longest = self._made(start, trial, RUNS - 1, _LONG_ROUNDS, is_long=True)
         if longest.ending or not self.has_failed(longest):
             return None
+        if self._is_counting(longest, trial):
+            self.undecided += 1
+            return None
         return stall_of(first, longest, RUNS, trial.phase is not None)
 
     def trials(self) -> Iterator[Trial]:
@@ -97,6 +109,17 @@ class DeadStates:
         if self.goal == "lasting":
             yield Trial(is_strict=True)
         yield from map(Trial, range(PHASES))
+
+    def _is_counting(self, run: Continuation, trial: Trial) -> bool:
+        """Return whether `run` would seem to recover once its counters have gone far enough."""
+        guesses = None
+        for start in fast_forwarded(run):
+            guesses = guesses or DeadStates(start.world.tables, self.goal, self.steps.duty)
+            # A guessed state may be inconsistent, and the user's code need not cope with that.
+            with suppress(HappysimError):
+                if guesses.run(start, trial, 0).ending is Ending.RECOVERED:
+                    return True
+        return False
 
     def _made(
         self, start: Start, trial: Trial, seed: int, rounds: int, is_long: bool
@@ -108,6 +131,7 @@ class DeadStates:
         )
         phase = seed if trial.phase is None else trial.phase
         run = Continuation(self.steps, start, demand, phase, seed)
+        run.recovering = self._recovering if trial.is_hasty else ()
         try:
             if is_long:
                 _advance_far(run, rounds)
@@ -119,6 +143,7 @@ class DeadStates:
         self.steps_taken += len(run.taken)
         if run.ending is Ending.RECOVERED:
             self.slowest = max(self.slowest, run.rounds - demand.lasting)
+            self._recovering.update(run.quiet_states)
         return run
 
 

@@ -103,7 +103,7 @@ class RecoverySearch:
         ends = [] if first.tables.has_programs else _repaired(first)
         if self._timed is None or self._timed[0].steps.tables is not first.tables:
             memoized = MemoizedProperty(goal.name, partial(goal.ask, goal.function))
-            self._timed = DeadStates(first.tables, "once", lambda choice: Duty()), memoized
+            self._timed = DeadStates(first.tables, "once", lambda _: Duty(), True), memoized
         dead, memoized = self._timed
         starts = [Start(each, partial(_Observer, memoized, each)) for each in ends]
         runs = (dead.run(each, Trial(), 1) for each in starts)
@@ -146,6 +146,9 @@ class _Observer:
     def see(self, world: World, choice: Choice) -> Ending | None:
         self._note(world)
         return None
+
+    def moved_to(self, world: World) -> _Observer:
+        return _Observer(MemoizedProperty(self._goal.name, self._goal.judge), world)
 
     def _note(self, world: World) -> None:
         wrong = self._goal(world).wrong

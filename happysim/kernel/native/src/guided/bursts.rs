@@ -40,7 +40,6 @@ const MESSAGE_FAULT: f64 = 0.08;
 const DROP_IN_THE_WAY: f64 = 0.3;
 const ANY_MESSAGE: f64 = 0.1;
 const ANY_DUPLICATE: f64 = 0.4;
-const SETTLE: f64 = 0.5;
 const LOSE_LATE: f64 = 0.6;
 const LOSE_ONE: f64 = 0.7;
 
@@ -118,7 +117,7 @@ impl GuidedRuns {
         };
         (self.stepper.at, self.waiting, self.actor) = (snapshot.at.clone(), snapshot.waiting.clone(), snapshot.actor);
         self.group = vec![false; self.setup.slots];
-        self.uses_up = self.setup.seeks_stalls || (self.setup.uses_up && self.draws.chance(USE_UP));
+        self.uses_up = self.setup.has_patience || (self.setup.uses_up && self.draws.chance(USE_UP));
         let mut bursts = BURSTS;
         while bursts < 64 * BURSTS && self.draws.chance(LONG_RUN) {
             bursts *= 4;
@@ -309,9 +308,7 @@ impl GuidedRuns {
 
     fn own_event(&mut self, py: Python<'_>, events: Vec<(usize, u32)>) -> PyResult<()> {
         let (mut slot, mut event) = self.pick(events);
-        if self.setup.seeks_stalls
-            && (ask(py, &self.stepper.model, "is_patient", (slot, event))? || self.draws.chance(SETTLE))
-        {
+        if self.setup.has_patience && ask(py, &self.stepper.model, "is_patient", (slot, event))? {
             let events = if self.settle(py)? { self.events(py)? } else { Vec::new() };
             if events.is_empty() {
                 return Ok(());

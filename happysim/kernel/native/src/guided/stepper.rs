@@ -29,7 +29,7 @@ pub struct Setup {
     checks_steps: bool,
     pub checks_ends: bool,
     pub has_monitor: bool,
-    pub seeks_stalls: bool,
+    pub has_patience: bool,
 }
 
 pub struct Local {
