@@ -178,10 +178,10 @@ def no_update_is_dropped(world: World) -> bool | str:
 def converges(world: World) -> bool | str:
     """The chain's servers have the same, fully committed state, and no waiting query.
 
-    If the master detects failures itself, every server is back in the chain.
+    If the master detects failures itself, every live server is back in the chain.
     """
-    master, servers = world["master"], servers_of(world)
-    is_complete = master.check_seconds is None or len(master.chain.servers) == len(servers)
+    master, live = world["master"], {each.name for each in servers_of(world) if each.is_up}
+    is_complete = master.check_seconds is None or live <= set(master.chain.servers)
     if master.chain.joining or not is_complete:
         return f"the chain is {master.chain}"
     ready = [each for each in in_chain(world) if each.may_answer and not each.asking]

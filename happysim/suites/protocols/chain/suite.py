@@ -10,7 +10,7 @@ from happysim.errors import ScenarioError
 from happysim.invariants import logs_agree
 from happysim.model.choice import Faults
 from happysim.model.network import duplicating, unordered
-from happysim.protocols.chain import ChainMaster, ChainServer, Reads, first_chain
+from happysim.protocols.chain import ChainMaster, ChainServer, Query, Reads, Update, first_chain
 from happysim.search.strategies.bfs import bfs
 from happysim.search.strategies.guided import guided
 from happysim.sim.faults.node import Drift, Jump
@@ -31,6 +31,7 @@ from happysim.suites.protocols.chain_and_primary_backup import (
 from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.class_under_test import check_options, server_and_coordinator
 from happysim.suites.protocols.environment import Environment
+from happysim.suites.protocols.stuck import RetryingClients, stuck_cases
 from happysim.suites.suite import Case, Check, Effort, Suite
 from happysim.worlds.world import World
 
@@ -76,7 +77,7 @@ def chain(
             "lease; give the master a check_seconds"
         )
     cases = [*_exhaustive(chains, environment), *_simulated(chains, environment)]
-    return Suite("chain", [*cases, *_guided(chains, environment)])
+    return Suite("chain", [*cases, *_guided(chains, environment), *_stuck(chains, environment)])
 
 
 def _clean_keys(world: World) -> bool | str:
@@ -233,3 +234,28 @@ def _counters_converge(world: World) -> bool | str:
     """Once the clients have finished, the servers of the chain agree."""
     finished = progress(world)
     return invariants.converges(world) if finished is True else finished
+
+
+def _stuck(chains: ChainScenarios, environment: Environment) -> Iterator[Case]:
+    """Yield the searches for dead states. They have no leases, and no reports of cut links."""
+    size, check_seconds = environment.size, chains.master.option("check_seconds", 1.0)
+    names, timing = (
+        server_names(size),
+        Timing(check_seconds, chains.server.option("resend_seconds")),
+    )
+    plans = {"w": (names, [Update("x1"), Update("x2")]), "r": (names, [Query("x?")])}
+    clients = RetryingClients(plans, timing.slowest)
+
+    def make(faults: Faults) -> World:
+        scripts = clients.scripts()
+        return chains.searched(size, *scripts, network=unordered(), faults=faults, pings=True)
+
+    def recovered(world: World) -> bool | str:
+        master = world["master"]
+        complete = filter(master.is_safe, master.chain.servers)
+        if not (master.is_up and any(world[name].is_up for name in complete)):
+            return True  # No progress is promised without the master or the state.
+        done = clients.are_done(world)
+        return invariants.converges(world) if done is True else done
+
+    return stuck_cases(environment, make, recovered, down=(size - 1) * bool(check_seconds))

@@ -43,6 +43,7 @@ from happysim.suites.protocols.gossip_stores import (
     letter_names,
     simulations,
 )
+from happysim.suites.protocols.stuck import RetryingClients, stuck_cases
 from happysim.suites.suite import Case, Check, Effort, Suite
 from happysim.worlds.world import World
 
@@ -88,7 +89,7 @@ def crdt_store(
     check_options("crdt_store", options, ("name", "node_id", "peers", "network"), role)
     cluster = _Cluster(role, names, Environment("crdt_store", stores, faults, effort))
     cases = [*cluster.exhaustive(), *cluster.guided(), cluster.simulated()]
-    return Suite("crdt_store", [*cases, *_laws(kind, effort)])
+    return Suite("crdt_store", [*cases, *_laws(kind, effort), *cluster.stuck()])
 
 
 def _laws(kind: type[CRDTStore], effort: Effort) -> Iterator[Case]:
@@ -145,6 +146,23 @@ class _Cluster:
         checks |= checks_of(eventually, converges=_finished_and_equal, progress=progress)
         by = simulations(self.environment, 8, interval, drawn)
         return Case(f"{len(self.names)}_stores_simulated", make, checks, by)
+
+    def stuck(self) -> Iterator[Case]:
+        """Yield the search for dead states, with clients at the first and the last store."""
+        first, last = self.names[:1], self.names[-1:]
+        updates = {"c1": (first, [Increment("n"), Add("s", 1)]), "c2": (last, [Increment("n")])}
+        plans = {
+            name: (store, [ClientRequest(each, at) for at, each in enumerate(own, 1)])
+            for name, (store, own) in updates.items()
+        }
+        clients = RetryingClients(plans, self.role.option("gossip_seconds"))
+
+        def make(faults: Faults) -> World:
+            digests = self.role.option("digests", True)
+            stores = [self.role.make(name, digests=digests, roll_call=None) for name in self.names]
+            return World.of(*stores, *clients.scripts(), faults=faults)
+
+        return stuck_cases(self.environment, make, clients.are_done, invariants.all_equal)
 
     def _untimed(self, plan: Plan, faults: Faults, attempts: int, digests: bool) -> World:
         digests = self.role.option("digests", digests)

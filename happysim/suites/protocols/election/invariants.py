@@ -91,7 +91,8 @@ def has_leader_of(world: World, followers: int) -> bool | str:
     views = [(each.current_leader, each.current_term) for each in live]
     if any(views.count((e.name, e.current_term)) >= followers for e in live if e.is_leader):
         return True
-    return ", ".join(f"{e.name} follows {e.current_leader} in term {e.current_term}" for e in live)
+    said = (f"{e.name} follows {e.current_leader} in term {e.current_term}" for e in live)
+    return ", ".join(said) or "all members are down"
 
 
 def leader_stability(before: World, after: World) -> bool | str:

@@ -26,6 +26,7 @@ from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.election import invariants as rules
 from happysim.suites.protocols.environment import Environment
 from happysim.suites.protocols.peer_plan import PeerPlan, Timing
+from happysim.suites.protocols.stuck import stuck_cases
 from happysim.suites.suite import Case, Check, Effort, Suite
 from happysim.worlds.world import World
 
@@ -81,7 +82,7 @@ def election(
         own = replace(plan, options={**options, "strategy": strategy})
         label = next((n for n, base in STRATEGIES.items() if isinstance(strategy, base)), "custom")
         checks = {**_SAFETY, **_SAFETY_OF.get(label, {})}
-        found = [*_searches(own, checks), *_simulations(own, label, checks)]
+        found = [*_searches(own, checks), *_simulations(own, label, checks), *_stuck(own, label)]
         cases += [replace(case, name=f"{label}_{case.name}") for case in found]
     return Suite("election", cases)
 
@@ -157,3 +158,16 @@ def _failover(
     if is_ranked:
         checks["highest_rank_leads"] = lambda s: eventually(s)(rules.highest_rank_leads)
     return Case(f"{size}_nodes_failover", make, checks, by)
+
+
+def _stuck(plan: PeerPlan, label: str) -> Iterator[Case]:
+    """Yield the searches for dead states of the strategy `label`, if leaders send heartbeats."""
+    names = server_names(plan.env.size)
+
+    def make(faults: Faults) -> World:
+        return World.of(*(plan.node(name, roll_call=None) for name in names), faults=faults)
+
+    # A ring's token waits at each dead member, and must get around before a member times out.
+    down = min(2, len(names) - 1) if label in ("bully", "ring") else (len(names) - 1) // 2
+    if plan.node("n1").heartbeat_seconds is not None:
+        yield from stuck_cases(plan.env, make, rules.are_agreed, down=down)

@@ -74,6 +74,27 @@ def visit_server(lock: str, holds: int) -> Generator[Any, Any, None]:
         yield call("lock", Release(lock, grant.token, grant.hold))
 
 
+# -- clients for the search for dead states --------------------------------------------------------
+
+
+def insist(
+    lock: DistributedLock | None, timeout: float, releases: bool
+) -> Generator[Any, Any, None]:
+    """Retry until `lock`, or if that is None the `LockServer`, grants it. Then release it or not.
+
+    Each attempt takes at most `timeout` seconds. The release is sent only once.
+    """
+    grant: Any = None
+    if lock is not None:
+        grant = yield from lock.acquiring(attempt_seconds=timeout)
+    while not grant:
+        grant = yield call("lock", Acquire("mutex", 0), timeout=timeout)
+    if releases and lock is None:
+        yield call("lock", Release(grant.lock, grant.token, grant.hold), timeout=timeout)
+    elif releases:
+        yield grant.release(timeout=timeout)
+
+
 # -- clients for simulations -----------------------------------------------------------------------
 
 

@@ -12,7 +12,7 @@ from happysim.errors import ScenarioError
 from happysim.invariants import fencing_monotonic, monotonic
 from happysim.model.choice import Faults, unlimited
 from happysim.model.script import Script
-from happysim.protocols.lock import DistributedLock, FencedStore, LockServer, LockTable
+from happysim.protocols.lock import DistributedLock, FencedStore, LockGrant, LockServer, LockTable
 from happysim.protocols.multi_paxos import MultiPaxosNode
 from happysim.protocols.raft import RaftNode
 from happysim.protocols.raft.state import BASIC_OPTIONS
@@ -23,10 +23,12 @@ from happysim.sim.single_run import Knobs
 from happysim.spec.property_decorators import always, eventually, monitor, step_always
 from happysim.suites.names import server_names
 from happysim.suites.protocols.checks import checks_of
+from happysim.suites.protocols.environment import Environment
 from happysim.suites.protocols.lock import client_invariants, server_invariants, table_invariants
 from happysim.suites.protocols.lock import clients as scripts
 from happysim.suites.protocols.raft.nemesis import ALL_FAULTS, DECLARED_FAULTS, DrawnRuns, Nemesis
 from happysim.suites.protocols.raft.subject import check_count
+from happysim.suites.protocols.stuck import stuck_cases
 from happysim.suites.suite import Case, Check, Effort, Suite, check_effort
 from happysim.worlds.world import World
 
@@ -95,7 +97,9 @@ def lock(
         servers = 3
     scale = 1 if effort == "quick" else 10
     subject = _LockCases(classes, servers, clients, faults, options, seed, scale)
-    return Suite("lock", [subject.simulated_case(), *subject.search_cases()])
+    return Suite(
+        "lock", [subject.simulated_case(), *subject.search_cases(), *subject.stuck(effort)]
+    )
 
 
 def _classes(kinds: tuple[type, ...]) -> dict[str, Any]:
@@ -280,6 +284,26 @@ class _LockCases:
         )
         if not self.options.get("lease_reads"):  # A search has no clock.
             yield Case("guided", lambda: self.world(size, visiting, faults, **basic), checks, by)
+
+    def stuck(self, effort: Effort) -> Iterator[Case]:
+        """Yield the searches for dead states, in which the first client never releases the lock."""
+        size = 1 if self.is_single else self.servers or 3
+        names = [f"c{number}" for number in range(1, (self.clients or 2) + 1)]
+
+        def clients(handle: Any) -> list[Script]:
+            return [Script(n, scripts.insist, handle, 2 * self.pace, n != "c1") for n in names]
+
+        def all_get_the_lock(world: World) -> bool | str:
+            for name in names:
+                if not any(isinstance(each.result, LockGrant) for each in world.history.of(name)):
+                    return f"{name} has not got the lock"
+            return True
+
+        retransmits = self.options.get("heartbeat_seconds", self.pace) is not None
+        if retransmits and not self.options.get("lease_reads"):  # A search has no clock.
+            environment = Environment("lock", size, self.faults, effort)
+            make = partial(self.world, size, clients)
+            yield from stuck_cases(environment, make, all_get_the_lock, down=(size - 1) // 2)
 
     def _table_cases(self) -> Iterator[Case]:
         """Yield exhaustive searches of `LockTable` and `FencedStore`, on a single `RaftNode`."""

@@ -45,6 +45,7 @@ from happysim.suites.protocols.gossip_stores import (
     simulations,
 )
 from happysim.suites.protocols.multi_leader import invariants
+from happysim.suites.protocols.stuck import RetryingClients, stuck_cases
 from happysim.suites.suite import Case, Check, Effort, Suite
 from happysim.worlds.world import World
 
@@ -98,7 +99,7 @@ def multi_leader(
     check_options("multi_leader", options, ("name", "peers"), role)
     cluster = _Cluster(role, names, Environment("multi_leader", nodes, faults, effort))
     cases = [*cluster.exhaustive(), *cluster.guided(), cluster.simulated(), cluster.repair()]
-    return Suite("multi_leader", cases)
+    return Suite("multi_leader", [*cases, *cluster.stuck()])
 
 
 @dataclass(frozen=True)
@@ -173,6 +174,21 @@ class _Cluster:
         by = self.environment.simulated(2, until, [at(0, Partition())], calm=max(100.0, 10 * until))
         checks = checks_of(eventually, converges=_finished_and_equal(plans))
         return Case(f"{len(self.names)}_nodes_repair", make, checks, by)
+
+    def stuck(self) -> Iterator[Case]:
+        """Yield the search for dead states, with conflicting writes at two leaders."""
+        one, other = frozenset({"c1"}), frozenset({"c2"})
+        plans = {
+            "c1": (self.names, [Put("k", one), Put("m", one)]),
+            "c2": (self.names[::-1], [Put("k", other)]),
+        }
+        clients = RetryingClients(plans, self.role.option("anti_entropy_seconds"))
+
+        def make(faults: Faults) -> World:
+            leaders = self._leaders("siblings", 1, hybrid=False, roll_call=None)
+            return World.of(*leaders, *clients.scripts(), faults=faults)
+
+        return stuck_cases(self.environment, make, clients.are_done, invariants.all_equal)
 
     def _untimed(
         self, plans: _Plans, faults: Faults, attempts: int, resolver: str, depth: int

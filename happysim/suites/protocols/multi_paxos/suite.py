@@ -13,6 +13,7 @@ from happysim.suites.protocols.environment import Environment
 from happysim.suites.protocols.multi_paxos.clusters import Cluster, flexible_clusters, given_cluster
 from happysim.suites.protocols.multi_paxos.searches import search_cases
 from happysim.suites.protocols.multi_paxos.simulations import simulated_cases
+from happysim.suites.protocols.multi_paxos.stuck import multi_paxos_stuck_cases
 from happysim.suites.protocols.multi_paxos.workloads import (
     workloads,
 )
@@ -94,4 +95,6 @@ def _suite(plan: PeerPlan, commands: Sequence[Any] | None, is_flexible: bool) ->
     is_set = "patient" in plan.options or sample.patient
     modes = (sample.patient,) if is_set else (False, True)
     cases = [*search_cases(plan, clusters, loads, modes)]
-    return Suite(plan.env.suite, [*cases, *simulated_cases(plan, sample, clusters, loads, modes)])
+    cases += simulated_cases(plan, sample, clusters, loads, modes)
+    cases += multi_paxos_stuck_cases(plan, sample, first, loads[0])
+    return Suite(plan.env.suite, cases)

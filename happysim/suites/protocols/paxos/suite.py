@@ -19,6 +19,7 @@ from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.environment import Environment
 from happysim.suites.protocols.paxos import invariants as rules
 from happysim.suites.protocols.peer_plan import PeerPlan, Timing
+from happysim.suites.protocols.stuck import RetryingClients, has_permanent_cuts, stuck_cases
 from happysim.suites.suite import Case, Check, Effort, Suite
 from happysim.worlds.world import World
 
@@ -69,7 +70,7 @@ def paxos(
     """
     plan = PeerPlan(Environment("paxos", nodes, faults, effort), PaxosNode, kind, options)
     sample = plan.sample("proposal")
-    return Suite("paxos", [*_searches(plan), *_simulations(plan, sample)])
+    return Suite("paxos", [*_searches(plan), *_simulations(plan, sample), *_stuck(plan, sample)])
 
 
 def max_round(highest: int, **of: int) -> Callable[[World], bool]:
@@ -191,3 +192,22 @@ def _termination(all_recover: bool) -> Check:
         return len(behind) <= may_lag or f"{', '.join(behind)} did not learn the decision"
 
     return lambda scenario: eventually(scenario)(termination)
+
+
+def _stuck(plan: PeerPlan, sample: PaxosNode) -> Iterator[Case]:
+    """Yield the searches for dead states, in which the first node and a client propose."""
+    names = server_names(plan.env.size)
+    clients = RetryingClients({"c": (names[::-1], [Propose("x")])}, 5 * sample.retry_seconds[1])
+
+    def make(faults: Faults) -> World:
+        nodes = [plan.node(n, proposal="v1" if n == "n1" else None, roll_call=None) for n in names]
+        return World.of(*nodes, *clients.scripts(), faults=faults)
+
+    def all_learn(world: World) -> bool | str:
+        if sample.catch_up_seconds is None or has_permanent_cuts(world):
+            return True
+        behind = [n.name for n in rules.nodes_of(world) if n.is_up and n.chosen is None]
+        return not behind or f"{', '.join(behind)} did not learn the decision"
+
+    down = (len(names) - 1) // 2
+    return stuck_cases(plan.env, make, clients.are_done, all_learn, down=down, cuts=2 * bool(down))

@@ -220,7 +220,7 @@ def live_servers_agree(world: World) -> bool | str:
 
 
 def converges(world: World) -> bool | str:
-    """All servers are in one serving view, and have the same log position and state."""
+    """All live servers are in one serving view, and have the same log position and state."""
     settled = world["views"].settled
-    is_complete = len(settled.members) == len(servers_of(world))
+    is_complete = set(settled.members) == {each.name for each in servers_of(world) if each.is_up}
     return live_servers_agree(world) if is_complete else f"the view is {settled}"

@@ -10,11 +10,13 @@ from happysim.invariants import logs_agree, single_leader_per_term
 from happysim.model.choice import Faults
 from happysim.model.network import duplicating, unordered
 from happysim.protocols.primary_backup import Mode, PrimaryBackupServer, ViewService, first_view
+from happysim.protocols.requests import ClientRequest
 from happysim.search.strategies.bfs import bfs
 from happysim.search.strategies.guided import guided
 from happysim.sim.faults.node import Drift, Skew
 from happysim.spec.property_decorators import always, eventually, monitor, step_always
 from happysim.suites.leader_churn import TextIsLinearizable
+from happysim.suites.names import server_names
 from happysim.suites.protocols.chain_and_primary_backup import (
     Timing,
     churn,
@@ -29,6 +31,7 @@ from happysim.suites.protocols.class_under_test import check_options, server_and
 from happysim.suites.protocols.environment import Environment
 from happysim.suites.protocols.primary_backup import invariants, monitors
 from happysim.suites.protocols.primary_backup.scenarios import PrimaryBackupScenarios, client
+from happysim.suites.protocols.stuck import RetryingClients, stuck_cases
 from happysim.suites.suite import Case, Check, Effort, Suite
 from happysim.worlds.world import World
 
@@ -68,7 +71,8 @@ def primary_backup(
     # Creating a server validates its options.
     groups.server.make("n1", first_view("n1"))
     cases = [*_exhaustive(groups, environment), *_simulated(groups, environment)]
-    return Suite("primary_backup", [*cases, *_guided(groups, environment)])
+    cases += [*_guided(groups, environment), *_stuck(groups, environment)]
+    return Suite("primary_backup", cases)
 
 
 def _modes(groups: PrimaryBackupScenarios, *preferred: Mode) -> list[Mode]:
@@ -222,3 +226,28 @@ def _counters_converge(world: World) -> bool | str:
     """Once the clients have finished, all servers are in one view and agree."""
     finished = progress(world)
     return invariants.converges(world) if finished is True else finished
+
+
+def _stuck(groups: PrimaryBackupScenarios, environment: Environment) -> Iterator[Case]:
+    """Yield the searches for dead states. They have no reports of cut links."""
+    size, mode = environment.size, _modes(groups, Mode.SYNC)[0]
+    timing = Timing(groups.service.option("check_seconds"), groups.server.option("resend_seconds"))
+    names, requests = server_names(size), [ClientRequest("x1", 1), ClientRequest("x2", 2)]
+    plans = {"a": (names, requests), "b": (names[::-1], [ClientRequest("y1", 1)])}
+    clients = RetryingClients(plans, timing.slowest)
+    options = {"mode": mode, "log_max": groups.server.option("log_max", 1), "suspects": True}
+
+    def make(faults: Faults) -> World:
+        scripts = clients.scripts()
+        return groups.searched(size, *scripts, network=unordered(), faults=faults, **options)
+
+    def recovered(world: World) -> bool | str:
+        service = world["views"]
+        backups = [world[name].is_up for name in service.settled.backups]
+        may_fail_over = any(backups) and (mode is not Mode.SEMI_SYNC or all(backups))
+        if not (service.is_up and (world[service.settled.primary].is_up or may_fail_over)):
+            return True  # No progress is promised without the service or the acknowledged commands.
+        done = clients.are_done(world)
+        return invariants.converges(world) if done is True else done
+
+    return stuck_cases(environment, make, recovered, down=(size - 1) * bool(timing.check_seconds))

@@ -8,6 +8,7 @@ from happysim.model.choice import Faults
 from happysim.protocols.raft import RaftNode
 from happysim.suites.protocols.raft.searches import search_cases
 from happysim.suites.protocols.raft.simulations import simulated_cases
+from happysim.suites.protocols.raft.stuck import raft_stuck_cases
 from happysim.suites.protocols.raft.subject import Subject, check_count
 from happysim.suites.suite import Effort, Suite, check_effort
 
@@ -55,5 +56,5 @@ def raft(
     # A run of a larger cluster has more steps, and each costs more.
     cases = list(simulated_cases(subject, seed, scale * min(1, 3 / (nodes or 3))))
     if not reads_clock:
-        cases += search_cases(subject, seed, scale)
+        cases += [*search_cases(subject, seed, scale), *raft_stuck_cases(subject, effort)]
     return Suite("raft", cases)

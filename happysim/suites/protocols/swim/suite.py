@@ -22,6 +22,7 @@ from happysim.suites.clients import send_requests
 from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.class_under_test import ClassUnderTest, check_options
 from happysim.suites.protocols.environment import Environment, Plan
+from happysim.suites.protocols.stuck import stuck_cases
 from happysim.suites.protocols.swim import invariants, monitors, scenarios
 from happysim.suites.protocols.swim.scenarios import Joining, SwimScenarios, leaver, member_names
 from happysim.suites.suite import Case, Check, Effort, Suite
@@ -55,7 +56,7 @@ def swim(
     environment = Environment("swim", nodes, faults, effort, nodes_min=2)
     groups = SwimScenarios(ClassUnderTest("swim", MembershipProtocol, kind, options))
     check_options("swim", options, _RESERVED, groups.member)
-    parts = _exhaustive, _timely, _recoveries, _random_faults, _guided
+    parts = _exhaustive, _timely, _recoveries, _random_faults, _guided, _stuck
     return Suite("swim", [case for part in parts for case in part(groups, environment)])
 
 
@@ -223,3 +224,15 @@ def _random_faults(groups: SwimScenarios, environment: Environment) -> Iterator[
     by = environment.swarm(20, until, calm, (*usual_faults(), ("bridges", Bridge())), arguments)
     goals = checks_of(eventually, invariants.converges, invariants.quiescence)
     yield Case("random_faults", make, _timed_checks() | goals, by)
+
+
+def _stuck(groups: SwimScenarios, environment: Environment) -> Iterator[Case]:
+    size = environment.size
+
+    def make(faults: Faults) -> World:
+        # Members cannot join through a seed that stays down.
+        joining: Joining = "one_seed" if faults.all_can_end else "static"
+        return World.of(*groups.members(size, "short", joining), faults=faults)
+
+    if size <= 4:  # A search branches on every order of a round.
+        yield from stuck_cases(environment, make, invariants.converges, down=size - 1)
