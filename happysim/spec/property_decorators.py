@@ -112,8 +112,9 @@ def eventually(
     """Declare a liveness property: `function(world)` must become true once faults stop.
 
     A search requires this of every fair run, from the initial state and again after each fault. The
-    counterexample is a lasso, or a run that ends too early. A simulation requires it during the
-    fault-free period at the end of a run. A failed assertion means "not yet".
+    counterexample is a lasso, a run that ends too early, or one after which no timed run recovers.
+    A simulation requires it during the fault-free period at the end of a run. A failed assertion
+    means "not yet".
 
     Args:
         scenario: The scenario, as for `always`.
@@ -122,8 +123,9 @@ def eventually(
 
     Keyword Args:
         fair: The fairness assumption of a search: `"weak"` (the default), `"strong"`, or a rule or
-            list of rules from `weakly_fair`, `strongly_fair`, `unfair` and `patient`. The last rule
-            that matches a step applies. By default, no fault, restart or heal has to happen.
+            list of rules. Use `eventual_synchrony` for a protocol with timeouts; the others are
+            `weakly_fair`, `strongly_fair`, `unfair` and `patient`. The last rule that matches a
+            step applies. By default, no fault, restart or heal has to happen.
         view: An abstraction function for a search, such as `by_rank("term")`. States with equal
             views count as one. The verdict names this assumption, and is `Unknown` if a test of it
             fails.

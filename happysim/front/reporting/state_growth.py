@@ -30,6 +30,8 @@ def growth_in(scenario: Scenario, properties: Sequence[Property] = ()) -> str:
     """
     if "worlds" not in vars(scenario):
         return ""  # The initial state was never built.
+    if properties and all(each.liveness.is_synchronous for each in properties):
+        return ""  # The search for dead states needs no bound, and one would hide stalls.
     tables = scenario.tables
     why = _growth(scenario, tables)
     if why and any(each.sort is Sort.EVENTUALLY for each in properties):

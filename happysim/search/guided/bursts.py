@@ -250,7 +250,8 @@ class GuidedRuns:
             if message in self._waiting:
                 self._waiting.remove(message)
                 late -= is_late
-            is_lost = is_late and setup.has_drops and self._with_probability(_LOSE_ONE)
+            may_be_lost = is_late and setup.has_drops and stepper.head(message) == message
+            is_lost = may_be_lost and self._with_probability(_LOSE_ONE)
             if not (is_lost and self._observe_fault(stepper.drop_or_duplicate(message, DROP))):
                 self._deliver(message, 0)
         return False

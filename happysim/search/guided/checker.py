@@ -202,6 +202,8 @@ def _numbered(novelty: Novelty) -> Callable[[World], str]:
     def number(world: World) -> str:
         try:
             result = evaluate(world)
+        except PropertyError:
+            raise
         except (Exception, SystemExit) as error:
             raise PropertyError(f"novelty raised {type(error).__name__}: {error}") from error
         try:

@@ -127,6 +127,8 @@ class DeadStateRuns:
 
     def __init__(self, search: TemporalSearch, seed: int) -> None:
         self.search, self.found, self.handlers = search, search.found, dict[str, bool]()
+        # From now on, local states are not numbered in the order of the graph.
+        search.tables.states_in_order = [len(each) for each in search.tables.states]
         bounds = replace(search.bounds, history=search.history)
         self.stuck = StuckSearch(search.scenario, search.prop, bounds, seed)
 

@@ -20,7 +20,7 @@ from happysim.worlds.step_lookup import find
 from happysim.worlds.tables.rows import Move
 from happysim.worlds.world import World
 
-# The most deliveries that `Prefix.roughly` inserts before one timer.
+# The most repairs that are added to a run, and the most deliveries before one timer.
 _INSERTED_MAX = 50
 
 
@@ -49,7 +49,8 @@ class Prefix:
             timers = {(offer.slot, name): (low, high) for name, low, high in offer.move.delays}
             self.delays = {**self.delays, **timers}
         is_asked = space.asks_at_start and (self.choice is None or self.choice.is_fault)
-        self.is_waiting = _is_waiting(space, state, is_asked or bool(parent and parent.is_waiting))
+        was_waiting = parent is not None and parent.is_waiting
+        self.is_waiting: bool = _is_waiting(space, state, is_asked or was_waiting)
         self._after: dict[Choice, Prefix | None] = {}
 
     @property
@@ -118,12 +119,17 @@ class Prefix:
     def repaired(self, pick: Callable[[list[Choice]], Choice] = itemgetter(0)) -> Prefix | None:
         """Return this run with the ends of faults that the fairness rules demand.
 
-        `pick` selects each next one. Return None if one of them is not allowed.
+        `pick` selects each next one. Return None if one of them is not allowed, or they never end.
         """
-        at: Prefix | None = self
-        while at is not None and (owed := [*filter(self._is_owed, repairs(at.state.world))]):
-            at = at.then(pick(owed))
-        return at
+        at = self
+        # A node with a full disk may fail again at each restart.
+        for _ in range(_INSERTED_MAX):
+            if not (owed := [*filter(self._is_owed, repairs(at.state.world))]):
+                return at
+            if (after := at.then(pick(owed))) is None:
+                break
+            at = after
+        return None
 
     def _is_owed(self, repair: Choice) -> bool:
         # A node that has failed on its full disk has to crash.

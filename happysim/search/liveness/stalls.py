@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import chain
 from typing import NamedTuple
 
 from happysim.model.choice import Choice
@@ -42,22 +43,29 @@ class Stalls:
     def probe(self, prefix: Prefix, trial: Trial, seed: int) -> Lasso | Violation | None:
         """Continue `prefix` once, and return the counterexample to which that leads, if any.
 
-        `prefix` must have no `owed_repairs`.
+        `prefix` must be `repaired`.
         """
-        patience = self.patience
+        patience, self.dead.disproof = self.patience, None
         run = self.dead.run(prefix.start, trial, seed, patience)
+        if run.ending is not None or not self.dead.has_failed(run, patience):
+            return self._disproved(prefix)
+        # The continuation may have caused the damage itself, by the order of its first steps.
+        ends, general = [0, *run.round_ends], Trial(is_strict=trial.is_strict)
+        longer = (prefix.along(_schedule_of(run)[: ends[at]]) for at in _ROUNDS_BEFORE_DEATH)
+        attempts = chain(((each, general) for each in longer), [(prefix, Trial(trial.phase))])
+        for each, how in attempts:
+            if each and (found := self.confirmed(each, how) or self._disproved(each)):
+                return found
+        return None
+
+    def _disproved(self, prefix: Prefix) -> Lasso | Violation | None:
+        """Return the last continuation of `prefix` that is a counterexample by itself, if any."""
+        run, self.dead.disproof = self.dead.disproof, None
+        if run is None:
+            return None
         if run.ending is Ending.VIOLATED:
             return Violation((*prefix.schedule, *_schedule_of(run)))
-        if run.ending is Ending.STOPPED:
-            return self._stopped(prefix, run)
-        if not self.dead.has_failed(run, patience):
-            return None
-        # The continuation may have caused the damage itself, by the order of its first steps.
-        ends = [0, *run.round_ends]
-        steps = (_schedule_of(run)[: ends[at]] for at in _ROUNDS_BEFORE_DEATH)
-        general = Trial(is_strict=trial.is_strict)
-        found = (self.confirmed(each, general) for each in map(prefix.along, steps) if each)
-        return next(filter(None, found), None) or self.confirmed(prefix, Trial(trial.phase))
+        return self._stopped(prefix, run)
 
     def fails_once(self, trial: Trial, seed: int, start: Start) -> bool:
         """Return whether the continuation number `seed` from `start` misses the goal."""
@@ -88,12 +96,15 @@ class Stalls:
         """
         if (ended := prefix.repaired()) is None:
             return None
+        undecided = self.dead.undecided
         for trial in self.dead.trials() if is_thorough else [Trial()]:
             run = self.dead.run(ended.start, trial, 0)
             if run.ending is Ending.STOPPED and (found := self._stopped(ended, run)):
                 return found, trial
             if self.dead.has_failed(run) and (found := self.confirmed(ended, trial)):
                 return found, trial
+            if self.dead.undecided > undecided + 1:
+                break  # The other trials would be as costly, and decide as little.
         return None
 
     def seems_dead(self, prefix: Prefix, trial: Trial, rounds: int) -> bool:

@@ -7,11 +7,11 @@ because it looks for no cycle.
 
 from __future__ import annotations
 
+import gc
 from collections import Counter
 from collections.abc import Hashable, Iterator
 from dataclasses import replace
 from functools import partial
-from itertools import islice
 
 from happysim.content.prng import Random
 from happysim.model.choice import Choice
@@ -47,9 +47,12 @@ _CALL, _STATE = 16, 10
 _SHARE, _SMALL_SHARE = 200, 4
 # Wear begins once the last so many runs take so many steps for each new handler call.
 _RECENT_RUNS, _STEPS_PER_CALL, _WEAR_MAX = 32, 16, 20_000
+# The search ends once so many runs in a row have reached nothing new.
 _QUIET_RUNS = 1000
 # An episode ends after this many handler calls of its probes, to free their memory.
 _CALLS_MAX = 100_000
+# It also ends once a delay has grown to this many seconds, before a back-off overflows.
+_DELAY_MAX = 1e100
 
 
 def stuck_work(tables: Tables, bounds: Bounds, states: int) -> int:
@@ -94,25 +97,28 @@ class StuckSearch:
 
     def run(self) -> list[tuple[str, Lasso | Violation]]:
         """Make a guided run and its probes. Return each finding, with its initial state's name."""
+        if self._episode.is_over or self._stalls.dead.steps.calls > _CALLS_MAX:
+            self.undecided += self._stalls.dead.undecided
+            slowest = self._stalls.dead.slowest
+            self._begin_episode()
+            self._stalls.dead.slowest = slowest
+            gc.collect()  # Tables are cyclic, and collections are rare during a search.
         with self._episode.search.setting_uses_up():
             return [*self._run()]
 
     def _run(self) -> Iterator[tuple[str, Lasso | Violation]]:
-        episode, dead = self._episode, self._stalls.dead
-        before = self._counts()
+        episode, before = self._episode, self._counts()
         episode.run()
         for hit in episode.result.hits.values():
             yield self._roots[hit.start][0], Violation(hit.schedule)
         episode.result.hits.clear()
         if self._counts()[2] > before[2] or self._random.unit() < _UNFRUITFUL:
             name, root = self._roots[episode.runs.start()]
-            probes = map(self._probe, self._rare_along(root))
-            yield from ((name, found) for found in islice(filter(None, probes), 1))
+            for each in self._rare_along(root):
+                if found := self._probe(each):
+                    yield name, found
+                    break
         self._charge(*(now - then for now, then in zip(self._counts(), before, strict=True)))
-        if episode.is_over or dead.steps.calls > _CALLS_MAX:
-            self.undecided += dead.undecided
-            self._begin_episode()
-            self._stalls.dead.slowest = dead.slowest
 
     def _charge(self, steps: int, calls: int, entries: int) -> None:
         """Add a run with these numbers of `steps`, handler `calls` and new archive `entries`."""
@@ -141,6 +147,7 @@ class StuckSearch:
             prefix = after
             if not is_known and self._is_rare(prefix):
                 yield prefix
+        episode.is_over |= any(high > _DELAY_MAX for _, high in prefix.delays.values())
         yield prefix
 
     def _is_rare(self, prefix: Prefix) -> bool:
@@ -168,7 +175,7 @@ class StuckSearch:
             if stalls.dead.goal == "once" and not ended.is_waiting:
                 return None
             self.probes += 1
-        return ended and stalls.probe(ended, trial, self.probes)
+        return None if ended is None else stalls.probe(ended, trial, self.probes)
 
     def _begin_episode(self) -> None:
         prop = self.prop
@@ -184,8 +191,7 @@ class StuckSearch:
                 _ = world.faults_left  # A lost message must differ from one that is in flight.
             if space.is_monitor:
                 return None
-            when = prop.liveness.when
-            return prop.ask(prop.function, world) is None, when and when(world)
+            return space.good.judge(world) is None, space.asks.judge(world) is None
 
         def is_patient(timer: Choice) -> bool:
             return space.labels.duty(timer).is_patient

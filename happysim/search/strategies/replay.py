@@ -10,12 +10,13 @@ from typing import Any, ClassVar
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice
 from happysim.search.checked_search import CheckedSearch
+from happysim.search.liveness.lassos import follow_stall
 from happysim.search.property_checker import Finding
 from happysim.search.schedule import follow, initial_world
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
-from happysim.spec.verdict import Unknown, Verdict
+from happysim.spec.verdict import Broken, Unknown, Verdict
 
 # Matches a step of a program in a simulation, which uses another node class than a search.
 _SIMULATED_STEP = re.compile(r"fire \S+ next .* reading -?\d+")
@@ -58,8 +59,14 @@ class Replay:
         for prop in search.properties:
             run = follow(world, schedule, prop)
             longest = max(longest, len(run.worlds))
+            if prop.is_of_liveness and prop.liveness.is_synchronous:
+                run = follow_stall(world, self.schedule, prop)
             if run.wrong is None:
                 verdicts[prop] = Unknown(prop, reason="not violated on this schedule")
+            elif run.cycle is not None:
+                verdicts[prop] = Broken(
+                    prop, run.wrong, run.schedule, start, cycle=0, hot=run.hot, stall=run.stall
+                )
             else:
                 finding = Finding(0, run.wrong)
                 verdicts[prop] = search.verdict(prop, finding, run.schedule, start)
@@ -71,6 +78,9 @@ class Replay:
 
 def replay(schedule: Sequence[Choice | str], start: str | None = None) -> Replay:
     """Return a strategy that follows one schedule: `check(prop, by=replay(schedule))`.
+
+    A liveness property is checked in the last state. Under `eventual_synchrony`, it is violated
+    only if timed runs from there do not recover.
 
     Args:
         schedule: The steps, as `Choice` objects or their texts.

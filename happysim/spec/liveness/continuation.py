@@ -34,6 +34,8 @@ _LATENCY = 10_000
 # The seconds that stand for a timer without a delay, and for an action.
 _SCALES = (0.125, 0.25, 0.5, 1.0, 2.0, 4.0, 8.0)
 _UNDECLARED = DEFAULT_DELAY, DEFAULT_DELAY
+# Longer delays could overflow a float.
+_SECONDS_MAX = 1e250
 # After this many steps without a new state, time skips to the next timer that they left alone.
 _IDLE_STEPS = 128
 # The work of a step is 1. A new state costs this much more, and 1 for so many values in a node.
@@ -266,7 +268,7 @@ class Continuation:
             if name not in self._scales:
                 self._scales[name] = _SCALES[int(self._draw() * len(_SCALES))]
             low, high = 0.75 * self._scales[name], 1.25 * self._scales[name]
-        return int((low + self._draw() * (high - low)) * NS_PER_S)
+        return int(min(low + self._draw() * (high - low), _SECONDS_MAX) * NS_PER_S)
 
     def _arm(self, slot: int, event: Event, delay: int) -> None:
         self._disarm(slot, event)
@@ -293,7 +295,7 @@ class Continuation:
         if gap > 0:
             self.now += gap
             self._arrivals = {link: due + gap for link, due in self._arrivals.items()}
-            self._queue = [(due + gap * (at >= ticket), at, *rest) for due, at, *rest in live]  # type: ignore[misc]
+            self._queue = [(due + gap * (at >= ticket), at, *rest) for due, at, *rest in live]
             heapify(self._queue)
 
     # -- steps -----------------------------------------------------------------------------------
@@ -319,6 +321,7 @@ class Continuation:
         else:
             must_wait = self._in_flight > 0 and self.steps.events(slot, state)[cause].is_patient
         if must_wait:
+            self.work += 1
             heappush(self._queue, (self.now + _LATENCY, ticket, slot, cause))
             return
         if type(cause) is int:

@@ -69,6 +69,8 @@ class DeadStates:
     ) -> None:
         self.steps, self.goal = Steps(tables, duty, fills_rows), goal
         self.steps_taken = self.undecided = self.slowest = 0
+        # The last run that stopped short of the goal, raised an exception or violated a monitor.
+        self.disproof: Continuation | None = None
         self._recovering: set[Hashable] = set()
 
     def run(self, start: Start, trial: Trial, seed: int, rounds: int = ROUNDS) -> Continuation:
@@ -141,6 +143,8 @@ class DeadStates:
             self.steps.needs_inboxes = True
             return self._made(start, trial, seed, rounds, is_long)
         self.steps_taken += len(run.taken)
+        if run.ending in (Ending.STOPPED, Ending.VIOLATED):
+            self.disproof = run
         if run.ending is Ending.RECOVERED:
             self.slowest = max(self.slowest, run.rounds - demand.lasting)
             self._recovering.update(run.quiet_states)

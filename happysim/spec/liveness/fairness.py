@@ -137,10 +137,10 @@ def weakly_fair(*steps: str | type) -> Fairness:
 
     Args:
         steps: The steps that the rule applies to. Each is a timer, an action, a message class, a
-            kind of choice (`"deliver"`, `"restart"`, `"heal"`), one of these at a node
+            kind of choice (`"deliver"`, `"restart"`, `"heal"`, `"mend"`), one of these at a node
             (`"n1 retry"`), or a node. `"enter(0)"` is one value of a constant `over=`. A script's
             timeout is the timer `"timeout"`. An unknown name is an error. The default is all steps
-            except faults, restarts and heals.
+            except faults and their ends.
     """
     return Fairness("weakly_fair", _names(steps))
 

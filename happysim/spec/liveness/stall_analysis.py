@@ -61,7 +61,7 @@ def _lasting(run: Continuation, nodes: dict[str, NodeState]) -> Iterator[str]:
 def _repeats(run: Continuation, begin: int) -> Iterator[Repeat]:
     """Yield one example of each kind of step from index `begin` on, in the order of the run."""
     relapses = set(run.relapses if run.demand.lasting else ())
-    groups: dict[tuple[object, ...], list[Effect]] = {}
+    groups: dict[tuple[str, ...], list[Effect]] = {}
     for at, effect in enumerate(run.taken[begin:], begin):
         choice = effect.choice
         what = "the goal is lost again" if at in relapses else _idle_text(effect)
@@ -72,7 +72,7 @@ def _repeats(run: Continuation, begin: int) -> Iterator[Repeat]:
         varies = len({(each.choice.what, each.choice.choosing) for each in effects}) > 1
         others = sorted({each.choice.node for each in effects} - {first.node})
         lost = dict.fromkeys(text for each in effects for text in _never_arriving(run, each))
-        yield Repeat(str(first), tuple(others), varies, str(what), tuple(lost))
+        yield Repeat(str(first), tuple(others), varies, what, tuple(lost))
 
 
 def _idle_text(effect: Effect) -> str:

@@ -295,7 +295,8 @@ impl GuidedRuns {
             let is_late = self.waiting.iter().take(late).any(|&each| each == message);
             remove_first(&mut self.waiting, message);
             late -= usize::from(is_late);
-            if is_late && self.setup.has_drops && self.draws.chance(LOSE_ONE) {
+            let may_be_lost = is_late && self.setup.has_drops && self.stepper.head(message) == Some(message);
+            if may_be_lost && self.draws.chance(LOSE_ONE) {
                 let before = self.stepper.drop_or_duplicate(py, message, DROP)?;
                 if self.observe_fault(py, before)? {
                     continue;
