@@ -36,8 +36,9 @@ from happysim.worlds.world import World
 
 # The share of guided runs that are probed although they have archived no new state.
 _UNFRUITFUL = 0.1
-# The shares of probes that begin by losing all messages in flight, and some of them.
-_LOSE_ALL, _LOSE_SOME = 0.6, 0.15
+# The share of probes that begin by losing all messages in flight. It is less if a `patient` rule
+# keeps those few. Of the other probes, a share loses some.
+_LOSE_ALL, _LOSE_ALL_OF_FEW, _LOSE_SOME = 0.6, 0.2, 0.35
 # The shares of probes that are not hasty, and that are strict too; see `Trial`.
 _CAREFUL, _STRICT = 1 / 8, 1 / 48
 # The work of a handler call, and of what counts as a state for `max_worlds`. That of a step is 1.
@@ -76,6 +77,8 @@ class StuckSearch:
         self.prop, self.seed = prop, seed
         self.bounds = replace(bounds, by=None, uses_up=True)
         self.scenario = scenario
+        # Otherwise a message can wait for free, and the probe decides whether it is lost.
+        self._has_patience = any(rule.how == "patient" for rule in prop.liveness.rules)
         self.runs = self.quiet_runs = self.probes = self.undecided = 0
         self.work = self.worn_work = 0
         # Moving sums over the recent runs.
@@ -164,14 +167,14 @@ class StuckSearch:
             return None
         care = random.unit()
         trial = Trial(random.below(PHASES), care < _STRICT, is_hasty=care >= _CAREFUL)
-        drawn = random.unit()
-        if drawn < _LOSE_ALL and drops_of(ended):
+        share = _LOSE_ALL_OF_FEW if self._has_patience else _LOSE_ALL
+        if random.unit() < share and drops_of(ended):
             self.probes += 1
             ended = with_needed_losses(
                 ended, partial(stalls.fails_once, trial, self.probes), random
             )
         else:
-            ended = with_losses(ended, random) if drawn < _LOSE_ALL + _LOSE_SOME else ended
+            ended = with_losses(ended, random) if random.unit() < _LOSE_SOME else ended
             if stalls.dead.goal == "once" and not ended.is_waiting:
                 return None
             self.probes += 1
@@ -183,11 +186,8 @@ class StuckSearch:
         search = CheckedSearch(scenario, [prop] if prop.sort is Sort.MONITOR else [], self.bounds)
         space = ProductSpace(prop, search.tables, self.bounds.within, search.history)
 
-        # Otherwise a message can wait for free, and the probe decides whether it is lost.
-        has_patience = any(rule.how == "patient" for rule in prop.liveness.rules)
-
         def progress(world: World) -> Hashable:
-            if has_patience:
+            if self._has_patience:
                 _ = world.faults_left  # A lost message must differ from one that is in flight.
             if space.is_monitor:
                 return None
@@ -196,7 +196,7 @@ class StuckSearch:
         def is_patient(timer: Choice) -> bool:
             return space.labels.duty(timer).is_patient
 
-        patience = is_patient if has_patience else None
+        patience = is_patient if self._has_patience else None
         plan = Plan(scenario, (), self.bounds, self.seed, progress, True, patience)
         self._episode = Episode(search, search.checker, plan, self._episodes, Limits())
         self._roots = [(k, Prefix(space, space.first(each))) for k, each in search.starts.items()]
