@@ -137,11 +137,12 @@ def test_each_sampling_strategy_finds_it(by):
     assert check(KINDS["eventually"](), by=by, max_worlds=20_000).stall is not None
 
 
-def test_the_replay_strategy_asks_whether_the_last_state_is_dead():
+@pytest.mark.parametrize("kind", ["eventually", "leads_to"])
+def test_the_replay_strategy_asks_whether_the_last_state_is_dead(kind):
     steps = ["deliver client -> server Ask(attempt=1)", "drop server -> client Grant()"]
-    assert check(KINDS["eventually"](), by=replay(steps)).stall is not None
-    assert check(KINDS["eventually"](), by=replay(steps[:1])).unknown
-    assert check(KINDS["eventually"](forgets=False), by=replay(steps)).unknown
+    assert check(KINDS[kind](), by=replay(steps)).stall is not None
+    assert check(KINDS[kind](), by=replay(steps[:1])).unknown
+    assert check(KINDS[kind](forgets=False), by=replay(steps)).unknown
 
 
 def test_a_delay_that_doubles_for_ever_is_no_excuse():
