@@ -75,11 +75,12 @@ def explore_for(
     """Call `explore` for at most `turn` seconds; `seconds` is the search's own time limit.
 
     The report's `stopped` is "turn" if the search ran out of time and its own limits allow more. A
-    policy that does not declare `can_pause`, such as a solver, ignores `turn`. So do the random
-    runs that a suite declares, because they are short and would only be started again.
+    policy that does not declare `can_pause`, such as a solver, ignores `turn`. So do the
+    samples that a suite declares, because they are short and would only be started again.
     """
     can = capabilities(Portfolio() if by is None else by)
-    is_own_sample = by is scenario.bounds.by and (can.is_sampling or can.is_timed)
+    is_budgeted = scenario.bounds.unknown_passes and scenario.bounds.max_worlds is not None
+    is_own_sample = by is scenario.bounds.by and (can.is_sampling or can.is_timed or is_budgeted)
     if is_own_sample and all(each.is_in_suite for each in properties):
         turn = None
     limit = min((each for each in (seconds, can.seconds_max) if each is not None), default=None)

@@ -42,8 +42,9 @@ class PropertyResult:
 
 
 def is_clean_sample(result: PropertyResult, report: Report) -> bool:
-    """Return whether `result` passes on random runs alone, which found no violation."""
-    is_sample = report.runs > 0 or report.stopped == "runs"
+    """Return whether `result` passes on a sample: random runs, or a suite's state budget."""
+    is_budgeted = report.stopped == "worlds" and result.prop.is_in_suite
+    is_sample = report.runs > 0 or report.stopped == "runs" or is_budgeted
     return result.status is ResultStatus.PASSED and result.verdict.unknown and is_sample
 
 

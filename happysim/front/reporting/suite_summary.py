@@ -116,4 +116,4 @@ def _explored(result: PropertyResult, report: Report) -> _Explored:
     if report.is_simulated or (report.runs and is_clean_sample(result, report)):
         how = "simulated" if report.is_simulated else "sampled"
         return _Explored(how, report.steps, report.runs)
-    return _Explored(_STOPPED, report.worlds)
+    return _Explored("sampled" if is_clean_sample(result, report) else _STOPPED, report.worlds)

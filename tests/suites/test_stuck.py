@@ -1,0 +1,110 @@
+"""The members `never_stuck` catch liveness bugs, under the faults that each protocol tolerates."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+
+import pytest
+
+from happysim import (
+    Faults,
+    MembershipProtocol,
+    World,
+    check,
+    eventual_synchrony,
+    eventually_always,
+    portfolio,
+    suites,
+    unlimited,
+)
+from happysim.front.reporting.results import is_clean_sample, result_of
+from happysim.front.time_slicing import explore_for
+from happysim.suites import Suite
+from happysim.suites.protocols.swim.invariants import converges
+from properties.chain.bugs.craq import AsksOnce
+from properties.crdt.bugs.safety import GossipsOnce
+from properties.election.bugs import safety as election
+from properties.lock.bugs.safety import NeverExpires
+from properties.multi_leader.bugs.safety import ComparesOnce
+from properties.multi_paxos.bugs import safety as multi_paxos
+from properties.paxos.bugs.safety import TriesOnce
+from properties.primary_backup.bugs.regressions import SendsNoSnapshot
+from properties.raft.bugs.safety import StepsDownForGood
+from properties.support.samples import fewer_runs
+from properties.swim.bugs.safety import SuspectsForEver
+
+
+def cases_of(suite: Suite) -> list[str]:
+    return [case for each in suite for case in re.findall(r"^never_stuck\[(.*)]", each.name)]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("make", "kind", "case"),
+    [
+        (suites.raft, StepsDownForGood, "permanent_cuts"),
+        (suites.multi_paxos, multi_paxos.TrustsItsLeader, "permanent_crashes"),
+        (suites.paxos, TriesOnce, "transient_faults"),
+        (suites.lock, NeverExpires, "transient_faults"),
+        (suites.chain, AsksOnce, "transient_faults"),
+        (suites.primary_backup, SendsNoSnapshot, "transient_faults"),
+        (suites.election, election.TrustsItsLeader, "ring_permanent_crashes"),
+        (suites.swim, SuspectsForEver, "permanent_crashes"),
+        (suites.crdt_store, GossipsOnce, "transient_faults"),
+        (suites.multi_leader, ComparesOnce, "transient_faults"),
+    ],
+    ids=lambda value: getattr(value, "__name__", value),
+)
+def test_a_quick_member_catches_its_bug_with_at_least_two_of_four_seeds(make, kind, case) -> None:
+    member = make(kind)[f"never_stuck[{case}]"]
+    assert sum(check(member, by=portfolio(seed=seed)).broken for seed in range(1, 5)) >= 2
+
+
+@pytest.mark.parametrize(
+    ("faults", "nodes", "is_tolerated"),
+    [
+        (Faults(crashes=unlimited, partitions=2, drops=unlimited), 3, True),
+        (Faults(crashes=3, restarts=2), 3, True),
+        (Faults(crashes=2, restarts=0), 3, False),
+        (Faults(crashes=2, restarts=0), 5, True),
+        (Faults(partitions=1, heals=0), 3, False),
+        (Faults(cuts=2, mends=0), 3, True),
+        (Faults(cuts=3, mends=0), 3, False),
+        (Faults(cuts=1, mends=0, crashes=1, restarts=0), 3, False),
+    ],
+)
+def test_given_faults_are_searched_if_a_connected_majority_remains(
+    faults: Faults, nodes: int, is_tolerated: bool
+) -> None:
+    suite = suites.paxos(nodes=nodes, faults=faults)
+    assert cases_of(suite) == ["given_faults"] * is_tolerated
+    if is_tolerated:
+        assert suite["never_stuck[given_faults]"].scenario.worlds[""].tables.faults == faults
+
+
+def test_options_that_promise_less_progress_have_fewer_cases() -> None:
+    assert cases_of(suites.raft(pre_vote=False)) == ["transient_faults", "permanent_crashes"]
+    assert cases_of(suites.raft(heartbeat_seconds=None)) == []
+    assert cases_of(suites.flexible_paxos(phase_1=3, phase_2=1)) == ["transient_faults"]
+    assert cases_of(suites.chain(check_seconds=None)) == ["transient_faults"]
+
+
+@pytest.mark.slow
+def test_known_limit_swim_never_revives_a_member_across_a_link_that_stays_cut() -> None:
+    def group() -> World:
+        members = (MembershipProtocol(name, gossip_factor=1) for name in ("m1", "m2", "m3"))
+        return World.of(*members, faults=Faults(cuts=1, mends=0, drops=unlimited))
+
+    prop = eventually_always(group, fair=eventual_synchrony())(converges)
+    verdict = check(prop, max_worlds=200_000)
+    assert verdict.broken
+    assert "to be DEAD" in verdict.stall.unmet
+
+
+def test_a_member_is_one_uninterrupted_sample() -> None:
+    (member,) = fewer_runs(suites.multi_leader(), 10).never_stuck
+    member = replace(member, is_in_suite=True)
+    report = explore_for(1e-9, member.scenario, [member], by=None, seconds=None)
+    assert report.stopped == "worlds"
+    assert is_clean_sample(result_of(member, report), report)
