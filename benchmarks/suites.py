@@ -1,8 +1,8 @@
 """How long does each protocol's suite take? python benchmarks/suites.py [--effort thorough] [NAME]
 
 Runs `check(suite)` on the shipped classes, and exits with 1 if one is violated. Times are CPU
-seconds, with those of worker processes. With `--stuck 60`, it runs only the searches for dead states
-(`never_stuck`), without their state budgets, for 60 CPU seconds per protocol.
+seconds, with those of worker processes. With `--stuck 60`, it runs only the searches for dead
+states (`never_stuck`), without their state budgets, for 60 CPU seconds per protocol.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ def is_ever_stuck(name: str, suite: suites.Suite, cpu_seconds: float) -> bool:
         started = time.process_time()
         verdict = search_for(prop, cpu_seconds / len(members))
         seconds = time.process_time() - started
-        print(f"{name:15} {seconds:6.1f} s  {verdict}", flush=True)
+        print(f"{name:15} {seconds:6.1f} s  {prop.name}: {verdict}", flush=True)
         is_broken |= verdict.broken
     return is_broken
 

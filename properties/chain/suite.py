@@ -7,5 +7,11 @@ from properties.support.samples import fewer_runs
 
 chain = fewer_runs(suites.chain(), 4).marked(
     pytest.mark.slow,
-    except_in=["2_nodes", "random_faults", "2_nodes_removal", "2_nodes_many_epochs"],
+    except_in=[
+        "transient_faults",
+        "2_nodes",
+        "random_faults",
+        "2_nodes_removal",
+        "2_nodes_many_epochs",
+    ],
 )

@@ -3,5 +3,6 @@
 import pytest
 
 from happysim import suites
+from properties.support.samples import fewer_runs
 
-suite = suites.crdt_store().marked(pytest.mark.slow)
+suite = fewer_runs(suites.crdt_store(), 4).marked(pytest.mark.slow, except_in="transient_faults")

@@ -8,6 +8,7 @@ from properties.support.samples import fewer_runs
 suite = fewer_runs(suites.election(), 4).marked(
     pytest.mark.slow,
     except_in=[
+        "ring_permanent_crashes",
         "ring_churn",
         "randomized_swarm",
         "bully_3_nodes_failover",

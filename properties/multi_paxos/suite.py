@@ -7,5 +7,12 @@ from properties.support.samples import fewer_runs
 
 suite = fewer_runs(suites.multi_paxos(), 4).marked(
     pytest.mark.slow,
-    except_in=["churn", "deaf_leader", "fault_free", "fault_free_patient", "1_nodes_guided"],
+    except_in=[
+        "permanent_crashes",
+        "churn",
+        "deaf_leader",
+        "fault_free",
+        "fault_free_patient",
+        "1_nodes_guided",
+    ],
 )

@@ -6,5 +6,5 @@ from happysim import suites
 from properties.support.samples import fewer_runs
 
 suite = fewer_runs(suites.paxos(), 4).marked(
-    pytest.mark.slow, except_in=["churn", "1_nodes_clients_guided"]
+    pytest.mark.slow, except_in=["permanent_cuts", "churn", "1_nodes_clients_guided"]
 )

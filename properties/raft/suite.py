@@ -5,9 +5,10 @@ import pytest
 from happysim import RaftNode, suites
 from happysim.suites.protocols.raft.simulations import simulated_cases
 from happysim.suites.protocols.raft.subject import Subject
+from properties.support.samples import fewer_runs
 from properties.support.sizes import sized
 
-suite = suites.raft().marked(pytest.mark.slow)
+suite = fewer_runs(suites.raft(), 4).marked(pytest.mark.slow, except_in="permanent_cuts")
 sample = suites.Suite(
     "raft", simulated_cases(Subject.of("sample", RaftNode), seed=2, scale=sized(0.03, 0.2))
 )

@@ -7,5 +7,11 @@ from properties.support.samples import fewer_runs
 
 swim = fewer_runs(suites.swim(), 3).marked(
     pytest.mark.slow,
-    except_in=["any_gossip", "5_nodes_crash", "4_nodes_split_at_start", "4_nodes_leave"],
+    except_in=[
+        "transient_faults",
+        "any_gossip",
+        "5_nodes_crash",
+        "4_nodes_split_at_start",
+        "4_nodes_leave",
+    ],
 )

@@ -30,7 +30,7 @@ from properties.multi_leader.bugs.safety import ComparesOnce
 from properties.multi_paxos.bugs import safety as multi_paxos
 from properties.paxos.bugs.safety import TriesOnce
 from properties.primary_backup.bugs.regressions import SendsNoSnapshot
-from properties.raft.bugs.safety import StepsDownForGood
+from properties.raft.bugs.safety import WaitsAfterARestart
 from properties.support.samples import fewer_runs
 from properties.swim.bugs.safety import SuspectsForEver
 
@@ -43,7 +43,7 @@ def cases_of(suite: Suite) -> list[str]:
 @pytest.mark.parametrize(
     ("make", "kind", "case"),
     [
-        (suites.raft, StepsDownForGood, "permanent_cuts"),
+        (suites.raft, WaitsAfterARestart, "permanent_crashes"),
         (suites.multi_paxos, multi_paxos.TrustsItsLeader, "permanent_crashes"),
         (suites.paxos, TriesOnce, "transient_faults"),
         (suites.lock, NeverExpires, "transient_faults"),

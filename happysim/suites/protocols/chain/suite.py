@@ -243,7 +243,10 @@ def _stuck(chains: ChainScenarios, environment: Environment) -> Iterator[Case]:
         server_names(size),
         Timing(check_seconds, chains.server.option("resend_seconds")),
     )
-    plans = {"w": (names, [Update("x1"), Update("x2")]), "r": (names, [Query("x?")])}
+    plans: dict[str, Any] = {
+        "w": (names, [Update("x1"), Update("x2")]),
+        "r": (names, [Query("x?")]),
+    }
     clients = RetryingClients(plans, timing.slowest)
 
     def make(faults: Faults) -> World:
@@ -252,7 +255,7 @@ def _stuck(chains: ChainScenarios, environment: Environment) -> Iterator[Case]:
 
     def recovered(world: World) -> bool | str:
         master = world["master"]
-        complete = filter(master.is_safe, master.chain.servers)
+        complete = [name for name in master.chain.servers if master.is_safe(name)]
         if not (master.is_up and any(world[name].is_up for name in complete)):
             return True  # No progress is promised without the master or the state.
         done = clients.are_done(world)

@@ -150,7 +150,10 @@ class _Cluster:
     def stuck(self) -> Iterator[Case]:
         """Yield the search for dead states, with clients at the first and the last store."""
         first, last = self.names[:1], self.names[-1:]
-        updates = {"c1": (first, [Increment("n"), Add("s", 1)]), "c2": (last, [Increment("n")])}
+        updates: dict[str, Any] = {
+            "c1": (first, [Increment("n"), Add("s", 1)]),
+            "c2": (last, [Increment("n")]),
+        }
         plans = {
             name: (store, [ClientRequest(each, at) for at, each in enumerate(own, 1)])
             for name, (store, own) in updates.items()
