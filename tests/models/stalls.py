@@ -146,6 +146,24 @@ class CountsDown(CountsUp):
         return self.ticks == 0
 
 
+class CountsPeriods(CountsUp):
+    """Its heartbeats carry the counter, whose period is not a round number."""
+
+    def is_ready(self, host):
+        self.ticks += 1
+        host.send(self.name, Beat(self.ticks))
+        return self.ticks % 7777 == 0
+
+
+class CountsMinutes(CountsUp):
+    minutes: int = 0
+
+    def is_ready(self, host):
+        self.ticks = 0 if self.ticks == 22 else self.ticks + 1
+        self.minutes += not self.ticks
+        return self.minutes == 4321
+
+
 def waits(kind, never=False):
     return World.of(kind("waiter", never=never), Beating("pulse"))
 

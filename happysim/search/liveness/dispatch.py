@@ -160,7 +160,7 @@ class _TemporalPolicy:
         exhaustive = GraphSearch(search, self.how)
         with _until_interrupted(search):
             exhaustive.run()
-        warnings = [*exhaustive.vacuous(), *limitations]
+        warnings = [*exhaustive.vacuous(), *exhaustive.timed_warnings(), *limitations]
         return search.conclude(exhaustive.verdict(), *warnings)
 
 

@@ -344,6 +344,23 @@ class GraphSearch:
             is_never_reached = not graph.count(ASKED)
         return f"every run leaves {bounds} before it reaches the goal" if is_never_reached else ""
 
+    def timed_warnings(self) -> list[str]:
+        """Return warnings if the timed runs of the search for dead states have decided little."""
+        search, name = self.search, self.search.prop.name
+        found = []
+        if self.space.is_synchronous and self.exploration.outside:
+            found.append(
+                f"{name} was not checked on timed runs that leave the state constraint, as those "
+                "of a stuck cluster often do; eventual_synchrony() needs no within="
+            )
+        for each in samplers_of(self.searchers):
+            if isinstance(each, DeadStateRuns) and 4 * each.stuck.undecided > each.stuck.probes:
+                found.append(
+                    f"many timed runs of {name} were too long to decide; make its longest timeout "
+                    "at most about 100 times its shortest interval"
+                )
+        return [] if search.found else found
+
     def vacuous(self) -> list[str]:
         """Return a warning if the property never had to wait for its goal."""
         search, graph, done = self.search, self.graph, self.exploration

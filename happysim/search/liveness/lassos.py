@@ -26,6 +26,8 @@ _T = TypeVar("_T")
 _EFFORT_PER_STEP = 20
 # In lassos of up to this length, shrinking also tries to delete every pair of choices.
 _SHORT = 24
+# How often shrinking starts over, if its quick test has taken a slow recovery for a dead state.
+_ATTEMPTS = 4
 
 
 def run_of(verdict: Broken | Holds) -> Run:
@@ -202,7 +204,7 @@ class _StallShrinker(_Shrinker):
 
     def run(self, steps_max: int, deadline: Deadline) -> bool:
         confirmed, prefix = self.best, self.prefix
-        while True:
+        for _ in range(_ATTEMPTS):
             is_minimal = super().run(steps_max, deadline)
             if self.prefix is prefix:
                 return is_minimal
@@ -214,6 +216,7 @@ class _StallShrinker(_Shrinker):
             self.tested[self.prefix.identity] = False
             self.rounds = max(2 * self.rounds, self.stalls.patience)
             self.best, self.prefix = confirmed, prefix
+        return False
 
     def attempt(self, gone: Sequence[int]) -> bool:
         kept = [choice for at, choice in enumerate(self.best.schedule) if at not in gone]

@@ -90,8 +90,7 @@ class StuckSearch:
     def summary(self) -> str:
         """What was tried so far, for a verdict."""
         text = f"{self.probes:,} timed run{'s' * (self.probes != 1)} from rare states"
-        undecided = self.undecided + self._stalls.dead.undecided
-        return f"{text} ({undecided:,} too long to decide)" if undecided else text
+        return f"{text}, {self.undecided:,} of them too long to decide" if self.undecided else text
 
     @property
     def is_saturated(self) -> bool:
@@ -101,7 +100,6 @@ class StuckSearch:
     def run(self) -> list[tuple[str, Lasso | Violation]]:
         """Make a guided run and its probes. Return each finding, with its initial state's name."""
         if self._episode.is_over or self._stalls.dead.steps.calls > _CALLS_MAX:
-            self.undecided += self._stalls.dead.undecided
             slowest = self._stalls.dead.slowest
             self._begin_episode()
             self._stalls.dead.slowest = slowest
@@ -118,7 +116,9 @@ class StuckSearch:
         if self._counts()[2] > before[2] or self._random.unit() < _UNFRUITFUL:
             name, root = self._roots[episode.runs.start()]
             for each in self._rare_along(root):
-                if found := self._probe(each):
+                undecided, found = self._stalls.dead.undecided, self._probe(each)
+                self.undecided += self._stalls.dead.undecided > undecided
+                if found:
                     yield name, found
                     break
         self._charge(*(now - then for now, then in zip(self._counts(), before, strict=True)))

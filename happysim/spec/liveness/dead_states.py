@@ -115,11 +115,11 @@ class DeadStates:
     def _is_counting(self, run: Continuation, trial: Trial) -> bool:
         """Return whether `run` would seem to recover once its counters have gone far enough."""
         guesses = None
-        for start in fast_forwarded(run):
+        for start, rounds in fast_forwarded(run):
             guesses = guesses or DeadStates(start.world.tables, self.goal, self.steps.duty)
             # A guessed state may be inconsistent, and the user's code need not cope with that.
             with suppress(HappysimError):
-                if guesses.run(start, trial, 0).ending is Ending.RECOVERED:
+                if guesses.run(start, trial, 0, 2 * rounds + 4).ending is Ending.RECOVERED:
                     return True
         return False
 

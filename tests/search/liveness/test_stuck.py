@@ -145,11 +145,24 @@ def test_the_replay_strategy_asks_whether_the_last_state_is_dead(kind):
     assert check(KINDS[kind](forgets=False), by=replay(steps)).unknown
 
 
+def test_timed_runs_that_decide_little_get_a_warning():
+    bounded = check(KINDS["eventually"](), within=lambda world: world["client"].attempt < 3)
+    assert any("needs no within=" in each for each in bounded.notes)
+
+    def world():
+        server = m.Server("server", forgets_retries=True, has_granted=True)
+        return World.of(m.Client("client"), server, m.LongLease("waiter"))
+
+    verdict = check(eventually(world, fair=TIMELY)(m.is_done), max_worlds=100)
+    assert verdict.unknown
+    assert any("too long to decide" in each for each in verdict.notes)
+
+
 def test_a_delay_that_doubles_for_ever_is_no_excuse():
     assert check(KINDS["eventually"](growth=2), **FEW).stall is not None
 
 
-SLOW = [m.LongLease, m.BackOff, m.Lucky, m.CountsUp, m.CountsDown]
+SLOW = [m.LongLease, m.BackOff, m.Lucky, m.CountsUp, m.CountsDown, m.CountsPeriods, m.CountsMinutes]
 
 
 @pytest.mark.parametrize("kind", SLOW)
