@@ -96,14 +96,14 @@ class Stalls:
         """
         if (ended := prefix.repaired()) is None:
             return None
-        undecided = self.dead.undecided
+        before = self.dead.undecided + self.dead.cleared
         for trial in self.dead.trials() if is_thorough else [Trial()]:
             run = self.dead.run(ended.start, trial, 0)
             if run.ending is Ending.STOPPED and (found := self._stopped(ended, run)):
                 return found, trial
             if self.dead.has_failed(run) and (found := self.confirmed(ended, trial)):
                 return found, trial
-            if self.dead.undecided > undecided + 1:
+            if self.dead.undecided + self.dead.cleared > before + 1:
                 break  # The other trials would be as costly, and decide as little.
         return None
 

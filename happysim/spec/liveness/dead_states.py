@@ -61,14 +61,14 @@ class DeadStates:
     `duty` gives the fairness of timers and actions, and `fills_rows` is as for `Steps`.
     `steps_taken` counts the steps of all runs, and
     `undecided` the runs that were too slow or unfair to count as a failure. `slowest` is the most
-    rounds that a recovery has taken.
+    rounds that a recovery has taken. `cleared` counts the states that were only counting ticks.
     """
 
     def __init__(
         self, tables: Tables, goal: Goal, duty: Callable[[Choice], Duty], fills_rows: bool = False
     ) -> None:
         self.steps, self.goal = Steps(tables, duty, fills_rows), goal
-        self.steps_taken = self.undecided = self.slowest = 0
+        self.steps_taken = self.undecided = self.slowest = self.cleared = 0
         # The last run that stopped short of the goal, raised an exception or violated a monitor.
         self.disproof: Continuation | None = None
         self._recovering: set[Hashable] = set()
@@ -101,7 +101,7 @@ class DeadStates:
         if longest.ending or not self.has_failed(longest):
             return None
         if self._is_counting(longest, trial):
-            self.undecided += 1
+            self.cleared += 1
             return None
         return stall_of(first, longest, RUNS, trial.phase is not None)
 
