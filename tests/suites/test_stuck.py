@@ -15,6 +15,7 @@ from happysim import (
     eventual_synchrony,
     eventually_always,
     portfolio,
+    replay,
     suites,
     unlimited,
 )
@@ -91,15 +92,18 @@ def test_options_that_promise_less_progress_have_fewer_cases() -> None:
 
 
 @pytest.mark.slow
-def test_known_limit_swim_never_revives_a_member_across_a_link_that_stays_cut() -> None:
-    def group() -> World:
-        members = (MembershipProtocol(name, gossip_factor=1) for name in ("m1", "m2", "m3"))
+def test_swim_revives_a_member_across_a_link_that_stays_cut() -> None:
+    class KnocksOnlyDirectly(MembershipProtocol):
+        def knock_indirectly(self, host, target): ...
+
+    def group(kind=MembershipProtocol) -> World:
+        members = (kind(name, gossip_factor=1) for name in ("m1", "m2", "m3"))
         return World.of(*members, faults=Faults(cuts=1, mends=0, drops=unlimited))
 
     prop = eventually_always(group, fair=eventual_synchrony())(converges)
-    verdict = check(prop, max_worlds=200_000)
-    assert verdict.broken
+    verdict = check(prop.over(group, kind=KnocksOnlyDirectly), max_worlds=200_000)
     assert "to be DEAD" in verdict.stall.unmet
+    assert check(prop, by=replay(verdict.schedule)).unknown
 
 
 def test_a_member_is_one_uninterrupted_sample() -> None:

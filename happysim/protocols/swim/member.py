@@ -16,11 +16,11 @@ declared dead without being suspected first, or suspected without an indirect pr
 available. An overridden claim never returns.
 
 **Deviates**:
-- A higher incarnation overrides DEAD (see `claims`). Each period a member pings one dead member, so
-  that the sides of a partition find each other again, and one that has left, so that it can return
-  without knowing any member. A restarted member learns the group only from others. If it has
-  `seeds`, each period it contacts one seed or previously known member that it has not heard of
-  since the restart.
+- A higher incarnation overrides DEAD (see `claims`). Each period a member pings one dead member,
+  directly and through a delegate, so that they find each other again after a partition or around a
+  cut link. It also pings one that has left, so that it can return without knowing any member. A
+  restarted member learns the group only from others. If it has `seeds`, each period it contacts one
+  seed or previously known member that it has not heard of since the restart.
 - A suspicion lasts a number of the suspecting member's periods, not a fixed time.
 - A ping carries its origin, which routes the ack, so delegates keep no state.
 - In a search a period may end before its direct ping times out. The period is then extended.
@@ -231,6 +231,9 @@ class MembershipProtocol(MemberList):
         if not self.take(host, sender, request.updates):
             return
         target = request.target
+        is_held_dead = (target, Status.DEAD) in [(e.member, e.status) for e in request.updates]
+        if is_held_dead and not self.claims[target].is_gone:
+            self.spread(target)  # The sender has missed the refutation.
         if target in self.watched or target not in self.claims:
             # An unknown target may not be a member, but every node answers a `HostPing`.
             host.send(target, HostPing(request.sequence, sender))
@@ -297,3 +300,11 @@ class MembershipProtocol(MemberList):
                 else:
                     # Do not spend other updates on a member that is unlikely to receive them.
                     host.send(to, Ping(self.sequence, self.name, (self.update(to),)))
+                    self.knock_indirectly(host, to)
+
+    def knock_indirectly(self, host: Host, target: str) -> None:
+        """Ask one member to ping `target` if that is held dead, because our link may be cut."""
+        pool = [name for name in self.members_of(self.alive_members) if name != self.name]
+        if self.delegates and pool and self.claims[target].status is Status.DEAD:
+            request = PingRequest(self.sequence, target, (self.update(target),))
+            host.send(pool[self.sequence % len(pool)], request)

@@ -167,6 +167,9 @@ class KnowsItsSeedsAlone(AsksWhileAlone, ForgetsWhomItMet):
     So the group loses a first member, which has no seeds, if the others restart while it is down.
     """
 
+    def knock_indirectly(self, host: Host, target: str) -> None:
+        pass  # The delegate would learn of the first member again.
+
 
 class WaitsForARefutation(MembershipProtocol):
     """Waits for a monitored non-member to refute a suspicion, which only members can do."""

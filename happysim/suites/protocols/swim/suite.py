@@ -235,4 +235,6 @@ def _stuck(groups: SwimScenarios, environment: Environment) -> Iterator[Case]:
         return World.of(*groups.members(size, "short", joining), faults=faults)
 
     if size <= 4:  # A search branches on every order of a round.
-        yield from stuck_cases(environment, make, invariants.converges, down=size - 1)
+        yield from stuck_cases(
+            environment, make, invariants.converges, down=size - 1, cuts=int(size > 2)
+        )
