@@ -119,7 +119,8 @@ class Stalls:
         return walk.lasso(0)
 
     def _reason(self, prefix: Prefix, stall: Stall) -> str:
-        parts = [stall.unmet or self.space.unmet_text, stall.evidence]
+        unmet = "the monitor stays hot" if self.space.is_monitor else self.space.unmet_text
+        parts = [stall.unmet or unmet, stall.evidence]
         for choice in repairs(prefix.state.world):
             word = choice.kind.value
             parts.append(f"no {word} has to happen, unless fair=weakly_fair({word!r})")

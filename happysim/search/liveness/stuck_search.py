@@ -90,7 +90,8 @@ class StuckSearch:
     def summary(self) -> str:
         """What was tried so far, for a verdict."""
         text = f"{self.probes:,} timed run{'s' * (self.probes != 1)} from rare states"
-        return f"{text}, {self.undecided:,} of them too long to decide" if self.undecided else text
+        undecided = f", {self.undecided:,} too long to decide" * bool(self.undecided)
+        return f"{text} (none stuck{undecided})"
 
     @property
     def is_saturated(self) -> bool:

@@ -99,7 +99,8 @@ def _timers(run: Continuation, nodes: dict[str, NodeState], begin: int) -> Itera
     """Yield the timers that are pending at the end, or that fire from the step `begin` on."""
     delays = {
         (effect.choice.node, str(timer)): (timer, low, high)
-        for effect in run.taken
+        # The first setting from `begin` on counts, because the steps and fields are shown there.
+        for effect in (*run.taken[:begin], *reversed(run.taken[begin:]))
         for timer, low, high in effect.delays
     }
     choices = (each.choice for each in run.taken[begin:])

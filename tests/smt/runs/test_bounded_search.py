@@ -29,7 +29,8 @@ from tests.smt.random_protocols import NETWORKS, all_pairs
 from tests.smt.test_prove import never_late, one_token, slow, takes_what_was_given
 from tests.support.nodes import Counter
 
-LATER = time.perf_counter() + 3_600
+# A soak may run this module hours after it has collected it.
+LATER = time.perf_counter() + 7 * 86_400
 
 
 @pytest.fixture(autouse=True)
