@@ -48,7 +48,7 @@ def sandbox(scenario: Scenario) -> str:
     """Format the fault budgets of `scenario`, and its network unless that is unordered."""
     world = next(iter(scenario.worlds.values()))
     faults = world.tables.faults
-    budgets = zip(world.faults_left, faults.budgets, strict=True)
+    budgets = [(name, getattr(faults, name)) for name in world.faults_left]
     said = [f"{name} {budget:g}" for name, budget in budgets if budget]
     said += ["unsynced_loss"] * faults.unsynced_loss
     kind = world.tables.network.kind

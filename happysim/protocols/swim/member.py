@@ -17,10 +17,10 @@ available. An overridden claim never returns.
 
 **Deviates**:
 - A higher incarnation overrides DEAD (see `claims`). Each period a member pings one dead member,
-  directly and through a delegate, so that they find each other again after a partition or around a
-  cut link. It also pings one that has left, so that it can return without knowing any member. A
-  restarted member learns the group only from others. If it has `seeds`, each period it contacts one
-  seed or previously known member that it has not heard of since the restart.
+  and in every eighth also through a delegate, so that they find each other again after a partition
+  or around a cut link. It also pings one that has left, so that it can return without knowing any
+  member. A restarted member learns the group only from others. If it has `seeds`, each period it
+  contacts one seed or previously known member that it has not heard of since the restart.
 - A suspicion lasts a number of the suspecting member's periods, not a fixed time.
 - A ping carries its origin, which routes the ack, so delegates keep no state.
 - In a search a period may end before its direct ping times out. The period is then extended.
@@ -37,6 +37,8 @@ from happysim.model.node import on
 from happysim.protocols.swim.claims import Claim, Status, Update
 from happysim.protocols.swim.member_list import MemberList, Probe
 from happysim.protocols.swim.messages import Ack, Join, Leave, News, Ping, PingRequest
+
+_PERIODS_PER_INDIRECT_KNOCK = 8
 
 
 class MembershipProtocol(MemberList):
@@ -303,8 +305,9 @@ class MembershipProtocol(MemberList):
                     self.knock_indirectly(host, to)
 
     def knock_indirectly(self, host: Host, target: str) -> None:
-        """Ask one member to ping `target` if that is held dead, because our link may be cut."""
+        """Now and then have a member ping `target` if that is dead, because our link may be cut."""
+        turn, phase = divmod(self.sequence + 1, _PERIODS_PER_INDIRECT_KNOCK)
         pool = [name for name in self.members_of(self.alive_members) if name != self.name]
-        if self.delegates and pool and self.claims[target].status is Status.DEAD:
+        if not phase and self.delegates and pool and self.claims[target].status is Status.DEAD:
             request = PingRequest(self.sequence, target, (self.update(target),))
-            host.send(pool[self.sequence % len(pool)], request)
+            host.send(pool[turn % len(pool)], request)

@@ -220,6 +220,15 @@ class Continuation:
                 self._skip_time(mark[0])
             mark = self._tickets, len(self._seen), self.rounds
 
+    def pause(self) -> dict[tuple[int, Any], tuple[float, float]]:
+        """Let the messages in flight arrive. Return the timers' seconds left, as `Start.delays`."""
+        for _ in range(_IDLE_STEPS):
+            if self._in_flight and self.ending is None:
+                self._step()
+        pending = (each for each in self._queue if type(each[3]) is not int and self._is_live(each))
+        left = {(slot, event.what): (due - self.now) / NS_PER_S for due, _, slot, event in pending}
+        return {timer: (seconds, seconds) for timer, seconds in left.items()}
+
     # -- the event queue -------------------------------------------------------------------------
 
     def _begin(self, start: Start, cells: list[Cell], phase: int) -> None:

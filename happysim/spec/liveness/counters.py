@@ -47,17 +47,15 @@ def fast_forwarded(run: Continuation) -> Iterator[tuple[Start, int]]:
 
     These states have tables of their own, because no run may reach them.
     """
-    counters = _counters(run)
-    jumps = _jumps(run, counters)
-    if not jumps:
+    delays = run.pause()
+    counters = [] if run.ending else _counters(run)
+    if not (jumps := _jumps(run, counters)):
         return
     cells = (each[state] for each, state in zip(run.steps.empty_cells, run.states, strict=True))
     last = World(run.tables, tuple(cells), run.fault_state, max(run.history, 0))
     tables = with_faults(run.tables, run.tables.faults)
     last = renumber(last, tables)
     history = last.history_number if run.history >= 0 else -1
-    steps = ((tables.slot_of[each.choice.node], each.delays) for each in run.taken)
-    delays = {(slot, timer): (low, high) for slot, some in steps for timer, low, high in some}
     for rounds, left in jumps:
         states = [each.values[last.state_number(at)] for at, each in enumerate(tables.states)]
         for slot, path, value, slope in counters:

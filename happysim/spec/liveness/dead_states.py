@@ -100,7 +100,7 @@ class DeadStates:
         longest = self._made(start, trial, RUNS - 1, _LONG_ROUNDS, is_long=True)
         if longest.ending or not self.has_failed(longest):
             return None
-        if self._is_counting(longest, trial):
+        if self._is_counting(longest, trial) or longest.ending:
             self.cleared += 1
             return None
         return stall_of(first, longest, RUNS, trial.phase is not None)
@@ -119,7 +119,10 @@ class DeadStates:
             guesses = guesses or DeadStates(start.world.tables, self.goal, self.steps.duty)
             # A guessed state may be inconsistent, and the user's code need not cope with that.
             with suppress(HappysimError):
-                if guesses.run(start, trial, 0, 2 * rounds + 4).ending is Ending.RECOVERED:
+                if (
+                    guesses.run(start, trial._replace(phase=0), 0, 2 * rounds + 4).ending
+                    is Ending.RECOVERED
+                ):
                     return True
         return False
 

@@ -204,8 +204,11 @@ def test_the_rule_dismisses_that_lasso_but_proves_nothing(by):
     assert check(prop.over(m.detection, beat=1.0, timeout=0.3), by=by, **FEW).stall is not None
 
 
-def test_a_stall_may_need_an_offset_between_timers():
-    verdict = check(eventually(m.rivals, fair=TIMELY)(m.both_win), max_worlds=2000)
+@pytest.mark.parametrize("seed", range(sized(1, 8)))
+def test_a_stall_may_need_an_offset_between_timers(seed):
+    verdict = check(
+        eventually(m.rivals, fair=TIMELY)(m.both_win), by=portfolio(seed=seed), max_worlds=20_000
+    )
     assert verdict.stall.depends_on_phase
 
 
