@@ -6,6 +6,10 @@ import json
 import re
 from pathlib import Path
 
+import pytest
+
+from happysim.spec.liveness import dead_states
+from properties.support.sizes import sized
 from tests.models import stalls
 from tests.support.json_output import document_of
 
@@ -29,6 +33,11 @@ EXPLANATION = [
     "client: retry (#.# s)",
     "server: none",
 ]
+
+
+@pytest.fixture(autouse=True)
+def _shorter_evidence(monkeypatch):
+    monkeypatch.setattr(dead_states, "_LONG_WORK", sized(4000, dead_states._LONG_WORK))
 
 
 def write(project):

@@ -38,7 +38,6 @@ def test_a_thread_can_import_a_package_that_imports_itself(tmp_path, monkeypatch
     (folder / "__init__.py").write_text("import circular_package.part")
     (folder / "part.py").write_text("import circular_package\nvalue = 3")
     monkeypatch.syspath_prepend(tmp_path)
-    monkeypatch.setattr("happysim.programs.threads.strand.HANG_SECONDS", 10)
 
     def imports():
         return importlib.import_module(folder.name).part.value
