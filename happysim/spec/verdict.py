@@ -177,7 +177,7 @@ class Broken(Verdict):
     course: Course | None = field(default=None, compare=False)
     cycle: int | None = None
     hot: int = 0
-    stall: Stall | None = None
+    stall: Stall | None = field(default=None, kw_only=True)
 
     def __str__(self) -> str:
         if self.schedule is None:
