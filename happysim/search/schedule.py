@@ -44,7 +44,7 @@ class Run:
     cycle: int | None = None
     hot: int = 0
     judged: Property | None = field(default=None, compare=False)
-    stall: Stall | None = None
+    stall: Stall | None = field(default=None, kw_only=True)
 
     @property
     def world(self) -> World:
