@@ -266,7 +266,7 @@ a_watched_node_stays_dead = must_break(
     right.a_watcher_knows_the_live_nodes.over(right.hosts_are_watched, kind=WaitsForARefutation)
 )
 healthy_members_stay_dead_simulated = must_break(
-    right.a_majority_agrees_on_the_members.over(simulated_run, kind=NeverRaises)
+    right.a_majority_agrees_on_the_members.over(until_caught(simulated_run), kind=NeverRaises)
 )
 two_sides_never_meet_again_simulated = must_break(
     right.a_majority_agrees_on_the_members.over(
