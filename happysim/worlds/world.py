@@ -15,7 +15,7 @@ These rules are the semantics that searching, simulation, shrinking and diagrams
    wait for it, but on an ordered network a crash breaks the node's links and empties them. A
    restart runs `on_start` again.
 6. A partition keeps nodes on its two sides from receiving from each other until it heals. A cut
-   does the same to one direction of one link until it is mended.
+   does the same to one direction of one link until it heals.
 7. Nothing is random and nothing takes time: a run is its list of choices, its schedule.
 
 A world consists of the nodes' states, the messages in flight, the remaining fault budgets and the

@@ -60,7 +60,7 @@ class Replay:
             run = follow(world, schedule, prop)
             longest = max(longest, len(run.worlds))
             if prop.is_of_liveness and prop.liveness.is_synchronous:
-                run = follow_stall(world, self.schedule, prop)
+                run = follow_stall(world, schedule, prop)
             if run.wrong is None:
                 verdicts[prop] = Unknown(prop, reason="not violated on this schedule")
             elif run.cycle is not None:

@@ -94,7 +94,8 @@ def _rule(rule: object) -> Fairness:
         return weakly_fair() if rule == "weak" else strongly_fair()
     raise ScenarioError(
         f"fair={rule!r}: write 'weak', 'strong', or a list of rules such as "
-        "[strongly_fair('deliver'), unfair('give_up'), patient('retry')]"
+        "[strongly_fair('deliver'), unfair('give_up'), patient('retry')]; for a protocol with "
+        "timeouts, write fair=eventual_synchrony()"
     )
 
 
