@@ -106,6 +106,12 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         help=f"save traces of counterexamples in this folder (default: {TRACE_FOLDER})",
     )
     group.addoption(
+        "--happysim-seed",
+        type=int,
+        metavar="N",
+        help="use this seed for the random runs of every suite and scenario, as in a nightly job",
+    )
+    group.addoption(
         "--happysim-full",
         action="store_true",
         help="draw the counterexample of every failing property, with all its steps",

@@ -35,9 +35,9 @@ def test_classes_sizes_and_faults_are_those_given() -> None:
         ((LockServer,), {"servers": 3}, "runs alone"),
         ((), {"clients": 0}, "clients=0"),
         ((), {"faults": 1}, "faults=1"),
-        ((), {"patient": False}, "the suite sets this"),
-        ((), {"prevote": False}, "no such option"),
-        ((), {"nodes": 3}, "write servers="),
+        ((), {"patient": False}, "the suite sets patient= itself"),
+        ((), {"prevote": False}, "not an option of RaftNode"),
+        ((), {"nodes": 3, "servers": 5}, "mean the same"),
     ],
 )
 def test_a_bad_argument_is_an_error(kinds: Any, arguments: dict[str, Any], said: str) -> None:

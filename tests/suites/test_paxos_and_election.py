@@ -155,7 +155,7 @@ def test_a_given_strategy_is_the_only_one() -> None:
 @pytest.mark.parametrize(
     ("make", "message"),
     [
-        (partial(suites.paxos, MultiPaxosNode), "give the class PaxosNode or a subclass"),
+        (partial(suites.paxos, MultiPaxosNode), "is not a subclass of PaxosNode"),
         (partial(suites.election, RingStrategy()), "its options as keywords"),
         (partial(suites.paxos, proposal="x"), "sets proposal= itself"),
         (partial(suites.paxos, retry=1), "retry_seconds"),

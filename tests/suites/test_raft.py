@@ -64,12 +64,12 @@ def test_a_simulated_run_stays_within_the_budgets() -> None:
 @pytest.mark.parametrize(
     ("arguments", "error", "said"),
     [
-        ({"kind": int}, ScenarioError, "RaftNode or a subclass"),
+        ({"kind": int}, ScenarioError, "not a subclass of RaftNode.* use suites.replicated_log"),
         ({"nodes": 0}, ScenarioError, "nodes=0"),
         ({"faults": 1}, ScenarioError, "faults=1"),
         ({"effort": "hard"}, ScenarioError, "effort='hard'"),
-        ({"prevote": False}, ScenarioError, "no such option; its fields are .*pre_vote"),
-        ({"peers": ()}, ScenarioError, "the suite sets this"),
+        ({"prevote": False}, ScenarioError, "not an option of RaftNode; .*pre_vote"),
+        ({"peers": ()}, ScenarioError, "the suite sets peers= itself"),
         ({"lease_reads": True, "check_quorum": False}, ProtocolError, "needs check_quorum"),
     ],
 )

@@ -111,7 +111,7 @@ def test_the_options_and_faults_of_the_caller_are_used():
         (lambda: suites.crdt_store(stores=1), "stores=1; give a number"),
         (lambda: suites.crdt_store(node_id="x"), "sets node_id= itself"),
         (lambda: suites.multi_leader(depth=2), "depth= is not an option"),
-        (lambda: suites.crdt_store(nodes=3), "write stores="),
+        (lambda: suites.crdt_store(nodes=3, stores=2), "mean the same"),
         (lambda: suites.multi_leader(faults=1), "faults=1"),
     ],
 )

@@ -32,6 +32,8 @@ def search_settings(config: pytest.Config) -> tuple[PolicyOptions, dict[str, Any
     given = {name: config.getini(f"happysim_{name}") for name in SETTINGS}
     if os.environ.get("CI"):
         given.update(map(_name_and_value, config.getini("happysim_ci")))
+    if (seed := config.getoption("happysim_seed")) is not None:
+        given["seed"] = seed
     parser = _Parser(add_help=False)
     add_search(parser)
     words = []

@@ -7,25 +7,38 @@ from inspect import Parameter, signature
 from typing import Any, Generic, TypeVar
 
 from happysim.errors import ScenarioError
+from happysim.suites.protocols.environment import Environment
 
 _T = TypeVar("_T")
+# By the suite of a shipped protocol: the suite for other implementations of it.
+_FOR_ANY = {
+    "raft": "replicated_log",
+    "multi_paxos": "replicated_log",
+    "flexible_paxos": "replicated_log",
+    "paxos": "consensus",
+    "election": "leader_election",
+    "lock": "fenced_lock",
+    "chain": "linearizable_store",
+    "primary_backup": "linearizable_store",
+}
 
 
 class ClassUnderTest(Generic[_T]):
     """A class under test, which is a shipped class or a subclass, and its fixed options.
 
     An option is fixed if the caller gives it, or if the subclass changes its default. A suite
-    varies the others.
+    varies the others. `env` has the suite's other arguments.
     """
 
     def __init__(
-        self, suite: str, shipped: type[_T], kind: object, options: Mapping[str, Any]
+        self, env: Environment, shipped: type[_T], kind: object, options: Mapping[str, Any]
     ) -> None:
         if not (isinstance(kind, type) and issubclass(kind, shipped)):
             raise ScenarioError(
-                f"suites.{suite}: {kind!r} is not a subclass of {shipped.__name__}; "
-                "pass the class itself, and its options as keywords"
+                f"suites.{env.suite}: {kind!r:.80} is not a subclass of {shipped.__name__}; pass "
+                f"the class itself, and its options as keywords{for_any(env.suite)}"
             )
+        self.env = env
         self.kind: type[_T] = kind
         self.defaults = _defaults(kind)
         changed = {
@@ -33,8 +46,8 @@ class ClassUnderTest(Generic[_T]):
             for name, default in _defaults(shipped).items()
             if self.defaults.get(name, default) != default
         }
-        parameters = signature(kind).parameters
-        self.given = {name: value for name, value in options.items() if name in parameters}
+        self.known = _option_names(kind)
+        self.given = {name: value for name, value in options.items() if name in self.known}
         self.fixed = changed | self.given
 
     def option(self, name: str, *preferred: Any) -> Any:
@@ -49,6 +62,31 @@ class ClassUnderTest(Generic[_T]):
         """Create an instance of the class under test. `chosen` options override the user's."""
         return self.kind(*arguments, **(self.given | chosen))
 
+    def sample(self, *arguments: Any, **chosen: Any) -> _T:
+        """Like `make`, but raise `ScenarioError` if the class needs an option that is not given."""
+        try:
+            return self.make(*arguments, **chosen)
+        except TypeError as error:
+            raise ScenarioError(
+                f"suites.{self.env.suite} cannot make a {self.kind.__name__}: {error}; pass its "
+                "options by keyword"
+            ) from error
+
+
+def for_any(suite: str) -> str:
+    """Return the end of an error, which names the counterpart of `suite` for any implementation."""
+    other = _FOR_ANY.get(suite)
+    return f"; to check an implementation of your own, use suites.{other}" if other else ""
+
+
+def _option_names(kind: type) -> list[str]:
+    """Return the keywords of the constructor of `kind`. Its `**options` stand for its fields."""
+    parameters = signature(kind).parameters.values()
+    names = [e.name for e in parameters if e.kind not in (e.VAR_POSITIONAL, e.VAR_KEYWORD)]
+    if any(each.kind is each.VAR_KEYWORD for each in parameters):
+        names += getattr(kind, "__dataclass_fields__", ())
+    return names
+
 
 def _defaults(kind: type) -> dict[str, Any]:
     """Return the constructor defaults of `kind`, except those from a `default_factory`."""
@@ -60,12 +98,13 @@ def _defaults(kind: type) -> dict[str, Any]:
 
 
 def check_options(
-    suite: str, options: Mapping[str, Any], reserved: Collection[str], *roles: ClassUnderTest[Any]
+    options: Mapping[str, Any], reserved: Collection[str], *roles: ClassUnderTest[Any]
 ) -> None:
     """Raise `ScenarioError` if one of the user's `options` is `reserved` or unknown.
 
-    `roles` are the classes under test that may accept an option. `suite` is a name for the error.
+    `roles` are the classes under test that may accept an option.
     """
+    suite = roles[0].env.suite
     for name in options:
         if name in reserved:
             raise ScenarioError(
@@ -74,11 +113,19 @@ def check_options(
             )
         if not any(name in role.given for role in roles):
             classes = " or ".join(role.kind.__name__ for role in roles)
-            raise ScenarioError(f"suites.{suite}: {name}= is not an option of {classes}")
+            known = [e for role in roles for e in role.known]
+            raise ScenarioError(
+                f"suites.{suite}: {name}= is not an option of {classes}; the options are "
+                f"{', '.join(e for e in dict.fromkeys(known) if e not in reserved)}"
+            )
 
 
 def server_and_coordinator(
-    suite: str, kind: object, other: object, shipped: tuple[type, type], options: Mapping[str, Any]
+    env: Environment,
+    kind: object,
+    other: object,
+    shipped: tuple[type, type],
+    options: Mapping[str, Any],
 ) -> tuple[ClassUnderTest[Any], ClassUnderTest[Any]]:
     """Return the (server, coordinator) classes under test, with the user's `options`.
 
@@ -88,6 +135,6 @@ def server_and_coordinator(
     server, coordinator = shipped
     if isinstance(kind, type) and issubclass(kind, coordinator) and other is coordinator:
         kind, other = server, kind
-    return ClassUnderTest(suite, server, kind, options), ClassUnderTest(
-        suite, coordinator, other, options
+    return ClassUnderTest(env, server, kind, options), ClassUnderTest(
+        env, coordinator, other, options
     )

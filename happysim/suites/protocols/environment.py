@@ -1,29 +1,35 @@
-"""The cluster sizes, networks and faults of a suite, given the caller's `nodes` and `faults`."""
+"""The keywords that all suites take, and the sizes, faults and searches that follow from them."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import KW_ONLY, dataclass, replace
 from itertools import product
 from typing import Any
 
 from happysim.errors import ScenarioError
 from happysim.model.choice import Faults
-from happysim.model.latency import uniform_latency
+from happysim.model.latency import exponential, uniform_latency
 from happysim.model.link import Link
 from happysim.model.network import Delivery, duplicating, unordered
+from happysim.model.node import Node
+from happysim.model.script import Script
 from happysim.model.topology import Network
+from happysim.search.strategies.guided import guided
+from happysim.search.strategies.portfolio import portfolio
 from happysim.sim.faults import Fault
 from happysim.sim.faults.disk import LoseUnsynced
-from happysim.sim.faults.network import Cut, Degrade, Echo
+from happysim.sim.faults.network import Cut, Degrade, Echo, Partition
 from happysim.sim.faults.node import Crash
 from happysim.sim.nemesis import At, Randomly, plans_of, randomly
 from happysim.sim.simulated_strategy import Simulated
 from happysim.sim.single_run import Knobs
 from happysim.sim.swarm import Menu, swarm
-from happysim.spec.policy import Policy
+from happysim.spec.policy import Policy, capabilities
 from happysim.spec.scenario import Scenario
-from happysim.suites.suite import Effort, check_effort
+from happysim.suites.counters import faults_and_clocks
+from happysim.suites.suite import Case, Effort, Suite, check_effort
+from happysim.worlds.world import World
 
 Plan = At | Randomly
 # How many times more runs a thorough suite makes.
@@ -33,6 +39,23 @@ _THOROUGH = 15
 def lan(latency_max: float) -> Network:
     """Return a network whose latency is at most `latency_max` seconds, also in swarm testing."""
     return Network("lan", default=Link(uniform_latency(latency_max / 10, latency_max)))
+
+
+@dataclass(frozen=True)
+class Timing:
+    """The time scale of simulated runs, in seconds. A suite derives it from the nodes' options.
+
+    Attributes:
+        timeout: The protocol's main timeout. Faults come and go at this rate.
+        latency: The longest delay of a healthy link, which must let the protocol make progress.
+        until: How long faults are injected.
+        calm: The length of the fault-free period afterwards, within which progress is due.
+    """
+
+    timeout: float
+    latency: float
+    until: float
+    calm: float
 
 
 @dataclass(frozen=True)
@@ -59,7 +82,7 @@ class _CyclingRuns(Simulated):
 
 @dataclass(frozen=True)
 class Environment:
-    """The `nodes`, `faults` and `effort` arguments of a suite. None lets the suite choose.
+    """The `nodes`, `faults`, `effort` and `seed` of a suite. None lets the suite choose.
 
     `effort` is "quick" or "thorough". A search obeys the budgets of `faults`. A simulation has no
     budgets, so it injects the kinds of fault whose budget is not zero. Delays, pauses and clock
@@ -69,21 +92,32 @@ class Environment:
     suite: str
     nodes: int | None
     faults: Faults | None
-    effort: Effort
+    effort: Effort = "quick"
+    seed: int = 1
+    _: KW_ONLY
     nodes_min: int = 1
+    nodes_max: int | None = None
 
     def __post_init__(self) -> None:
         check_effort(self.effort)
-        if self.nodes is not None and (type(self.nodes) is not int or self.nodes < self.nodes_min):
-            raise ScenarioError(
-                f"suites.{self.suite}: nodes={self.nodes!r}; give a whole number of at least "
-                f"{self.nodes_min}"
-            )
+        check_count(self.suite, "nodes", self.nodes, self.nodes_min, self.nodes_max)
+        if type(self.seed) is not int:
+            raise ScenarioError(f"suites.{self.suite}: seed={self.seed!r}; give a whole number")
         if not isinstance(self.faults, Faults | None):
             raise ScenarioError(
                 f"suites.{self.suite}: faults={self.faults!r}; give a budget such as "
                 "Faults(crashes=1), or None to let the suite choose"
             )
+
+    def suite_of(self, cases: Iterable[Case]) -> Suite:
+        """Return the suite of `cases`, the cheap ones first, with `seed` in all random searches."""
+        return Suite(self.suite, map(self._seeded, sorted(cases, key=_cost)))
+
+    def _seeded(self, case: Case) -> Case:
+        by: Any = case.by or portfolio()
+        if self.seed == 1 or not hasattr(by, "seed"):
+            return case
+        return replace(case, by=replace(by, seed=self.seed))
 
     @property
     def size(self) -> int:
@@ -177,6 +211,41 @@ class Environment:
             workers=1,
         )
 
+    def guided(self, runs: int) -> Policy:
+        """Return a guided search policy with `runs` runs, or more for `effort="thorough"`."""
+        return guided(1, self.runs(runs), workers=1)
+
+    def searched(self, *processes: Node | Script, crashes: int) -> World:
+        """Return a world of `processes` for a search, with the user's fault budgets if given.
+
+        Otherwise it allows this many `crashes`, which lose unsynced writes, and every message may
+        arrive any number of times or never. That covers partitions too.
+        """
+        faults = self.budget(Faults(crashes=crashes, unsynced_loss=crashes > 0))
+        return World.of(*processes, faults=faults, network=self.delivery())
+
+    def timed(self, *processes: Node | Script, timing: Timing) -> World:
+        """Return a world for a simulation, whose links are healthy unless a fault is injected."""
+        faults = self.budget(Faults(crashes=1, unsynced_loss=True))
+        return World.of(*processes, faults=faults, network=lan(timing.latency))
+
+    def simulations(
+        self, timing: Timing, runs: int, arguments: Mapping[str, Sequence[Any]], has_quorum: bool
+    ) -> Iterator[tuple[str, Policy, bool]]:
+        """Yield (case name, policy, whether all nodes recover) for random faults and leader churn.
+
+        Each policy makes `runs` runs for `effort="quick"`, which draw the scenario's `arguments`.
+        `has_quorum` says that a majority is enough for progress, and the first then heals only a
+        majority.
+        """
+        mixed: Any = self.swarm(runs, timing.until, timing.calm, faults_and_clocks(), arguments)
+        if has_quorum and capabilities(mixed).drawn_faults is not None:
+            yield "swarm", replace(mixed, core="quorum", seed=2), False
+        else:
+            yield "swarm", mixed, True
+        plans = [each for each in _churn(timing) if self.allows(each.fault)]
+        yield "churn", self.swarm(runs, timing.until, timing.calm, (), arguments, plans), True
+
     def permitted(self, fault: Fault) -> Iterator[Fault]:
         """Yield `fault` restricted to the user's fault budgets, or nothing if they forbid it.
 
@@ -207,3 +276,40 @@ class Environment:
             )
         ):
             yield fault
+
+
+def _churn(timing: Timing) -> list[Plan]:
+    """Return faults that cause an election every few timeouts, and deliver very late messages."""
+    timeout = timing.timeout
+    slow = Link(exponential(timeout / 3), reorder=0.1, reorder_by=exponential(3 * timeout))
+    return [
+        randomly(Degrade(slow), every=timeout / 2, lasting=4 * timeout),
+        randomly(Partition(), every=timeout, lasting=2 * timeout, in_turn=True),
+        randomly(Echo(), every=timeout, lasting=3 * timeout),
+        randomly(LoseUnsynced(), every=timeout, lasting=timing.until),
+        randomly(Crash(), every=2 * timeout, lasting=timeout / 3, at_work=True),
+    ]
+
+
+def _cost(case: Case) -> int:
+    """Rank `case` by the usual cost of finding a bug in it and of shrinking the counterexample.
+
+    Small exhaustive searches come first, and then guided runs and simulations. The searches for
+    dead states, which have the default strategy, come last.
+    """
+    can = capabilities(case.by)
+    return 3 if case.by is None else 2 if can.is_timed else 1 if can.is_sampling else 0
+
+
+def check_count(suite: str, name: str, count: object, low: int, high: int | None) -> None:
+    """Raise `ScenarioError` unless the argument `name` of `suite` is None or within the limits."""
+    if count is not None and (type(count) is not int or not low <= count <= (high or count)):
+        limits = f"of at least {low}" if high is None else f"from {low} to {high}"
+        raise ScenarioError(f"suites.{suite}: {name}={count!r}; give a whole number {limits}")
+
+
+def nodes_or(suite: str, nodes: int | None, keyword: str, count: int | None) -> int | None:
+    """Return the cluster size of a `suite` that takes it as `nodes`, or as `keyword=count`."""
+    if None not in (nodes, count) and nodes != count:
+        raise ScenarioError(f"suites.{suite}: nodes= and {keyword}= mean the same; give one")
+    return count if nodes is None else nodes

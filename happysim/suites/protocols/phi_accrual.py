@@ -236,6 +236,7 @@ def phi_accrual(
     nodes: int | None = None,
     faults: Faults | None = None,
     effort: Effort = "quick",
+    seed: int = 1,
     **options: Any,
 ) -> Suite:
     """Return the suite of the phi accrual failure detector.
@@ -248,15 +249,16 @@ def phi_accrual(
         faults: The faults of those simulations. By default: crashes, partitions, pauses, clock
             faults, and lost, duplicated and reordered messages.
         effort: `"quick"` or `"thorough"`.
+        seed: Another seed gives other random runs.
         options: Options of the class, such as `threshold=3.0`. The suite varies those that are not
             given, and derives its times from `first_interval`.
 
     Raises:
         ScenarioError: If the class, an option or another argument is not valid here.
     """
-    environment = Environment("phi_accrual", nodes, faults, effort, nodes_min=2)
-    role = ClassUnderTest("phi_accrual", PhiAccrualDetector, kind, options)
-    check_options("phi_accrual", options, ("last_heard", "intervals"), role)
+    environment = Environment("phi_accrual", nodes, faults, effort, seed, nodes_min=2)
+    role = ClassUnderTest(environment, PhiAccrualDetector, kind, options)
+    check_options(options, ("last_heard", "intervals"), role)
     # A duration that the caller has fixed also fixes the unit of the others.
     fixed = {*role.fixed, *(_DURATIONS if role.fixed.keys() & _DURATIONS else ())}
 
@@ -280,8 +282,7 @@ def phi_accrual(
     long = uniform(1, environment.runs(1), steps=min(2 * detector("defaults").window, 1000) + 50)
     swarm = environment.swarm(6, 8.0, 1.0, faults_and_clocks(), {"profile": tuple(_PROFILES)})
     depth = environment.depth(5)
-    return Suite(
-        "phi_accrual",
+    return environment.suite_of(
         [
             Case("any_arrivals", lambda: any_arrivals(*_PROFILES), checks, bfs(), max_depth=depth),
             Case("full_window", lambda: any_arrivals("defaults"), checks, long),

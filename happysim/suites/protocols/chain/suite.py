@@ -47,6 +47,7 @@ def chain(
     nodes: int | None = None,
     faults: Faults | None = None,
     effort: Effort = "quick",
+    seed: int = 1,
     **options: Any,
 ) -> Suite:
     """Return the suite of chain replication and CRAQ.
@@ -58,17 +59,18 @@ def chain(
         faults: The faults to inject. By default: crashes that lose unsynced writes, partitions,
             and lost, duplicated and reordered messages.
         effort: `"quick"` or `"thorough"`.
+        seed: Another seed gives other random runs.
         options: Options of either class, such as `reads="any"` or `check_seconds=2.0`. The suite
             varies those that are not given. It uses state machines of its own.
 
     Raises:
         ScenarioError: If a class, an option or another argument is not valid here.
     """
-    environment = Environment("chain", nodes, faults, effort)
+    environment = Environment("chain", nodes, faults, effort, seed)
     chains = ChainScenarios(
-        *server_and_coordinator("chain", kind, master, (ChainServer, ChainMaster), options)
+        *server_and_coordinator(environment, kind, master, (ChainServer, ChainMaster), options)
     )
-    check_options("chain", options, _RESERVED, chains.server, chains.master)
+    check_options(options, _RESERVED, chains.server, chains.master)
     # Creating a server validates its options.
     chains.server.make("n1", first_chain("n1"))
     if chains.server.option("has_leases") and chains.master.option("check_seconds", 1.0) is None:
@@ -77,7 +79,9 @@ def chain(
             "lease; give the master a check_seconds"
         )
     cases = [*_exhaustive(chains, environment), *_simulated(chains, environment)]
-    return Suite("chain", [*cases, *_guided(chains, environment), *_stuck(chains, environment)])
+    return environment.suite_of(
+        [*cases, *_guided(chains, environment), *_stuck(chains, environment)]
+    )
 
 
 def _clean_keys(world: World) -> bool | str:

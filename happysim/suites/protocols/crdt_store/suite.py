@@ -7,7 +7,6 @@ from dataclasses import dataclass, replace
 from functools import cache, partial
 from typing import Any
 
-from happysim.errors import ScenarioError
 from happysim.invariants import converges
 from happysim.model.choice import Faults
 from happysim.model.map_operations import Put
@@ -32,7 +31,7 @@ from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.class_under_test import ClassUnderTest, check_options
 from happysim.suites.protocols.crdt_store import invariants
 from happysim.suites.protocols.crdt_store.invariants import Plan
-from happysim.suites.protocols.environment import Environment
+from happysim.suites.protocols.environment import Environment, nodes_or
 from happysim.suites.protocols.gossip_stores import (
     EXHAUSTIVE_MAX,
     FAULTY_INTERVALS,
@@ -60,9 +59,11 @@ UPDATES: Mapping[str, Sequence[Callable[[Any], Any]]] = {
 def crdt_store(
     kind: type[CRDTStore] = CRDTStore,
     *,
-    stores: int = 3,
+    nodes: int | None = None,
+    stores: int | None = None,
     faults: Faults | None = None,
     effort: Effort = "quick",
+    seed: int = 1,
     **options: Any,
 ) -> Suite:
     """Return the suite for `CRDTStore` or a subclass.
@@ -72,24 +73,28 @@ def crdt_store(
 
     Args:
         kind: The class of the stores.
-        stores: The number of stores.
+        nodes: The number of stores; by default three.
+        stores: Another name for `nodes`.
         faults: The fault budgets of the searches. Simulations inject the same kinds of faults. The
             default has crashes that lose unsynced writes, partitions, drops and duplicates.
         effort: "quick" or "thorough".
+        seed: Another seed gives other random runs.
         options: Arguments for each store. The suite varies `digests`, unless it is given or `kind`
             has another default. `roll_call` is used only in simulations.
 
     Raises:
         ScenarioError: If an argument is invalid.
     """
-    names = letter_names("crdt_store", "stores", stores)
-    role = ClassUnderTest("crdt_store", CRDTStore, kind, options)
-    if "nodes" in options and "nodes" not in role.given:
-        raise ScenarioError("suites.crdt_store(nodes=...): write stores= for the number of stores")
-    check_options("crdt_store", options, ("name", "node_id", "peers", "network"), role)
-    cluster = _Cluster(role, names, Environment("crdt_store", stores, faults, effort))
+    size = nodes_or("crdt_store", nodes, "stores", stores)
+    names = letter_names(
+        "crdt_store", "nodes" if stores is None else "stores", 3 if size is None else size
+    )
+    environment = Environment("crdt_store", len(names), faults, effort, seed)
+    role = ClassUnderTest(environment, CRDTStore, kind, options)
+    check_options(options, ("name", "node_id", "peers", "network"), role)
+    cluster = _Cluster(role, names, environment)
     cases = [*cluster.exhaustive(), *cluster.guided(), cluster.simulated()]
-    return Suite("crdt_store", [*cases, *_laws(kind, effort), *cluster.stuck()])
+    return environment.suite_of([*cases, *_laws(kind, effort), *cluster.stuck()])
 
 
 def _laws(kind: type[CRDTStore], effort: Effort) -> Iterator[Case]:

@@ -23,9 +23,9 @@ from happysim.sim.simulated_strategy import simulated
 from happysim.spec.property_decorators import always, eventually, step_always
 from happysim.suites.names import server_names
 from happysim.suites.protocols.checks import checks_of
+from happysim.suites.protocols.class_under_test import ClassUnderTest, check_options
 from happysim.suites.protocols.election import invariants as rules
-from happysim.suites.protocols.environment import Environment
-from happysim.suites.protocols.peer_plan import PeerPlan, Timing
+from happysim.suites.protocols.environment import Environment, Timing
 from happysim.suites.protocols.stuck import stuck_cases
 from happysim.suites.suite import Case, Check, Effort, Suite
 from happysim.worlds.world import World
@@ -53,6 +53,7 @@ def election(
     nodes: int | None = None,
     faults: Faults | None = None,
     effort: Effort = "quick",
+    seed: int = 1,
     **options: Any,
 ) -> Suite:
     """Return the suite of leader election, for `LeaderElection` or a subclass.
@@ -67,24 +68,27 @@ def election(
         faults: The fault budgets. By default members crash and lose unsynced writes, messages are
             lost and duplicated, and simulations add partitions, pauses and clock faults.
         effort: `"quick"`, or `"thorough"` for deeper searches and 15 times as many runs.
+        seed: Another seed gives other random runs.
         options: Arguments for every member. Unless they or the class set `strategy`, the bully,
             ring and randomized strategies are all checked.
 
     Raises:
         ScenarioError: If an argument is invalid.
     """
-    plan = PeerPlan(Environment("election", nodes, faults, effort), LeaderElection, kind, options)
-    sample = plan.sample("members")
+    environment = Environment("election", nodes, faults, effort, seed)
+    plan = ClassUnderTest(environment, LeaderElection, kind, options)
+    check_options(options, ("name", "peers", "network", "members"), plan)
+    sample = plan.sample("n1")
     is_set = "strategy" in options or sample.strategy != BullyStrategy()
     strategies = [sample.strategy] if is_set else [each() for each in STRATEGIES.values()]
     cases = []
     for strategy in strategies:
-        own = replace(plan, options={**options, "strategy": strategy})
+        own = ClassUnderTest(environment, LeaderElection, kind, {**options, "strategy": strategy})
         label = next((n for n, base in STRATEGIES.items() if isinstance(strategy, base)), "custom")
         checks = {**_SAFETY, **_SAFETY_OF.get(label, {})}
         found = [*_searches(own, checks), *_simulations(own, label, checks), *_stuck(own, label)]
         cases += [replace(case, name=f"{label}_{case.name}") for case in found]
-    return Suite("election", cases)
+    return environment.suite_of(cases)
 
 
 def max_term(highest: int) -> Callable[[World], bool]:
@@ -92,22 +96,26 @@ def max_term(highest: int) -> Callable[[World], bool]:
     return lambda world: all(each.current_term <= highest for each in rules.members_of(world))
 
 
-def _group(plan: PeerPlan, size: int, crashes: int) -> World:
-    members = (plan.node(name, roll_call=None) for name in server_names(size))
-    return plan.searched(*members, crashes=crashes)
+def _group(plan: ClassUnderTest[LeaderElection], size: int, crashes: int) -> World:
+    members = (plan.make(name, roll_call=None) for name in server_names(size))
+    return plan.env.searched(*members, crashes=crashes)
 
 
-def _searches(plan: PeerPlan, checks: dict[str, Check]) -> Iterator[Case]:
+def _searches(plan: ClassUnderTest[LeaderElection], checks: dict[str, Check]) -> Iterator[Case]:
     for size in plan.env.sizes(3):
         depth = plan.env.depth({1: 8, 2: 8, 3: 8, 4: 6, 5: 5}.get(size, 4))
         make = partial(_group, plan, size, 1)
         yield Case(f"{size}_nodes", make, checks, bfs(), within=max_term(size), max_depth=depth)
     for size in plan.env.sizes(3, 4):
-        yield Case(f"{size}_nodes_guided", partial(_group, plan, size, 2), checks, plan.guided(600))
+        yield Case(
+            f"{size}_nodes_guided", partial(_group, plan, size, 2), checks, plan.env.guided(600)
+        )
 
 
-def _simulations(plan: PeerPlan, label: str, checks: dict[str, Check]) -> Iterator[Case]:
-    sample, sizes = plan.node("n1"), plan.env.sizes(1, 2, 3, 3, 4, 5, 5)
+def _simulations(
+    plan: ClassUnderTest[LeaderElection], label: str, checks: dict[str, Check]
+) -> Iterator[Case]:
+    sample, sizes = plan.make("n1"), plan.env.sizes(1, 2, 3, 3, 4, 5, 5)
     shortest, longest = sample.leader_seconds
     patience = getattr(sample.strategy, "patience_seconds", longest)
     timeout, slack = max(longest, patience), shortest - (sample.heartbeat_seconds or 0)
@@ -116,13 +124,13 @@ def _simulations(plan: PeerPlan, label: str, checks: dict[str, Check]) -> Iterat
     timing = Timing(timeout, latency, 10 * timeout, 100 * timeout)
 
     def make(size: int = sizes[-1]) -> World:
-        return plan.timed(*map(plan.node, server_names(size)), timing=timing)
+        return plan.env.timed(*map(plan.make, server_names(size)), timing=timing)
 
     # Bully and ring may have two leaders for as long as a partial partition lasts.
     has_quorum = label == "randomized"
     # Without heartbeats, a deposed leader may never find out, and followers time out in any case.
     beats = sample.heartbeat_seconds is not None
-    for name, by, all_recover in plan.simulations(timing, 25, {"size": sizes}, has_quorum):
+    for name, by, all_recover in plan.env.simulations(timing, 25, {"size": sizes}, has_quorum):
         progress = {"eventual_leadership": _leadership(all_recover)} if beats else {}
         yield Case(name, make, {**checks, **progress}, by)
     if beats and plan.env.faults is None:
@@ -140,7 +148,11 @@ def _leadership(all_recover: bool) -> Check:
 
 
 def _failover(
-    plan: PeerPlan, make: Callable[[], World], size: int, timeout: float, is_ranked: bool
+    plan: ClassUnderTest[LeaderElection],
+    make: Callable[[], World],
+    size: int,
+    timeout: float,
+    is_ranked: bool,
 ) -> Case:
     """Return a simulated case with bounded delays, and up to two crashes without restarts.
 
@@ -160,14 +172,14 @@ def _failover(
     return Case(f"{size}_nodes_failover", make, checks, by)
 
 
-def _stuck(plan: PeerPlan, label: str) -> Iterator[Case]:
+def _stuck(plan: ClassUnderTest[LeaderElection], label: str) -> Iterator[Case]:
     """Yield the searches for dead states of the strategy `label`, if leaders send heartbeats."""
     names = server_names(plan.env.size)
 
     def make(faults: Faults) -> World:
-        return World.of(*(plan.node(name, roll_call=None) for name in names), faults=faults)
+        return World.of(*(plan.make(name, roll_call=None) for name in names), faults=faults)
 
     # A ring's token waits at each dead member, and must get around before a member times out.
     down = min(2, len(names) - 1) if label in ("bully", "ring") else (len(names) - 1) // 2
-    if plan.node("n1").heartbeat_seconds is not None:
+    if plan.make("n1").heartbeat_seconds is not None:
         yield from stuck_cases(plan.env, make, rules.are_agreed, down=down)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass, fields
+from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
@@ -23,13 +23,13 @@ from happysim.sim.single_run import Knobs
 from happysim.spec.property_decorators import always, eventually, monitor, step_always
 from happysim.suites.names import server_names
 from happysim.suites.protocols.checks import checks_of
-from happysim.suites.protocols.environment import Environment
+from happysim.suites.protocols.class_under_test import ClassUnderTest, check_options, for_any
+from happysim.suites.protocols.environment import Environment, check_count, nodes_or
 from happysim.suites.protocols.lock import client_invariants, server_invariants, table_invariants
 from happysim.suites.protocols.lock import clients as scripts
 from happysim.suites.protocols.raft.nemesis import ALL_FAULTS, DECLARED_FAULTS, DrawnRuns, Nemesis
-from happysim.suites.protocols.raft.subject import check_count
 from happysim.suites.protocols.stuck import stuck_cases
-from happysim.suites.suite import Case, Check, Effort, Suite, check_effort
+from happysim.suites.suite import Case, Check, Effort, Suite
 from happysim.worlds.world import World
 
 _ROLES: dict[str, tuple[type, ...]] = {
@@ -47,6 +47,7 @@ _SEARCH_FAULTS = Faults(crashes=1, duplicates=1, unsynced_loss=True)
 def lock(
     kind: type = DistributedLock,
     *kinds: type,
+    nodes: int | None = None,
     servers: int | None = None,
     clients: int | None = None,
     faults: Faults | None = None,
@@ -67,8 +68,9 @@ def lock(
             `LockTable` or `FencedStore`, or a server class. That is `RaftNode`, `MultiPaxosNode`,
             `LockServer` or a subclass.
         kinds: More such classes.
-        servers: The number of servers, `n1`, `n2`, ... By default, cases have one, three or five.
+        nodes: The number of servers, `n1`, `n2`, ... By default, cases have one, three or five.
             A `LockServer` is alone, and is named `lock`.
+        servers: Another name for `nodes`.
         clients: The number of clients; by default two or three.
         faults: The fault budgets of each run, as for `suites.raft`. The store is named `store`.
         effort: `"thorough"` makes ten times as many runs as `"quick"`.
@@ -79,14 +81,14 @@ def lock(
         ScenarioError: If an argument is invalid, or an option is unknown or set by the suite.
         ProtocolError: If the server class rejects the options.
     """
-    check_effort(effort)
-    for name, count in (("servers", servers), ("clients", clients)):
-        if count is not None:
-            check_count("suites.lock", name, count)
-    if not isinstance(faults, Faults | None):
-        raise ScenarioError(f"suites.lock(faults={faults!r}): pass Faults(crashes=1, ...) or None")
+    check_count("lock", "servers", servers, 1, 9)
+    check_count("lock", "clients", clients, 1, 9)
+    servers = nodes_or("lock", nodes, "servers", servers)
+    environment = Environment("lock", servers, faults, effort, seed, nodes_max=9)
     classes = _classes((kind, *kinds))
-    _check_options(classes["server"], options)
+    server = ClassUnderTest(environment, classes["server"], classes["server"], options)
+    check_options(options, _SET_BY_SUITE, server)
+    server.sample("n1")
     if issubclass(classes["server"], LockServer):
         if servers not in (None, 1) or not {DistributedLock, LockTable} <= {*classes.values()}:
             raise ScenarioError(
@@ -97,8 +99,8 @@ def lock(
         servers = 3
     scale = 1 if effort == "quick" else 10
     subject = _LockCases(classes, servers, clients, faults, options, seed, scale)
-    return Suite(
-        "lock", [subject.simulated_case(), *subject.search_cases(), *subject.stuck(effort)]
+    return environment.suite_of(
+        [subject.simulated_case(), *subject.search_cases(), *subject.stuck(effort)]
     )
 
 
@@ -109,28 +111,15 @@ def _classes(kinds: tuple[type, ...]) -> dict[str, Any]:
         role = next(roles, None) if isinstance(kind, type) else None
         if role is None:
             known = ", ".join(base.__name__ for bases in _ROLES.values() for base in bases)
-            raise ScenarioError(f"suites.lock({kind!r}): pass a subclass of one of {known}")
+            raise ScenarioError(
+                f"suites.lock({kind!r}): pass a subclass of one of {known}{for_any('lock')}"
+            )
         if given.setdefault(role, kind) is not kind:
             raise ScenarioError(
                 f"suites.lock: {given[role].__name__} and {kind.__name__} are both the {role}; "
                 "make a suite for each"
             )
     return {role: bases[0] for role, bases in _ROLES.items()} | given
-
-
-def _check_options(server: Any, options: Mapping[str, Any]) -> None:
-    known = [each.name for each in fields(server) if each.name not in _SET_BY_SUITE]
-    for name in options:
-        if name in _SET_BY_SUITE:
-            raise ScenarioError(f"suites.lock({name}=...): the suite sets this; leave it out")
-        if name == "nodes" and name not in known:
-            raise ScenarioError("suites.lock(nodes=...): write servers= or clients=")
-        if name not in known:
-            raise ScenarioError(
-                f"suites.lock({name}=...): {server.__name__} has no such option; its fields are "
-                f"{', '.join(known)}"
-            )
-    server("n1", **options)
 
 
 _FENCING: dict[str, Check] = {"fencing_monotonic": fencing_monotonic}

@@ -73,6 +73,7 @@ def multi_leader(
     nodes: int = 3,
     faults: Faults | None = None,
     effort: Effort = "quick",
+    seed: int = 1,
     **options: Any,
 ) -> Suite:
     """Return the suite for `MultiLeaderNode` or a subclass.
@@ -87,6 +88,7 @@ def multi_leader(
         faults: The fault budgets of the searches. Simulations inject the same kinds of faults. The
             default has crashes that lose unsynced writes, partitions, drops and duplicates.
         effort: "quick" or "thorough".
+        seed: Another seed gives other random runs.
         options: Arguments for each leader. The suite varies `resolver`, `tree_depth` and `hybrid`,
             unless they are given or `kind` has other defaults for them. `hybrid` and `roll_call`
             are used only in simulations, because a search has no clock.
@@ -95,11 +97,12 @@ def multi_leader(
         ScenarioError: If an argument is invalid.
     """
     names = letter_names("multi_leader", "nodes", nodes)
-    role = ClassUnderTest("multi_leader", MultiLeaderNode, kind, options)
-    check_options("multi_leader", options, ("name", "peers"), role)
-    cluster = _Cluster(role, names, Environment("multi_leader", nodes, faults, effort))
+    environment = Environment("multi_leader", nodes, faults, effort, seed)
+    role = ClassUnderTest(environment, MultiLeaderNode, kind, options)
+    check_options(options, ("name", "peers"), role)
+    cluster = _Cluster(role, names, environment)
     cases = [*cluster.exhaustive(), *cluster.guided(), cluster.simulated(), cluster.repair()]
-    return Suite("multi_leader", [*cases, *cluster.stuck()])
+    return environment.suite_of([*cases, *cluster.stuck()])
 
 
 @dataclass(frozen=True)

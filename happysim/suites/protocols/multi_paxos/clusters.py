@@ -12,9 +12,9 @@ from happysim.model.quorums import Quorums, grid, weights
 from happysim.protocols.multi_paxos import MultiPaxosNode
 from happysim.protocols.multi_paxos.quorums import Phase
 from happysim.suites.names import server_names
+from happysim.suites.protocols.class_under_test import ClassUnderTest
 from happysim.suites.protocols.multi_paxos import invariants as rules
 from happysim.suites.protocols.paxos_rules import Phases
-from happysim.suites.protocols.peer_plan import PeerPlan
 
 
 @dataclass(frozen=True)
@@ -29,10 +29,12 @@ class Cluster:
     phase_1: Phase = None
     phase_2: Phase = None
 
-    def servers(self, plan: PeerPlan, **settings: Any) -> list[MultiPaxosNode]:
+    def servers(
+        self, plan: ClassUnderTest[MultiPaxosNode], **settings: Any
+    ) -> list[MultiPaxosNode]:
         """Return the servers, with the caller's options and these `settings`."""
         phases = {"phase_1": self.phase_1, "phase_2": self.phase_2}
-        return [plan.node(name, **phases, **settings) for name in self.names]
+        return [plan.make(name, **phases, **settings) for name in self.names]
 
     @property
     def phases(self) -> Phases:
@@ -49,7 +51,7 @@ class Cluster:
         return all(map(self.are_enough, combinations(self.names, len(self.names) // 2 + 1)))
 
 
-def given_cluster(plan: PeerPlan, phase_1: Phase, phase_2: Phase) -> Cluster:
+def given_cluster(plan: ClassUnderTest[MultiPaxosNode], phase_1: Phase, phase_2: Phase) -> Cluster:
     """Return the cluster whose servers and size follow from the quorums `phase_1` and `phase_2`.
 
     Raises `ScenarioError` if they leave the size open, or contradict the user's `nodes=`.
@@ -74,7 +76,7 @@ def given_cluster(plan: PeerPlan, phase_1: Phase, phase_2: Phase) -> Cluster:
     return Cluster(f"{len(names)}_nodes", names, phase_1, phase_2)
 
 
-def flexible_clusters(plan: PeerPlan) -> Iterator[Cluster]:
+def flexible_clusters(plan: ClassUnderTest[MultiPaxosNode]) -> Iterator[Cluster]:
     """Yield clusters whose quorums are not majorities."""
     (size,), (small,) = plan.env.sizes(4), plan.env.sizes(3)
     names = server_names(size)
@@ -93,9 +95,9 @@ def flexible_clusters(plan: PeerPlan) -> Iterator[Cluster]:
         yield from (each for each in unsafe if _is_accepted(plan, each))
 
 
-def _is_accepted(plan: PeerPlan, cluster: Cluster) -> bool:
+def _is_accepted(plan: ClassUnderTest[MultiPaxosNode], cluster: Cluster) -> bool:
     try:
-        server = plan.sample(phase_1=cluster.phase_1, phase_2=cluster.phase_2)
+        server = plan.sample("n1", phase_1=cluster.phase_1, phase_2=cluster.phase_2)
         server.check_quorums(cluster.names)
     except ProtocolError:
         return False

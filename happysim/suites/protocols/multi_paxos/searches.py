@@ -14,13 +14,13 @@ from happysim.spec.linearizable import linearizable
 from happysim.spec.property_decorators import always, step_always
 from happysim.suites.clients import send_requests
 from happysim.suites.protocols.checks import checks_of
+from happysim.suites.protocols.class_under_test import ClassUnderTest
 from happysim.suites.protocols.multi_paxos import invariants as rules
 from happysim.suites.protocols.multi_paxos.clusters import Cluster
 from happysim.suites.protocols.multi_paxos.workloads import (
     Workload,
     retrying_client,
 )
-from happysim.suites.protocols.peer_plan import PeerPlan
 from happysim.suites.suite import Case, Check
 from happysim.worlds.world import World
 
@@ -69,14 +69,23 @@ def _requests(cluster: Cluster, load: Workload, count: int) -> Iterator[Script]:
 
 
 def _single_requests(
-    plan: PeerPlan, cluster: Cluster, load: Workload, patient: bool, clients: int, crashes: int
+    plan: ClassUnderTest[MultiPaxosNode],
+    cluster: Cluster,
+    load: Workload,
+    patient: bool,
+    clients: int,
+    crashes: int,
 ) -> World:
     servers = cluster.servers(plan, machine=load.machine, patient=patient, roll_call=None)
-    return plan.searched(*servers, *_requests(cluster, load, clients), crashes=crashes)
+    return plan.env.searched(*servers, *_requests(cluster, load, clients), crashes=crashes)
 
 
 def _duel(
-    plan: PeerPlan, cluster: Cluster, load: Workload, patient: bool, clients: int = 2
+    plan: ClassUnderTest[MultiPaxosNode],
+    cluster: Cluster,
+    load: Workload,
+    patient: bool,
+    clients: int = 2,
 ) -> World:
     """Return a world without faults or periodic messages, so that a search of elections gets deep.
 
@@ -87,7 +96,9 @@ def _duel(
     return World.of(*servers, *_requests(cluster, load, clients))
 
 
-def _retries(plan: PeerPlan, cluster: Cluster, load: Workload, patient: bool) -> World:
+def _retries(
+    plan: ClassUnderTest[MultiPaxosNode], cluster: Cluster, load: Workload, patient: bool
+) -> World:
     """Return a world with two clients that retry commands of `load` at the first and last server.
 
     `patient` is the option of `MultiPaxosNode`.
@@ -98,11 +109,14 @@ def _retries(plan: PeerPlan, cluster: Cluster, load: Workload, patient: bool) ->
         Script("c2", retrying_client, ends[::-1], load.share(1, 2, 2)),
     ]
     servers = cluster.servers(plan, machine=load.machine, patient=patient, roll_call=None)
-    return plan.searched(*servers, *scripts, crashes=2)
+    return plan.env.searched(*servers, *scripts, crashes=2)
 
 
 def search_cases(
-    plan: PeerPlan, clusters: list[Cluster], loads: tuple[Workload, ...], modes: tuple[bool, ...]
+    plan: ClassUnderTest[MultiPaxosNode],
+    clusters: list[Cluster],
+    loads: tuple[Workload, ...],
+    modes: tuple[bool, ...],
 ) -> Iterator[Case]:
     """Yield the exhaustive and guided searches of `clusters`, with the workloads `loads`.
 
@@ -117,7 +131,7 @@ def search_cases(
     for cluster in clusters:
         if len(cluster.names) == 1:
             make = partial(_retries, plan, cluster, load, patient)
-            yield Case(f"{cluster.label}_guided", make, with_clients(load), plan.guided(200))
+            yield Case(f"{cluster.label}_guided", make, with_clients(load), plan.env.guided(200))
             continue
         depth = plan.env.depth({2: 17, 3: 17, 4: 13, 5: 11}.get(len(cluster.names), 8))
         make, within = partial(_duel, plan, cluster, load, patient), _ballots(cluster, 2, 2)
@@ -129,17 +143,17 @@ def search_cases(
         yield from _two_ballots(plan, replicated, load, patient)
     for cluster in replicated:
         make = partial(_single_requests, plan, cluster, load, patient, 3, 1)
-        yield Case(f"{cluster.label}_guided", make, _CORE, plan.guided(1800 // len(replicated)))
+        yield Case(f"{cluster.label}_guided", make, _CORE, plan.env.guided(1800 // len(replicated)))
     for cluster in replicated[:1]:
         # Both rivals get commands that they cannot finish, so their logs differ in length too.
         make = partial(_duel, plan, cluster, load, patient, 4)
-        yield Case(f"{cluster.label}_divergent_logs", make, _CORE, plan.guided(2000))
+        yield Case(f"{cluster.label}_divergent_logs", make, _CORE, plan.env.guided(2000))
     make = partial(_retries, plan, first, loads[1], modes[-1])
-    yield Case(f"{first.label}_retries_guided", make, with_clients(loads[1]), plan.guided(500))
+    yield Case(f"{first.label}_retries_guided", make, with_clients(loads[1]), plan.env.guided(500))
 
 
 def _two_ballots(
-    plan: PeerPlan, clusters: list[Cluster], load: Workload, patient: bool
+    plan: ClassUnderTest[MultiPaxosNode], clusters: list[Cluster], load: Workload, patient: bool
 ) -> Iterator[Case]:
     """Yield searches in which a rival takes over from the leader, or the leader is re-elected.
 

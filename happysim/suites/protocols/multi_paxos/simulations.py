@@ -13,6 +13,8 @@ from happysim.sim.faults.network import Partition
 from happysim.sim.nemesis import at
 from happysim.spec.linearizable import linearizable
 from happysim.spec.property_decorators import eventually, step_always
+from happysim.suites.protocols.class_under_test import ClassUnderTest
+from happysim.suites.protocols.environment import Timing
 from happysim.suites.protocols.multi_paxos import invariants as rules
 from happysim.suites.protocols.multi_paxos.clusters import Cluster
 from happysim.suites.protocols.multi_paxos.searches import with_clients
@@ -21,7 +23,6 @@ from happysim.suites.protocols.multi_paxos.workloads import (
     is_finished,
     paced_client,
 )
-from happysim.suites.protocols.peer_plan import PeerPlan, Timing
 from happysim.suites.suite import Case, Check
 from happysim.worlds.world import World
 
@@ -30,7 +31,7 @@ _COMMANDS = {"c1": 3, "c2": 3, "c3": 3, "late": 1}
 
 
 def simulated_cases(
-    plan: PeerPlan,
+    plan: ClassUnderTest[MultiPaxosNode],
     sample: MultiPaxosNode,
     clusters: list[Cluster],
     loads: tuple[Workload, ...],
@@ -56,12 +57,12 @@ def simulated_cases(
             own = load.share(turn, len(_COMMANDS), count)
             scripts.append(Script(name, paced_client, turned, own, start, pause, timeout))
         servers = by_label[cluster].servers(plan, machine=load.machine, patient=patient)
-        return plan.timed(*servers, *scripts, timing=timing)
+        return plan.env.timed(*servers, *scripts, timing=timing)
 
     # Without `progress_seconds`, a leader that sends but cannot receive blocks a healthy majority.
     has_quorum = progress is not None and all(each.any_majority_suffices for each in clusters)
     drawn = {"cluster": tuple(by_label), "patient": modes}
-    kinds = plan.simulations(timing, 15, drawn, has_quorum)
+    kinds = plan.env.simulations(timing, 15, drawn, has_quorum)
     for (name, by, all_recover), load in zip(kinds, loads[::-1], strict=True):
         checks = {**with_clients(load), "progress": _progress(all_recover)}
         yield Case(name, partial(make, load), checks, by)
@@ -74,7 +75,11 @@ def simulated_cases(
 
 
 def _fault_free(
-    plan: PeerPlan, cluster: Cluster, load: Workload, patient: bool, timing: Timing
+    plan: ClassUnderTest[MultiPaxosNode],
+    cluster: Cluster,
+    load: Workload,
+    patient: bool,
+    timing: Timing,
 ) -> Case:
     """Return a simulated case without faults, where clients need no timeout and leaders stay."""
     idle = 20 * timing.timeout
@@ -87,7 +92,7 @@ def _fault_free(
 
     def make() -> World:
         servers = cluster.servers(plan, machine=load.machine, patient=patient)
-        return plan.timed(*servers, Script("c", client), timing=timing)
+        return plan.env.timed(*servers, Script("c", client), timing=timing)
 
     def requests_are_answered(world: World) -> bool | str:
         """Without faults, every server responds to a request, if only to name the leader."""
@@ -105,7 +110,11 @@ def _fault_free(
 
 
 def _deaf_leader(
-    plan: PeerPlan, cluster: Cluster, load: Workload, timing: Timing, progress: float
+    plan: ClassUnderTest[MultiPaxosNode],
+    cluster: Cluster,
+    load: Workload,
+    timing: Timing,
+    progress: float,
 ) -> Case:
     """Return a simulated case in which the first server can still send, but stops receiving.
 
@@ -125,7 +134,7 @@ def _deaf_leader(
         pace = start + timing.timeout, timing.timeout, timing.timeout
         client = Script("c", paced_client, tuple(others), load.commands[:1], *pace)
         servers = cluster.servers(plan, machine=load.machine)
-        return plan.timed(*servers, client, Script("stream", stream), timing=timing)
+        return plan.env.timed(*servers, client, Script("stream", stream), timing=timing)
 
     def progress_without_it(world: World) -> bool | str:
         """The other servers complete a command, although the first receives nothing from them."""

@@ -8,10 +8,10 @@ from itertools import combinations
 from happysim.model.choice import Faults
 from happysim.protocols.multi_paxos import MultiPaxosNode
 from happysim.protocols.requests import ClientRequest
+from happysim.suites.protocols.class_under_test import ClassUnderTest
 from happysim.suites.protocols.multi_paxos import invariants as rules
 from happysim.suites.protocols.multi_paxos.clusters import Cluster
 from happysim.suites.protocols.multi_paxos.workloads import Workload
-from happysim.suites.protocols.peer_plan import PeerPlan
 from happysim.suites.protocols.stuck import RetryingClients, has_permanent_cuts, stuck_cases
 from happysim.suites.suite import Case
 from happysim.worlds.world import World
@@ -30,7 +30,7 @@ def has_stable_leader(world: World) -> bool | str:
 
 
 def multi_paxos_stuck_cases(
-    plan: PeerPlan, sample: MultiPaxosNode, cluster: Cluster, load: Workload
+    plan: ClassUnderTest[MultiPaxosNode], sample: MultiPaxosNode, cluster: Cluster, load: Workload
 ) -> Iterator[Case]:
     """Yield the cases of `cluster` under `load`, if servers such as `sample` retransmit."""
     if sample.heartbeat_seconds is None:

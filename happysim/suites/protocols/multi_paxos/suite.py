@@ -9,6 +9,7 @@ from happysim.model.choice import Faults
 from happysim.protocols.flexible_paxos import FlexiblePaxosNode
 from happysim.protocols.multi_paxos import MultiPaxosNode
 from happysim.suites.names import server_names
+from happysim.suites.protocols.class_under_test import ClassUnderTest, check_options
 from happysim.suites.protocols.environment import Environment
 from happysim.suites.protocols.multi_paxos.clusters import Cluster, flexible_clusters, given_cluster
 from happysim.suites.protocols.multi_paxos.searches import search_cases
@@ -17,7 +18,6 @@ from happysim.suites.protocols.multi_paxos.stuck import multi_paxos_stuck_cases
 from happysim.suites.protocols.multi_paxos.workloads import (
     workloads,
 )
-from happysim.suites.protocols.peer_plan import PeerPlan
 from happysim.suites.suite import Effort, Suite
 
 
@@ -27,6 +27,7 @@ def multi_paxos(
     nodes: int | None = None,
     faults: Faults | None = None,
     effort: Effort = "quick",
+    seed: int = 1,
     commands: Sequence[Any] | None = None,
     **options: Any,
 ) -> Suite:
@@ -41,16 +42,15 @@ def multi_paxos(
         faults: The fault budgets. By default servers crash and lose unsynced writes, messages are
             lost and duplicated, and simulations add partitions, pauses and clock faults.
         effort: `"quick"`, or `"thorough"` for deeper searches and 15 times as many runs.
+        seed: Another seed gives other random runs.
         commands: Commands for the clients. A `machine` other than `Journal()` needs them.
         options: Arguments for every server. Unless they set `patient`, both modes are checked.
 
     Raises:
         ScenarioError: If an argument is invalid.
     """
-    plan = PeerPlan(
-        Environment("multi_paxos", nodes, faults, effort), MultiPaxosNode, kind, options
-    )
-    return _suite(plan, commands, is_flexible=False)
+    environment = Environment("multi_paxos", nodes, faults, effort, seed)
+    return _suite(environment, kind, options, commands, is_flexible=False)
 
 
 def flexible_paxos(
@@ -59,6 +59,7 @@ def flexible_paxos(
     nodes: int | None = None,
     faults: Faults | None = None,
     effort: Effort = "quick",
+    seed: int = 1,
     commands: Sequence[Any] | None = None,
     **options: Any,
 ) -> Suite:
@@ -69,18 +70,24 @@ def flexible_paxos(
     `nodes` is given. Without them it checks small and large quorums in either phase, a grid, and
     weighted votes. The arguments are those of `multi_paxos`.
     """
-    plan = PeerPlan(
-        Environment("flexible_paxos", nodes, faults, effort), MultiPaxosNode, kind, options
-    )
-    return _suite(plan, commands, is_flexible=True)
+    environment = Environment("flexible_paxos", nodes, faults, effort, seed)
+    return _suite(environment, kind, options, commands, is_flexible=True)
 
 
-def _default(plan: PeerPlan, option: str) -> Any:
+def _default(plan: ClassUnderTest[MultiPaxosNode], option: str) -> Any:
     """Return the value that the user gave for `option`, or else the server class's default."""
-    return plan.options.get(option, getattr(plan.kind, option, None))
+    return plan.given.get(option, getattr(plan.kind, option, None))
 
 
-def _suite(plan: PeerPlan, commands: Sequence[Any] | None, is_flexible: bool) -> Suite:
+def _suite(
+    environment: Environment,
+    kind: type[MultiPaxosNode],
+    options: dict[str, Any],
+    commands: Sequence[Any] | None,
+    is_flexible: bool,
+) -> Suite:
+    plan = ClassUnderTest(environment, MultiPaxosNode, kind, options)
+    check_options(options, ("name", "peers", "network"), plan)
     phases = _default(plan, "phase_1"), _default(plan, "phase_2")
     if phases != (None, None):
         clusters = [given_cluster(plan, *phases)]
@@ -89,12 +96,12 @@ def _suite(plan: PeerPlan, commands: Sequence[Any] | None, is_flexible: bool) ->
     else:
         clusters = [Cluster(f"{n}_nodes", server_names(n)) for n in plan.env.sizes(3, 1, 4, 5)]
     first = clusters[0]
-    sample = plan.sample(name=first.names[0], phase_1=first.phase_1, phase_2=first.phase_2)
+    sample = plan.sample(first.names[0], phase_1=first.phase_1, phase_2=first.phase_2)
     sample.check_quorums(first.names)
-    loads = workloads(plan.env.suite, sample.machine, commands, "machine" in plan.options)
-    is_set = "patient" in plan.options or sample.patient
+    loads = workloads(plan.env.suite, sample.machine, commands, "machine" in plan.given)
+    is_set = "patient" in plan.given or sample.patient
     modes = (sample.patient,) if is_set else (False, True)
     cases = [*search_cases(plan, clusters, loads, modes)]
     cases += simulated_cases(plan, sample, clusters, loads, modes)
     cases += multi_paxos_stuck_cases(plan, sample, first, loads[0])
-    return Suite(plan.env.suite, cases)
+    return environment.suite_of(cases)

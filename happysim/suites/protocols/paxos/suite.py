@@ -16,9 +16,9 @@ from happysim.spec.property_decorators import always, eventually, step_always
 from happysim.suites.clients import send_requests
 from happysim.suites.names import server_names
 from happysim.suites.protocols.checks import checks_of
-from happysim.suites.protocols.environment import Environment
+from happysim.suites.protocols.class_under_test import ClassUnderTest, check_options
+from happysim.suites.protocols.environment import Environment, Timing
 from happysim.suites.protocols.paxos import invariants as rules
-from happysim.suites.protocols.peer_plan import PeerPlan, Timing
 from happysim.suites.protocols.stuck import RetryingClients, has_permanent_cuts, stuck_cases
 from happysim.suites.suite import Case, Check, Effort, Suite
 from happysim.worlds.world import World
@@ -50,6 +50,7 @@ def paxos(
     nodes: int | None = None,
     faults: Faults | None = None,
     effort: Effort = "quick",
+    seed: int = 1,
     **options: Any,
 ) -> Suite:
     """Return the suite of single-decree Paxos, for `PaxosNode` or a subclass.
@@ -63,14 +64,19 @@ def paxos(
         faults: The fault budgets. By default nodes crash and lose unsynced writes, messages are
             lost and duplicated, and simulations add partitions, pauses and clock faults.
         effort: `"quick"`, or `"thorough"` for deeper searches and 15 times as many runs.
+        seed: Another seed gives other random runs.
         options: Arguments for every node, such as `retry_seconds`.
 
     Raises:
         ScenarioError: If an argument is invalid.
     """
-    plan = PeerPlan(Environment("paxos", nodes, faults, effort), PaxosNode, kind, options)
-    sample = plan.sample("proposal")
-    return Suite("paxos", [*_searches(plan), *_simulations(plan, sample), *_stuck(plan, sample)])
+    environment = Environment("paxos", nodes, faults, effort, seed)
+    plan = ClassUnderTest(environment, PaxosNode, kind, options)
+    check_options(options, ("name", "peers", "network", "proposal"), plan)
+    sample = plan.sample("n1")
+    return environment.suite_of(
+        [*_searches(plan), *_simulations(plan, sample), *_stuck(plan, sample)]
+    )
 
 
 def max_round(highest: int, **of: int) -> Callable[[World], bool]:
@@ -86,29 +92,29 @@ def max_round(highest: int, **of: int) -> Callable[[World], bool]:
     return within
 
 
-def _proposers(plan: PeerPlan, size: int, values: int, crashes: int) -> World:
+def _proposers(plan: ClassUnderTest[PaxosNode], size: int, values: int, crashes: int) -> World:
     """Return a cluster of `size` nodes, of which the first `values` propose different values."""
     nodes = [
-        plan.node(name, proposal=f"v{at}" if at <= values else None, roll_call=None)
+        plan.make(name, proposal=f"v{at}" if at <= values else None, roll_call=None)
         for at, name in enumerate(server_names(size), 1)
     ]
-    return plan.searched(*nodes, crashes=crashes)
+    return plan.env.searched(*nodes, crashes=crashes)
 
 
-def _duel(plan: PeerPlan, size: int) -> World:
+def _duel(plan: ClassUnderTest[PaxosNode], size: int) -> World:
     """Return a world of `size` nodes in which n1 and n2 propose different values.
 
     It has no faults and no periodic messages, so that a search gets deep.
     """
     values = {"n1": "v1", "n2": "v2"}
     silent = {"catch_up_seconds": None, "roll_call": None}
-    return World.of(*(plan.node(n, proposal=values.get(n), **silent) for n in server_names(size)))
+    return World.of(*(plan.make(n, proposal=values.get(n), **silent) for n in server_names(size)))
 
 
 _three_ballots = max_round(0, n1=2, n2=1)
 
 
-def _with_clients(plan: PeerPlan, size: int) -> World:
+def _with_clients(plan: ClassUnderTest[PaxosNode], size: int) -> World:
     """Return a world of `size` nodes, and three clients that propose different values.
 
     Two of the clients ask the node n1, so that n1 may propose another value after a crash.
@@ -119,10 +125,12 @@ def _with_clients(plan: PeerPlan, size: int) -> World:
         Script("c2", send_requests, (names[0], Propose("y"))),
         Script("c3", send_requests, (names[1 % size], Propose("z"))),
     ]
-    return plan.searched(*(plan.node(name, roll_call=None) for name in names), *clients, crashes=2)
+    return plan.env.searched(
+        *(plan.make(name, roll_call=None) for name in names), *clients, crashes=2
+    )
 
 
-def _searches(plan: PeerPlan) -> Iterator[Case]:
+def _searches(plan: ClassUnderTest[PaxosNode]) -> Iterator[Case]:
     for size in plan.env.sizes(3):
         depth = plan.env.depth({1: 8, 2: 8, 3: 7, 4: 5}.get(size, 4))
         make = partial(_proposers, plan, size, 2, 1)
@@ -133,11 +141,11 @@ def _searches(plan: PeerPlan) -> Iterator[Case]:
         yield Case(f"{size}_nodes_duel", make, _SAFETY, by, within=_three_ballots, max_depth=depth)
     for size in plan.env.sizes(3, 5):
         make = partial(_proposers, plan, size, 3, 1)
-        yield Case(f"{size}_nodes_guided", make, _SAFETY, plan.guided(1000))
+        yield Case(f"{size}_nodes_guided", make, _SAFETY, plan.env.guided(1000))
     for size in plan.env.sizes(1, 3):
         make = partial(_with_clients, plan, size)
         runs = 100 if size == 1 else 1500
-        yield Case(f"{size}_nodes_clients_guided", make, _WITH_CLIENTS, plan.guided(runs))
+        yield Case(f"{size}_nodes_clients_guided", make, _WITH_CLIENTS, plan.env.guided(runs))
 
 
 def _propose(
@@ -154,7 +162,7 @@ def _propose(
         turn += 1
 
 
-def _simulations(plan: PeerPlan, sample: PaxosNode) -> Iterator[Case]:
+def _simulations(plan: ClassUnderTest[PaxosNode], sample: PaxosNode) -> Iterator[Case]:
     shortest, timeout = sample.retry_seconds
     calm = 1000 * timeout + 10 * (sample.catch_up_seconds or 0)
     timing = Timing(timeout, shortest / 5, 12 * timeout, calm)
@@ -163,16 +171,16 @@ def _simulations(plan: PeerPlan, sample: PaxosNode) -> Iterator[Case]:
     def make(values: int, size: int = sizes[-1], spread: int = 4) -> World:
         names = server_names(size)
         nodes = [
-            plan.node(name, proposal=f"v{at}" if at <= values else None)
+            plan.make(name, proposal=f"v{at}" if at <= values else None)
             for at, name in enumerate(names, 1)
         ]
         waits = dict.fromkeys(_CLIENTS, (0.0, spread * timeout))
         waits["late"] = (timing.until, timing.until + timeout)
         clients = [Script(c, _propose, c, names, wait, 5 * timeout) for c, wait in waits.items()]
-        return plan.timed(*nodes, *clients, timing=timing)
+        return plan.env.timed(*nodes, *clients, timing=timing)
 
     drawn = {"size": sizes, "spread": (1, 4, 10)}
-    for name, by, all_recover in plan.simulations(timing, 60, drawn, has_quorum=True):
+    for name, by, all_recover in plan.env.simulations(timing, 60, drawn, has_quorum=True):
         checks = {**_WITH_CLIENTS, "termination": _termination(all_recover)}
         values = 2 if name == "churn" else 0
         if values:
@@ -194,13 +202,13 @@ def _termination(all_recover: bool) -> Check:
     return lambda scenario: eventually(scenario)(termination)
 
 
-def _stuck(plan: PeerPlan, sample: PaxosNode) -> Iterator[Case]:
+def _stuck(plan: ClassUnderTest[PaxosNode], sample: PaxosNode) -> Iterator[Case]:
     """Yield the searches for dead states, in which the first node and a client propose."""
     names = server_names(plan.env.size)
     clients = RetryingClients({"c": (names[::-1], [Propose("x")])}, 5 * sample.retry_seconds[1])
 
     def make(faults: Faults) -> World:
-        nodes = [plan.node(n, proposal="v1" if n == "n1" else None, roll_call=None) for n in names]
+        nodes = [plan.make(n, proposal="v1" if n == "n1" else None, roll_call=None) for n in names]
         return World.of(*nodes, *clients.scripts(), faults=faults)
 
     def all_learn(world: World) -> bool | str:

@@ -45,6 +45,7 @@ def primary_backup(
     nodes: int | None = None,
     faults: Faults | None = None,
     effort: Effort = "quick",
+    seed: int = 1,
     **options: Any,
 ) -> Suite:
     """Return the suite of primary-backup replication.
@@ -56,23 +57,24 @@ def primary_backup(
         faults: The faults to inject. By default: crashes that lose unsynced writes, partitions,
             clock faults, and lost, duplicated and reordered messages.
         effort: `"quick"` or `"thorough"`.
+        seed: Another seed gives other random runs.
         options: Options of either class, such as `mode="semi-sync"` or `check_seconds=2.0`. The
             suite varies those that are not given. It uses state machines of its own.
 
     Raises:
         ScenarioError: If a class, an option or another argument is not valid here.
     """
-    environment = Environment("primary_backup", nodes, faults, effort)
+    environment = Environment("primary_backup", nodes, faults, effort, seed)
     shipped = PrimaryBackupServer, ViewService
     groups = PrimaryBackupScenarios(
-        *server_and_coordinator("primary_backup", kind, service, shipped, options)
+        *server_and_coordinator(environment, kind, service, shipped, options)
     )
-    check_options("primary_backup", options, _RESERVED, groups.server, groups.service)
+    check_options(options, _RESERVED, groups.server, groups.service)
     # Creating a server validates its options.
     groups.server.make("n1", first_view("n1"))
     cases = [*_exhaustive(groups, environment), *_simulated(groups, environment)]
     cases += [*_guided(groups, environment), *_stuck(groups, environment)]
-    return Suite("primary_backup", cases)
+    return environment.suite_of(cases)
 
 
 def _modes(groups: PrimaryBackupScenarios, *preferred: Mode) -> list[Mode]:

@@ -24,7 +24,7 @@ from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.raft import elections, membership, replication
 from happysim.suites.protocols.raft.clusters import cluster, max_term
 from happysim.suites.protocols.raft.rules import Rule
-from happysim.suites.protocols.raft.subject import Subject
+from happysim.suites.protocols.raft.subject import RaftUnderTest
 from happysim.suites.protocols.raft.workload import Writes
 from happysim.suites.suite import Case, Check
 from happysim.worlds.world import World
@@ -41,18 +41,20 @@ def linearizable(world: World) -> bool | str:
     return is_linearizable(world, Writes())
 
 
-def _proof(subject: Subject, scale: int) -> Case:
+def _proof(subject: RaftUnderTest, scale: int) -> Case:
     """Return a case that proves election safety with z3, for bounded terms but at any depth.
 
     `subject` has the class and options under test, and `scale` multiplies the solver's limits.
     """
     options = subject.options(**BASIC_OPTIONS, no_op=False, heartbeat_seconds=None)
-    size = subject.nodes or (3 if subject.faults or options["pre_vote"] else 5)
+    size = subject.env.nodes or (3 if subject.env.faults or options["pre_vote"] else 5)
     terms = 2 if scale > 1 or (size <= 3 and not options["pre_vote"]) else 1
 
     def world() -> World:
         settings = options | {"lease_reads": False}
-        return cluster(size, kind=subject.kind, faults=subject.faults, machine=Writes(), **settings)
+        return cluster(
+            size, kind=subject.kind, faults=subject.env.faults, machine=Writes(), **settings
+        )
 
     # Only the deterministic limits should end the proof, not the time limit. A subclass may have
     # too many local states for it.
@@ -61,12 +63,12 @@ def _proof(subject: Subject, scale: int) -> Case:
     return Case(name, world, _checks(), by, within=max_term(terms), unknown_passes=True)
 
 
-def search_cases(subject: Subject, seed: int, scale: int) -> Iterator[Case]:
+def search_cases(subject: RaftUnderTest, seed: int, scale: int) -> Iterator[Case]:
     """Yield the untimed cases for the Raft class and options in `subject`.
 
     `scale` multiplies the number of guided runs. Above 1, it also deepens the exhaustive searches.
     """
-    size = subject.nodes or 3
+    size = subject.env.nodes or 3
     names = server_names(size)
 
     def world(*clients: Script, faults: Faults = _FAULTS, **preferred: Any) -> World:
@@ -74,7 +76,7 @@ def search_cases(subject: Subject, seed: int, scale: int) -> Iterator[Case]:
         options = subject.options(**{"heartbeat_seconds": None} | preferred) | {
             "lease_reads": False
         }
-        given = subject.faults or faults
+        given = subject.env.faults or faults
         return cluster(size, *clients, kind=subject.kind, faults=given, machine=Writes(), **options)
 
     def writers(count: int) -> list[Script]:
@@ -98,7 +100,7 @@ def search_cases(subject: Subject, seed: int, scale: int) -> Iterator[Case]:
         yield Case("first_term", electing, _checks(), bfs(), within=max_term(1), max_depth=depth)
     if size <= 3:
         yield Case("two_terms", electing, votes, bfs(), within=max_term(2), max_depth=7 + more)
-    if not subject.nodes or subject.nodes <= 5:
+    if not subject.env.nodes or subject.env.nodes <= 5:
         yield _proof(subject, scale)
     stickiness = _checks(elections.term_monotonic, elections.leader_stickiness)
     yield Case("elections", lambda: world(no_op=False), votes | stickiness, by(1200))

@@ -42,7 +42,7 @@ from happysim.suites.protocols.raft.nemesis import (
     Nemesis,
     Plan,
 )
-from happysim.suites.protocols.raft.subject import Subject
+from happysim.suites.protocols.raft.subject import RaftUnderTest
 from happysim.suites.suite import Case, Check
 from happysim.worlds.world import World
 
@@ -96,12 +96,12 @@ _PROGRESS = checks_of(eventually, liveness.progress)
 _RECOVERY = _PROGRESS | checks_of(eventually, liveness.followers_catch_up)
 
 
-def simulated_cases(subject: Subject, seed: int, scale: float) -> Iterator[Case]:
+def simulated_cases(subject: RaftUnderTest, seed: int, scale: float) -> Iterator[Case]:
     """Yield the simulated cases for the Raft class and options in `subject`.
 
     `scale` multiplies their numbers of runs.
     """
-    faults, options = subject.faults or ALL_FAULTS, subject.defaults
+    faults, options = subject.env.faults or ALL_FAULTS, subject.defaults
     # Without heartbeats, a lost message is not sent again.
     has_heartbeats = options["heartbeat_seconds"] is not None
     all_end = faults.all_can_end
@@ -112,7 +112,7 @@ def simulated_cases(subject: Subject, seed: int, scale: float) -> Iterator[Case]
         return Case(name, family.world, checks, by)
 
     yield case("random_faults", 70, _Churn(subject), _SAFETY | recovery)
-    if subject.nodes != 1:
+    if subject.env.nodes != 1:
         yield case("divergent_logs", 45, _Churn(subject, piles_up=True), _SAFETY)
     rejections = checks_of(monitor, rejection_has_no_effect=client_monitors.RejectionHasNoEffect)
     if faults.crashes:
@@ -120,7 +120,7 @@ def simulated_cases(subject: Subject, seed: int, scale: float) -> Iterator[Case]
     if not has_heartbeats:
         return
     yield case("one_faulty_server", 60, _OneFaultyServer(subject), _STABILITY | _PROGRESS)
-    is_protected = options["pre_vote"] and options["check_quorum"] and (subject.nodes or 3) > 2
+    is_protected = options["pre_vote"] and options["check_quorum"] and (subject.env.nodes or 3) > 2
     if recovery and is_protected and faults.partitions == unlimited and not faults.splits:
         yield case("lasting_partition", 50, _Churn(subject, is_lasting=True), _PROGRESS | _NO_STORM)
         yield case("lost_election", 8, _LostElection(subject), recovery | _NO_STORM)
@@ -140,7 +140,7 @@ class _Churn:
             static.
     """
 
-    subject: Subject
+    subject: RaftUnderTest
     crashes: bool = False
     piles_up: bool = False
     is_lasting: bool = False
@@ -151,19 +151,23 @@ class _Churn:
         return self.subject.pace * (_FAULTY / 2 if self.is_lasting else _FAULTY)
 
     def draw(self, random: Random, seed: int) -> Knobs:
-        subject, faults, pace = self.subject, self.subject.faults or ALL_FAULTS, self.subject.pace
+        subject, faults, pace = (
+            self.subject,
+            self.subject.env.faults or ALL_FAULTS,
+            self.subject.pace,
+        )
         if self.is_lasting:
-            size = subject.nodes or random.choice((3, 3, 3, 4, 5))
+            size = subject.env.nodes or random.choice((3, 3, 3, 4, 5))
             drawn = subject.draw(random, pre_vote=True, check_quorum=True)
         elif self.piles_up:
-            size = subject.nodes or random.choice((3, 3, 3, 4))
+            size = subject.env.nodes or random.choice((3, 3, 3, 4))
             every, kept = random.choice(((1, 0), (1, 0), (2, 0), (2, 1), (3, 0)))
             quorum = not random.below(4)
             drawn = subject.draw(
                 random, snapshot_entries=every, trailing_entries=kept, check_quorum=quorum
             )
         else:
-            size = subject.nodes or random.choice((1, 2, *[3] * 8, *[4] * 3, *[5] * 3))
+            size = subject.env.nodes or random.choice((1, 2, *[3] * 8, *[4] * 3, *[5] * 3))
             drawn = subject.draw(random)
         features = [name for name in ("reads", "transfers") if random.below(2) > self.piles_up]
         has_changes = random.below(5) < 3 + self.piles_up
@@ -246,11 +250,11 @@ class _OneFaultyServer:
     Afterwards that voter may be removed, and leadership is transferred twice.
     """
 
-    subject: Subject
+    subject: RaftUnderTest
 
     def draw(self, random: Random, seed: int) -> Knobs:
         subject, pace = self.subject, self.subject.pace
-        size = subject.nodes or random.choice((3, 3, 3, 4, 4, 4, 5))
+        size = subject.env.nodes or random.choice((3, 3, 3, 4, 4, 4, 5))
         voters = size - 1 if size > 3 and random.below(3) else size
         drawn = subject.draw(random, pre_vote=True, check_quorum=True, no_op=True)
         settings = subject.defaults | drawn
@@ -259,7 +263,7 @@ class _OneFaultyServer:
         if is_protected and (menu := self._menu(server_names(size), voters)):
             lasting = pace * random.choice((2, 6, 6))
             plans.append(at(pace * (4 + random.unit()), random.choice(menu), lasting))
-            if subject.faults is None:
+            if subject.env.faults is None:
                 # A restart that is shorter than a lease.
                 plans.append(at(11.5 * pace, Crash(f"n{voters}"), pace / 100))
         extra = random.choice(("", "removal", "transfer")) if is_protected else ""
@@ -286,7 +290,7 @@ class _OneFaultyServer:
         )
 
     def _menu(self, names: tuple[str, ...], voters: int) -> list[Fault]:
-        faults = self.subject.faults or ALL_FAULTS
+        faults = self.subject.env.faults or ALL_FAULTS
         healthy, side = names[: voters - 1], names[voters - 1 :]
         menu: list[Fault] = []
         if faults.heals and not faults.splits:
@@ -343,10 +347,10 @@ class _LostElection:
     further faults.
     """
 
-    subject: Subject
+    subject: RaftUnderTest
 
     def draw(self, random: Random, seed: int) -> Knobs:
-        pace, names = self.subject.pace, server_names(self.subject.nodes or 3)
+        pace, names = self.subject.pace, server_names(self.subject.env.nodes or 3)
         drawn = self.subject.draw(random, pre_vote=True, check_quorum=True, no_op=True)
         mute = Partition(names[-1:], names[:-1], one_way=True)
         return Knobs(
@@ -362,7 +366,7 @@ class _LostElection:
 
     def world(self, options: tuple[tuple[str, Any], ...] = (), seed: int = 0) -> World:
         subject, pace = self.subject, self.subject.pace
-        names = server_names(subject.nodes or 3)
+        names = server_names(subject.env.nodes or 3)
         transfer = TransferLeadership(names[-1])
         scripts = [
             Script("transfer", workload.ask_all, names, 4 * pace, pace / 2, transfer),
@@ -373,7 +377,11 @@ class _LostElection:
 
 
 def _world(
-    subject: Subject, voters: int, joining: int, scripts: list[Script], settings: dict[str, Any]
+    subject: RaftUnderTest,
+    voters: int,
+    joining: int,
+    scripts: list[Script],
+    settings: dict[str, Any],
 ) -> World:
     return cluster(
         voters,

@@ -9,12 +9,11 @@ from typing import Any
 from happysim.model.choice import Faults
 from happysim.protocols.raft import ChangeMembership, ClientRequest, RaftNode, ReadRequest
 from happysim.suites.names import server_names
-from happysim.suites.protocols.environment import Environment
 from happysim.suites.protocols.raft.clusters import cluster
-from happysim.suites.protocols.raft.subject import Subject
+from happysim.suites.protocols.raft.subject import RaftUnderTest
 from happysim.suites.protocols.raft.workload import Writes
 from happysim.suites.protocols.stuck import RetryingClients, has_permanent_cuts, stuck_cases
-from happysim.suites.suite import Case, Effort
+from happysim.suites.suite import Case
 from happysim.worlds.world import World
 
 
@@ -40,7 +39,7 @@ def has_stable_leader(world: World) -> bool | str:
     )
 
 
-def raft_stuck_cases(subject: Subject, effort: Effort) -> Iterator[Case]:
+def raft_stuck_cases(subject: RaftUnderTest) -> Iterator[Case]:
     """Yield the cases for the class and options in `subject`, if it retransmits.
 
     One series has writes, a read and snapshots. In another, a server is removed and added again.
@@ -49,7 +48,7 @@ def raft_stuck_cases(subject: Subject, effort: Effort) -> Iterator[Case]:
     options = subject.options(**small) | {"lease_reads": False}
     if options["heartbeat_seconds"] is None:
         return
-    environment = Environment("raft", subject.nodes, subject.faults, effort)
+    environment = subject.env
     size = environment.size
     names = server_names(size)
 

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, fields
-from types import MappingProxyType
+from dataclasses import replace
 from typing import Any
 
 from happysim.content.prng import Random
-from happysim.errors import ScenarioError
 from happysim.model.choice import Faults
 from happysim.protocols.raft import RaftNode
+from happysim.suites.protocols.class_under_test import ClassUnderTest, check_options
+from happysim.suites.protocols.environment import Environment
 
 # The values from which a run draws each option that is not fixed. Logs in a short run never reach
 # the default sizes of a batch or of a snapshot interval.
@@ -32,58 +32,24 @@ _DRAWN: dict[str, tuple[Any, ...]] = {
 _SET_BY_SUITE = ("name", "machine", "peers", "joins", "network")
 
 
-@dataclass(frozen=True)
-class Subject:
-    """The class, cluster size, faults and options given to `suites.raft`. See `Subject.of`.
+class RaftUnderTest(ClassUnderTest[RaftNode]):
+    """The class under test of `suites.raft`, whose options each run draws unless they are fixed.
 
-    Attributes:
-        kind: The class of the servers.
-        nodes: The number of servers, or None if the suite chooses.
-        faults: The fault budgets, or None if the suite chooses.
-        fixed: The options that the caller gave, and those whose default `kind` has changed.
-        defaults: The value of every option if nothing is drawn.
+    `defaults` has only the options that may be drawn, with their values if nothing is.
     """
 
-    kind: type[RaftNode]
-    nodes: int | None
-    faults: Faults | None
-    fixed: Mapping[str, Any]
-    defaults: dict[str, Any]
-
-    @classmethod
-    def of(
-        cls,
-        suite: str,
-        kind: Any,
-        nodes: int | None = None,
-        faults: Any = None,
-        options: Mapping[str, Any] = MappingProxyType({}),
-    ) -> Subject:
-        """Validate the arguments of the function named `suite`, or raise `ScenarioError`."""
-        if not (isinstance(kind, type) and issubclass(kind, RaftNode)):
-            raise ScenarioError(f"{suite}({kind!r}): pass RaftNode or a subclass of it")
-        if not isinstance(faults, Faults | None):
-            raise ScenarioError(f"{suite}(faults={faults!r}): pass Faults(crashes=1, ...) or None")
-        known = [each.name for each in fields(kind) if each.name not in _SET_BY_SUITE]
-        for name in options:
-            if name in _SET_BY_SUITE:
-                raise ScenarioError(f"{suite}({name}=...): the suite sets this; leave it out")
-            if name not in known:
-                raise ScenarioError(
-                    f"{suite}({name}=...): {kind.__name__} has no such option; its fields are "
-                    f"{', '.join(known)}"
-                )
-        try:
-            server = kind("n1", **options)
-        except TypeError as error:
-            raise ScenarioError(f"{suite}({kind.__name__}): {error}; pass it by keyword") from None
-        shipped = RaftNode("n1")
+    def __init__(self, env: Environment, kind: object, options: Mapping[str, Any]) -> None:
+        faults = env.faults or Faults()
+        names_nodes = faults.crashable or faults.splits or faults.droppable or faults.upgrades
+        super().__init__(
+            replace(env, nodes=env.size) if names_nodes else env, RaftNode, kind, options
+        )
+        check_options(options, _SET_BY_SUITE, self)
+        server, shipped = self.sample("n1"), RaftNode("n1")
         tuned = (*_DRAWN, "election_seconds", "heartbeat_seconds")
-        defaults = {name: getattr(server, name) for name in tuned}
-        changed = {name: each for name, each in defaults.items() if each != getattr(shipped, name)}
-        if nodes is None and faults is not None and _names_nodes(faults):
-            nodes = 3
-        return cls(kind, nodes, faults, {**changed, **options}, defaults)
+        self.defaults = {name: getattr(server, name) for name in tuned}
+        changed = {name: e for name, e in self.defaults.items() if e != getattr(shipped, name)}
+        self.fixed = changed | self.given
 
     @property
     def pace(self) -> float:
@@ -112,13 +78,3 @@ class Subject:
         return {
             name: options[name] for name in self.defaults if options[name] != self.defaults[name]
         }
-
-
-def _names_nodes(faults: Faults) -> bool:
-    return bool(faults.crashable or faults.splits or faults.droppable or faults.upgrades)
-
-
-def check_count(suite: str, name: str, count: object) -> None:
-    """Raise `ScenarioError` unless the argument `name` of `suite` is a number from 1 to 9."""
-    if not isinstance(count, int) or isinstance(count, bool) or not 1 <= count <= 9:
-        raise ScenarioError(f"{suite}({name}={count!r}): give a whole number from 1 to 9")

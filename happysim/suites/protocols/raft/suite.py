@@ -6,11 +6,12 @@ from typing import Any
 
 from happysim.model.choice import Faults
 from happysim.protocols.raft import RaftNode
+from happysim.suites.protocols.environment import Environment
 from happysim.suites.protocols.raft.searches import search_cases
 from happysim.suites.protocols.raft.simulations import simulated_cases
 from happysim.suites.protocols.raft.stuck import raft_stuck_cases
-from happysim.suites.protocols.raft.subject import Subject, check_count
-from happysim.suites.suite import Effort, Suite, check_effort
+from happysim.suites.protocols.raft.subject import RaftUnderTest
+from happysim.suites.suite import Effort, Suite
 
 
 def raft(
@@ -32,7 +33,8 @@ def raft(
         five = suites.raft(nodes=5, faults=Faults(crashes=1, partitions=1)).single_leader_per_term
 
     Args:
-        kind: `RaftNode` or a subclass. Its fields must keep their meaning.
+        kind: `RaftNode` or a subclass. Its fields must keep their meaning. For another
+            implementation, use `replicated_log`.
         nodes: The number of servers, `n1`, `n2`, ... By default, runs have from one to five.
         faults: The fault budgets of each run. Messages can always be delayed and reordered. By
             default, runs have crashes that lose unsynced writes, partitions, and lost and
@@ -48,13 +50,11 @@ def raft(
         ScenarioError: If an argument is invalid, or an option is unknown or set by the suite.
         ProtocolError: If `kind` rejects the options.
     """
-    check_effort(effort)
-    if nodes is not None:
-        check_count("suites.raft", "nodes", nodes)
-    subject = Subject.of("suites.raft", kind, nodes, faults, options)
+    environment = Environment("raft", nodes, faults, effort, seed, nodes_max=9)
+    subject = RaftUnderTest(environment, kind, options)
     scale = 1 if effort == "quick" else 10
     # A run of a larger cluster has more steps, and each costs more.
     cases = list(simulated_cases(subject, seed, scale * min(1, 3 / (nodes or 3))))
     if not reads_clock:
-        cases += [*search_cases(subject, seed, scale), *raft_stuck_cases(subject, effort)]
-    return Suite("raft", cases)
+        cases += [*search_cases(subject, seed, scale), *raft_stuck_cases(subject)]
+    return environment.suite_of(cases)

@@ -37,6 +37,7 @@ def swim(
     nodes: int | None = None,
     faults: Faults | None = None,
     effort: Effort = "quick",
+    seed: int = 1,
     **options: Any,
 ) -> Suite:
     """Return the suite of SWIM membership.
@@ -47,17 +48,18 @@ def swim(
         faults: The faults to inject. By default: crashes that lose unsynced writes, partitions,
             pauses, and lost, duplicated and reordered messages.
         effort: `"quick"` or `"thorough"`.
+        seed: Another seed gives other random runs.
         options: Options of the class, such as `delegates=1`. The suite varies those that are not
             given, and chooses how members find each other.
 
     Raises:
         ScenarioError: If the class, an option or another argument is not valid here.
     """
-    environment = Environment("swim", nodes, faults, effort, nodes_min=2)
-    groups = SwimScenarios(ClassUnderTest("swim", MembershipProtocol, kind, options))
-    check_options("swim", options, _RESERVED, groups.member)
+    environment = Environment("swim", nodes, faults, effort, seed, nodes_min=2)
+    groups = SwimScenarios(ClassUnderTest(environment, MembershipProtocol, kind, options))
+    check_options(options, _RESERVED, groups.member)
     parts = _exhaustive, _timely, _recoveries, _random_faults, _guided, _stuck
-    return Suite("swim", [case for part in parts for case in part(groups, environment)])
+    return environment.suite_of([case for part in parts for case in part(groups, environment)])
 
 
 def _safety() -> dict[str, Check]:
