@@ -45,8 +45,10 @@ PROTOCOLS = (
 )
 # Modules that are imported by their own path. Each gets a page.
 MODULES = [
+    "clients",
     "invariants",
     "notes",
+    "sans_io",
     "specifications",
     "suites",
     "smt.quorums",

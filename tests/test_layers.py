@@ -52,10 +52,12 @@ ARROWS = {
         "_lazy",
     },
     # The topic namespaces only re-export.
+    "clients": {"model"},
     "faults": {"sim", "model"},
     "networks": {"model"},
     "notes": {"model"},
     "objects": {"spec"},
+    "sans_io": {"model"},
     "specifications": {"spec", "content"},
     "front": {
         "front",

@@ -89,6 +89,7 @@ class _AdoptedState:
 
     # The objects in the arguments of the last call, or None if they could not be inspected.
     arguments: list[Any] | None = None
+    has_read_clock = False
     _object = _ABSENT
     _sharing: Sharing | None = None
 
@@ -165,6 +166,7 @@ class _AdoptedState:
                 tuple.__new__(_Call, (given, self.outside, tuple(around.drawn), has_raised))
             )
             self.outside = around.outside
+            self.has_read_clock |= around.has_read_clock
         return result
 
     def current(self) -> Any:
@@ -462,7 +464,7 @@ class Saved(NamedTuple):
     @classmethod
     def made_by(cls, function: Callable[..., Any], *given: Any) -> Saved:
         """Return the object that `function(*given)` creates."""
-        return cls.of(_constructed(function, given, {})[1])
+        return cls.of(constructed(function, given, {})[1])
 
     def adopted(self) -> Adopted:
         """Return a proxy for a copy, to store in a field."""
@@ -535,7 +537,7 @@ class _Adopt:
         if isinstance(target, Adopted) and not (arguments or keywords):
             return target.__deepcopy__(None)
         if isinstance(target, type | partial) or inspect.isroutine(target):
-            made, proxy = _constructed(target, arguments, keywords)
+            made, proxy = constructed(target, arguments, keywords)
             return made if isinstance(made, _SINGLETONS) else proxy
         if arguments or keywords:
             name = type(target).__name__
@@ -562,13 +564,17 @@ class _Adopt:
         held.outside = held.outside._replace(now_ns=held.outside.now_ns + round(seconds * NS_PER_S))
 
 
-def _constructed(function: Any, arguments: Any, keywords: Any) -> tuple[Any, Adopted]:
-    """Return the object that `function` creates, and a proxy for a copy of it."""
+def constructed(
+    function: Any, arguments: Any, keywords: Any, outside: Outside = _AT_START
+) -> tuple[Any, Adopted]:
+    """Return the object that `function` creates, from the clock `outside`, and a copy's proxy."""
     rebind_from(function)
-    maker, parts = _AdoptedState(Snapshot(None), Outside()), list[Any]()
+    maker, parts = _AdoptedState(Snapshot(None), outside), list[Any]()
     made = maker.run((), function, arguments, keywords)
     snapshot = _snapshot(made, lambda: tuple(maker.calls), parts)
-    return made, _adopted(snapshot, maker.outside, parts, maker.arguments)
+    proxy = _adopted(snapshot, maker.outside, parts, maker.arguments)
+    proxy._happysim.has_read_clock = maker.has_read_clock
+    return made, proxy
 
 
 def _adopted(

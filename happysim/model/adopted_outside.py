@@ -47,6 +47,7 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
     """
 
     monotonic_start_ns = WALL_START_NS
+    has_read_clock = False
 
     def __init__(
         self, outside: Outside, seed: object = "", repeated: Iterable[int] | None = None
@@ -103,6 +104,7 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
 
     def elapsed_ns(self, caller: FrameType) -> int:
         self._assume(CLOCK_ASSUMED)
+        self.has_read_clock = True
         return self.now_ns
 
     def sleep(self, seconds: float) -> bool:

@@ -83,7 +83,7 @@ class Sharing:
     def belongs_to(self, node: Node | None = None) -> None:
         """Set the node that holds the object. The default is the node whose method is running."""
         if node is None and self.node is None:
-            node = _on_stack(Node)
+            node = on_stack(Node)
         if node is not None:
             # A node holds its adopted objects, but a read-only view does not.
             self._node = (lambda: node) if _is_view(node) else weakref.ref(node)
@@ -153,7 +153,7 @@ class Sharing:
             is_same = each.field not in _assigned_by(_class_of(node)) and not is_replayed
             if is_same and _overwrite(each.part, value):
                 each.before = Snapshot.of(each.part)
-            elif (host := _on_stack(Host)) is not None:
+            elif (host := on_stack(Host)) is not None:
                 host._site.assumed.add(
                     unexplored(
                         f"an adopted {type(owner).__name__} kept its copy of the field "
@@ -319,7 +319,7 @@ def _is_view(value: Any) -> bool:
     return hasattr(type(value), "happysim_is_view")
 
 
-def _on_stack(kind: type) -> Any:
+def on_stack(kind: type) -> Any:
     """Return the innermost `kind` that is a running function's first or second argument.
 
     Handlers get their node and their host there, so steps that share nothing pay nothing.

@@ -24,7 +24,7 @@ def prepare_node(node: Node) -> None:
     adopted = [each for each in values if issubclass(type(each), Adopted)]
     for each in adopted:
         each._happysim.sharing.belongs_to(node)
-    _prepare_class(kind, bool(adopted))
+    _prepare_class(kind, bool(adopted) or kind.happysim_adopts)
 
 
 @lru_cache(maxsize=256)

@@ -1,0 +1,306 @@
+"""`connect`: the node class that runs a sans-I/O object, made from a description of that object."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Hashable, Sequence
+from dataclasses import KW_ONLY
+from functools import lru_cache
+from typing import Any, ClassVar
+
+from happysim.content.snapshots.snapshot import Snapshot
+from happysim.errors import ProtocolError, ScenarioError
+from happysim.model import connected_calls
+from happysim.model.adopted import Adopted, adopt, constructed
+from happysim.model.adopted_outside import Outside
+from happysim.model.adopted_sharing import on_stack
+from happysim.model.connected_calls import Effects, Sent
+from happysim.model.connection import (
+    PEERS,
+    Connection,
+    Everyone,
+    Member,
+    Timeout,
+    parameters_of,
+    timers_of,
+)
+from happysim.model.host import Host, listed
+from happysim.model.node import Node, durable, ghost, on
+from happysim.sandbox.early_bindings import rebind_from
+
+
+class Connected(Node):
+    """The base of the node classes that `connect` returns. `Server(name, peers)` makes a node.
+
+    A subclass can add fields, actions and handlers, which change the object through `call`.
+
+    Attributes:
+        peers: The names of the other servers. By default, the other nodes of this class.
+        impl: The adopted object, or None while the node is down.
+        saved: An adopted copy of the part that survives a crash, or None if there is none.
+    """
+
+    peers: Sequence[str] = ghost(None)  # type: ignore[assignment]
+    _: KW_ONLY
+    impl: Any = None
+    saved: Any = durable(None)
+    _timers: tuple[str, ...] = ()
+    # A restart neither turns the clock back nor repeats a random id. The clock is None until the
+    # object reads it, because a clock that runs makes every state a new one.
+    _clock_ns: int | None = ghost(None)
+    _draws: int = ghost(0)
+
+    connection: ClassVar[Connection]
+    happysim_adopts: ClassVar[bool] = True
+    happysim_hidden: ClassVar[frozenset[str]] = frozenset({"_timers", "_clock_ns", "_draws"})
+
+    def __post_init__(self) -> None:
+        if not hasattr(self, "connection"):
+            raise ProtocolError("Connected is only a base class; make a class with connect(...)")
+        if self.peers is not None:
+            self.peers = tuple(listed(self.peers))
+            if self.name in self.peers or not all(isinstance(it, str) for it in self.peers):
+                raise ScenarioError(
+                    f"{type(self).__name__}({self.name!r}, {self.peers!r}): give the names of the "
+                    "other servers; for ids that are not names, pass ids= to connect"
+                )
+
+    def happysim_check_together(self, peers: Sequence[Node]) -> None:
+        for other in peers if self.connection.ids and self.peers else ():
+            theirs = getattr(other, "peers", None)
+            if other.name in self.peers and theirs and _servers(other) != _servers(self):
+                raise ScenarioError(
+                    f"{self.name} and {other.name} have different sets of servers, so ids= would "
+                    "number them differently; give each node all the others as its peers"
+                )
+
+    def on_start(self, host: Host) -> None:
+        """Construct the object, after a crash from the part that was saved."""
+        if self.peers is None:
+            self.peers = host.peers
+        ids = self._ids()[0]
+        values = {
+            "name": ids[self.name],
+            "peers": [ids[name] for name in self.peers],
+            "servers": list(ids.values()),
+        }
+        saved = None if self.saved is None else self.saved._happysim.snapshot
+        outside = Outside(self._clock_ns or 0, self._draws)
+        arguments = self._kind(), values, saved
+        self.impl = constructed(connected_calls.constructed, arguments, {}, outside)[1]
+        self._perform(host, connected_calls.first_effects(), is_first=True)
+
+    @on.foreign
+    def on_message(self, host: Host, sender: str, message: Any) -> None:
+        """Deliver `message` from the node `sender` to the object."""
+        self._run(host, connected_calls.delivered, self._ids()[0].get(sender, sender), message)
+
+    def call(self, function: Member, /, *arguments: Any) -> Any:
+        """Return `function(object, *arguments)`, after saving and sending what that has caused.
+
+        Call this in a handler or an action. `function` can also be the name of a method. With
+        `returns=`, its result is taken as messages, so use `impl` if you only read the object.
+        """
+        host = on_stack(Host)
+        if host is None or hasattr(type(self), "happysim_is_view") or self.impl is None:
+            raise ProtocolError(
+                f"{self.name}.call(...) works only in a handler or an action, after "
+                "super().on_start(host); to read the object, use the field `impl`"
+            )
+        held = self.impl._happysim
+        effects = held.use(connected_calls.called, (self._kind(), function, *arguments), {})
+        self._perform(host, effects)
+        return held.checked_result(effects.result)
+
+    def send_elsewhere(self, host: Host, to: Any, message: Any) -> None:
+        """Handle a `message` of the object for `to`, which is not a server. Raises by default.
+
+        Override this to answer clients, or to reach nodes of other classes.
+        """
+        known = ", ".join(map(repr, self._ids()[1]))
+        raise ProtocolError(
+            f"the object of {self.name} sent {Snapshot.of(message)!r:.60} to {Snapshot.of(to)!r}, "
+            f"but the servers are {known}; pass connect a route= function that returns "
+            "(destination, message), with PEERS or ALL for a broadcast, or None to drop a message"
+        )
+
+    def _fire(self, host: Host, timer: str) -> None:
+        self._timers = tuple([each for each in self._timers if each != timer])
+        if self._clock_ns is not None:
+            adopt.advance(self.impl, self.connection.timers[timer][1])
+        self._run(host, connected_calls.fired, timer)
+
+    def _run(self, host: Host, function: Callable[..., Effects], *arguments: Any) -> None:
+        """Like `call`, for `arguments` that no field holds, so that nothing can be shared."""
+        held = self.impl._happysim
+        self._perform(host, held.run((held.current(),), function, (self._kind(), *arguments), {}))
+
+    def _perform(self, host: Host, effects: Effects, is_first: bool = False) -> None:
+        held = self.impl._happysim
+        if held.has_read_clock or self._clock_ns is not None or held.outside.now_ns:
+            self._clock_ns = held.outside.now_ns
+        self._draws = held.outside.draws
+        if (is_first or not self.connection.has_sync) and self._save(effects.saved):
+            host.sync()
+        for event in effects.events:
+            if isinstance(event, Sent):
+                self._send(host, event)
+            elif not is_first:
+                self._save(event)
+                host.sync()
+        self._save(effects.saved)
+        for timer, (timeout, _) in self.connection.timers.items():
+            if timer in effects.timers and timer not in self._timers:
+                host.set_timer(timer, timeout.seconds)
+            elif timer in self._timers and timer not in effects.timers:
+                host.cancel_timer(timer)
+        self._timers = effects.timers
+
+    def _save(self, part: Snapshot | None) -> bool:
+        """Write the durable `part` to the disk, and return whether that has changed."""
+        if part is None or (self.saved is not None and self.saved._happysim.snapshot == part):
+            return False
+        self.saved = Adopted(part)
+        return True
+
+    def _send(self, host: Host, sent: Sent) -> None:
+        to, names = sent.to, self._ids()[1]
+        if isinstance(to, Everyone):
+            host.broadcast(sent.message, self.peers if to is PEERS else _servers(self))
+        elif isinstance(to, Hashable) and to in names:
+            host.send(names[to], sent.message)
+        elif isinstance(to, list | tuple | set | frozenset) and self._are_servers(to):
+            host.broadcast(sent.message, [names[each] for each in listed(to)])
+        else:
+            self.send_elsewhere(host, to, sent.message.value)
+
+    def _are_servers(self, destinations: Any) -> bool:
+        return all(isinstance(to, Hashable) and to in self._ids()[1] for to in destinations)
+
+    def _ids(self) -> tuple[dict[str, Any], dict[Any, str]]:
+        return _ids(self.connection, _servers(self))
+
+    def _kind(self) -> type[Connected]:
+        """Return the class that `connect` made, which a snapshot can refer to."""
+        return next(each for each in type(self).__mro__ if "connection" in vars(each))
+
+
+def _servers(node: Any) -> tuple[str, ...]:
+    return tuple(sorted((node.name, *node.peers)))
+
+
+@lru_cache(maxsize=256)
+def _ids(connection: Connection, servers: tuple[str, ...]) -> tuple[dict[str, Any], dict[Any, str]]:
+    """Return the object's id for each name in `servers`, and the name for each id."""
+    ids = {name: connection.ids(at) if connection.ids else name for at, name in enumerate(servers)}
+    if not all(isinstance(it, Hashable) for it in ids.values()) or len({*ids.values()}) < len(ids):
+        raise ProtocolError(
+            f"connect(ids=...) gave {Snapshot.of([*ids.values()])!r:.80}; return another hashable "
+            "id for each index"
+        )
+    return ids, {each: name for name, each in ids.items()}
+
+
+def connect(  # noqa: PLR0913 - each keyword is one fact about the object
+    construct: Callable[..., Any],
+    *,
+    receive: Member,
+    outbox: Member | None = None,
+    returns: bool | Callable[[Any], Any] = False,
+    route: Member | Everyone | None = None,
+    timeouts: Member | Timeout | Sequence[Member | Timeout] = (),
+    tick: Member | None = None,
+    seconds: float = 0.1,
+    durable: Member | Sequence[str] | None = None,
+    sync: str | None = None,
+    ids: Callable[[int], Any] | None = None,
+    start: Member | None = None,
+    after: Member | None = None,
+    name: str = "Server",
+) -> type[Connected]:
+    """Return a node class that runs a sans-I/O object, such as an unmodified Raft.
+
+    Example::
+
+        Server = connect(
+            lambda name, peers, saved: Raft(name, peers, saved or Storage()),
+            receive="receive",
+            outbox="outbox",
+            timeouts=["on_election_timeout", "on_heartbeat_timeout"],
+            durable="storage",
+        )
+
+    Name a method or an attribute by its dotted path, or pass a function that takes the object.
+
+    Args:
+        construct: A class or a function that makes the object, at the start and at each restart.
+            Its first parameter gets the server's id. The others get their values by name: `peers`
+            (a list of the other ids), `servers` (a list of all ids), `saved` (see `durable`), and
+            the callbacks `send(to, message)`, `broadcast(message)` and `sync()`.
+        receive: Delivers a message. It takes the message, or the sender's id and the message.
+        outbox: The outgoing items, which are removed after each call: a list, a deque, a queue, a
+            dict of those by destination, or a method that returns them.
+        returns: True if each call returns its outgoing items: None, one, or a list or generator.
+            A function extracts them from a result.
+        route: Finds the destination of an item that is not a pair `(destination, message)`: the
+            name of the message's field that has it, `PEERS` or `ALL` for every message, or a
+            function that returns such a pair, or None to drop the item. A destination is an id, a
+            list of ids, `PEERS` or `ALL`.
+        timeouts: The methods to call when a timer fires, which can be at any step. Wrap one in
+            `Timeout` to give it a condition or a period.
+        tick: The method to call periodically, if the object counts ticks or reads a clock.
+        seconds: The time between two ticks, by which the object's clock advances.
+        durable: The part that survives a crash. A restart passes a copy to `construct` as `saved`,
+            which is None at the first start. A list of attribute names gives a tuple; if
+            `construct` has no `saved`, a restart assigns these attributes instead.
+        sync: The method with which the object flushes its durable part, such as "storage.flush".
+            With this or the callback `sync`, `Faults(unsynced_loss=True)` can lose the writes since
+            the last flush. Otherwise a call's writes are safe before its messages leave.
+        ids: Returns a server's id for its index among the sorted names, if ids are not names.
+            `ids=int` numbers the servers from 0.
+        start: A method to call once the object is constructed and restored.
+        after: A method to call after every other call, such as one that processes a queue.
+        name: The name of the class, for reports.
+
+    Raises:
+        ProtocolError: If an argument is invalid, or no way to send messages is given.
+    """
+    connection = Connection(
+        construct,
+        parameters_of(construct),
+        receive,
+        outbox,
+        returns,
+        route,
+        timers_of(timeouts, tick, seconds),
+        tuple(durable) if isinstance(durable, list | tuple) else durable,  # type: ignore[arg-type]
+        sync,
+        ids,
+        start,
+        after,
+    )
+    members = {f"fire_{timer}": _handler_of(timer) for timer in connection.timers}
+    functions = connection.functions()
+    for each in functions:
+        rebind_from(each)
+    made: Any = type(
+        name,
+        (Connected,),
+        {
+            **members,
+            "connection": connection,
+            # The checks that follow a node's code to the user's functions find them here.
+            "happysim_functions": functions,
+            "__module__": sys._getframe(1).f_globals.get("__name__", __name__),
+        },
+    )
+    made.happysim_family = made
+    return made  # type: ignore[no-any-return]
+
+
+def _handler_of(timer: str) -> Callable[[Connected, Host], None]:
+    @on.timer(timer)
+    def fire(self: Connected, host: Host) -> None:
+        self._fire(host, timer)
+
+    return fire

@@ -1,0 +1,272 @@
+"""One call on a connected object, with what follows it: take its messages and its durable part.
+
+These functions run inside the adopted object's sandbox. They only collect effects, which the node
+then performs, so an object that cannot be copied is rebuilt by repeating them.
+"""
+
+from __future__ import annotations
+
+import enum
+import inspect
+import threading
+from collections import deque
+from collections.abc import Callable, ItemsView, Iterator, Mapping
+from functools import partial
+from typing import Any, NamedTuple
+
+from happysim.content.snapshots.snapshot import Snapshot
+from happysim.errors import FreezeError, HappysimError, ProtocolError
+from happysim.model.connection import PEERS, Connection, Everyone, Member, attribute, invoke
+from happysim.model.foreign import Foreign
+
+_BATCHES = (list, deque, Iterator, ItemsView)
+# A tuple that holds one of these is a message or a pair, and not a batch of them.
+_NOT_MESSAGES = (str, int, float, enum.Enum, list, set, frozenset, type(None))
+_ROUTE = (
+    'if a message holds its destination, name that field, as in route="dst"; or pass a function '
+    "that returns (destination, message)"
+)
+
+
+class Sent(NamedTuple):
+    """A `message` for the destination `to`, as the object wrote that."""
+
+    to: Any
+    message: Foreign
+
+
+class Effects:
+    """What one call on the object `made` has done.
+
+    `events` has each message, and a snapshot of the durable part at each sync, in order. `saved` is
+    that part after the call, and `timers` names the timers that should be running.
+    """
+
+    def __init__(self, connection: Connection, made: Any = None) -> None:
+        self.connection, self.made = connection, made
+        self.events: list[Sent | Snapshot] = []
+        self.saved: Snapshot | None = None
+        self.timers: tuple[str, ...] = ()
+        self.result: Any = None
+
+    def __enter__(self) -> Effects:
+        # One call can rebuild another object, by repeating that object's calls.
+        self._outer, _running.effects = _running.effects, self
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        _running.effects = self._outer
+
+    def run(self, member: Member, *arguments: Any) -> Any:
+        """Call `member` of the object, and send what it returns if that is how the object sends."""
+        result, returns = invoke(self.made, member, *arguments), self.connection.returns
+        if not returns or result is None or isinstance(result, int):
+            return result
+        result = list(result) if isinstance(result, Iterator) else result
+        for item in _batch(result if returns is True else returns(result)):
+            self.send(item)
+        return result
+
+    def finish(self) -> None:
+        """Do what follows every call: `after`, the outbox, the durable part and the timers."""
+        connection, made = self.connection, self.made
+        if connection.after is not None:
+            self.run(connection.after)
+        if connection.outbox is not None:
+            for item in _drained(self._read("outbox", connection.outbox), connection.outbox):
+                self.send(item)
+        if connection.durable is not None:
+            self.saved = self.durable()
+        timers = connection.timers.items()
+        self.timers = tuple([name for name, (it, _) in timers if not it.when or it.when(made)])
+
+    def _read(self, option: str, member: Member) -> Any:
+        if not isinstance(member, str):
+            return member(self.made)
+        found = attribute(option, self.made, member)
+        return found() if inspect.isroutine(found) else found
+
+    def durable(self) -> Snapshot:
+        """Return a snapshot of the part of the object that survives a crash."""
+        durable, parts = self.connection.durable, list[Any]()
+        assert durable is not None
+        if isinstance(durable, tuple):
+            value = tuple([attribute("durable", self.made, path) for path in durable])
+        else:
+            value = self._read("durable", durable)
+        found = Snapshot.of(value, is_own=True, parts=parts)
+        if found.uncopied or (value is not self.made and any(it is self.made for it in parts)):
+            held = f"a {found.uncopied}" if found.uncopied else "the whole object"
+            raise FreezeError(
+                f"connect(durable=...) gave a {type(value).__name__} that holds {held}; pass a "
+                "function that returns only the data to keep"
+            )
+        return found
+
+    def send(self, item: Any) -> None:
+        """Split `item`, which the object wants to send, into its destination and its message."""
+        route = self.connection.route
+        try:
+            if route is None or isinstance(route, Everyone):
+                pair = item if route is None else (route, item)
+            elif isinstance(route, str):
+                pair = _field(item, route), item
+            elif (pair := route(item)) is None:
+                return
+        except HappysimError:
+            raise
+        except Exception as error:
+            raise ProtocolError(
+                f"connect(route=...) raised {error!r} for {Snapshot.of(item)!r:.80}; {_ROUTE}"
+            ) from error
+        if not isinstance(pair, tuple | list) or len(pair) != 2:
+            raise ProtocolError(
+                f"connect: {Snapshot.of(pair)!r:.80} is not a pair of a destination and a "
+                f"message; {_ROUTE}"
+            )
+        self.send_to(*pair)
+
+    def send_to(self, to: Any, message: Any) -> None:
+        """Send `message` to `to`, unless it is None."""
+        if message is not None:
+            to = to.copy() if type(to) in (list, set) else to
+            self.events.append(Sent(to, Foreign.of(message, "connect")))
+
+
+class _Running(threading.local):
+    effects: Effects | None = None
+    first: Effects
+
+
+_running = _Running()
+
+
+def _effects(callback: str) -> Effects:
+    if _running.effects is None:
+        raise ProtocolError(
+            f"a connected object used `{callback}` in a direct call on `impl`; in a handler, write "
+            "self.call(function, *arguments), and in a property, only read the object"
+        )
+    return _running.effects
+
+
+# The callbacks hold no state, so a snapshot of the object can refer to them.
+def send(*item: Any) -> bool:
+    """Send a message: `send(to, message)`, or what else `route` splits into those two."""
+    _effects("send").send(item[0] if len(item) == 1 else item)
+    return True
+
+
+def broadcast(message: Any) -> None:
+    """Send `message` to all other servers."""
+    _effects("broadcast").send_to(PEERS, message)
+
+
+def sync() -> None:
+    """Make the durable part safe from a crash."""
+    effects = _effects("sync")
+    if effects.made is not None:  # A sync follows the constructor anyway.
+        effects.events.append(effects.durable())
+
+
+def synced(method: Callable[..., Any], /, *arguments: Any, **keywords: Any) -> Any:
+    """Call `method`, which is the object's own way to sync, and then `sync`."""
+    result = method(*arguments, **keywords)
+    sync()
+    return result
+
+
+def constructed(kind: Any, values: dict[str, Any], saved: Snapshot | None) -> Any:
+    """Return a new object for a node of the class `kind`, with `first_effects` to follow.
+
+    `values` has the ids for the constructor, and `saved` is the durable part after a crash.
+    """
+    connection: Connection = kind.connection
+    kept = None if saved is None else saved.copy()
+    values = {**values, "saved": kept, "send": send, "broadcast": broadcast, "sync": sync}
+    taken = connection.parameters
+    arguments = [values[value] for it, value in taken if it.kind is it.POSITIONAL_ONLY]
+    keywords = {it.name: values[value] for it, value in taken if it.kind is not it.POSITIONAL_ONLY}
+    with Effects(connection) as effects:
+        made = effects.made = connection.construct(*arguments, **keywords)
+        connection.check_object(made)
+        if isinstance(connection.durable, tuple) and kept and not connection.takes("saved"):
+            for path, value in zip(connection.durable, kept, strict=True):
+                _assign("durable", made, path, value)
+        if connection.sync is not None:
+            method = attribute("sync", made, connection.sync)
+            if getattr(method, "func", None) is not synced:  # A saved storage has it already.
+                _assign("sync", made, connection.sync, partial(synced, method))
+        if connection.start is not None:
+            effects.run(connection.start)
+        effects.finish()
+    _running.first = effects
+    return made
+
+
+def first_effects() -> Effects:
+    """Return the effects of the last call of `constructed` on this thread."""
+    return vars(_running).pop("first")  # type: ignore[no-any-return]
+
+
+def called(made: Any, kind: Any, member: Member, *arguments: Any) -> Effects:
+    """Call `member` of `made`, the object of a node of the class `kind`, and return the effects."""
+    with Effects(kind.connection, made) as effects:
+        effects.result = effects.run(member, *arguments)
+        effects.finish()
+    return effects
+
+
+def delivered(made: Any, kind: Any, sender: Any, message: Any) -> Effects:
+    """Like `called`, for the delivery of `message` from `sender`."""
+    connection: Connection = kind.connection
+    return called(made, kind, connection.receive, *connection.delivery(made, sender, message))
+
+
+def fired(made: Any, kind: Any, timer: str) -> Effects:
+    """Like `called`, for the timeout or tick that is named `timer`."""
+    return called(made, kind, kind.connection.timers[timer][0].call)
+
+
+def _assign(option: str, made: Any, path: str, value: Any) -> None:
+    parent, _, name = path.rpartition(".")
+    try:
+        setattr(attribute(option, made, parent) if parent else made, name, value)
+    except AttributeError as error:
+        parameter = "sync" if option == "sync" else "saved"
+        raise ProtocolError(
+            f"connect({option}=...) cannot assign `{path}` ({error}); give the constructor a "
+            f"parameter `{parameter}` instead"
+        ) from None
+
+
+def _field(message: Any, path: str) -> Any:
+    for name in path.split("."):
+        message = message[name] if isinstance(message, Mapping) else getattr(message, name)
+    return message
+
+
+def _batch(value: Any) -> list[Any]:
+    """Return the items to send in `value`, which is None, one item or a collection of them."""
+    is_tuple = type(value) is tuple and not any(isinstance(it, _NOT_MESSAGES) for it in value)
+    if is_tuple or isinstance(value, _BATCHES):
+        return [each for each in value if each is not None]
+    return [] if value is None else [value]
+
+
+def _drained(outbox: Any, member: Member) -> list[Any]:
+    """Empty `outbox`, which `member` gave, and return the items that it had."""
+    if isinstance(outbox, Mapping):
+        return [(to, each) for to, queue in outbox.items() for each in _drained(queue, member)]
+    if hasattr(outbox, "get_nowait"):
+        return [outbox.get_nowait() for _ in range(outbox.qsize())]
+    if isinstance(outbox, list | deque):
+        items = list(outbox)
+        outbox.clear()
+        return items
+    if outbox is None or isinstance(outbox, tuple | Iterator):
+        return list(outbox or ())
+    raise ProtocolError(
+        f"connect(outbox=...) gave a {type(outbox).__name__}; name a list, a deque, a queue or a "
+        "dict of those by destination, or pass a function that takes the messages from the object"
+    )

@@ -1,0 +1,256 @@
+"""The description of a sans-I/O object that `connect` takes, and the checks of that description."""
+
+from __future__ import annotations
+
+import enum
+import inspect
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+from functools import lru_cache
+from operator import attrgetter
+from types import FunctionType, MethodType
+from typing import Any
+
+from happysim.errors import ProtocolError
+from happysim.model.host import Delay, seconds_pair
+
+# The dotted name of a method or an attribute, or a function whose first parameter is the object.
+Member = str | Callable[..., Any]
+_PARAMETERS = ("name", "peers", "servers", "saved", "send", "broadcast", "sync")
+_NAMES_OF_MESSAGES = ("m", "msg", "message", "packet", "payload", "data", "request", "rpc")
+_POSITIONAL = (inspect.Parameter.POSITIONAL_ONLY, inspect.Parameter.POSITIONAL_OR_KEYWORD)
+
+
+class Everyone(enum.Enum):
+    """The destination of a broadcast: `PEERS` is the other servers, and `ALL` adds the sender."""
+
+    PEERS = "peers"
+    ALL = "all"
+
+
+PEERS, ALL = Everyone.PEERS, Everyone.ALL
+
+
+@dataclass(frozen=True)
+class Timeout:
+    """A timer that the caller of a sans-I/O object owns, for `timeouts=` of `connect`.
+
+    Attributes:
+        call: The name of the method to call when it fires, or a function of the object.
+        when: A function of the object. The timer runs only while that returns a true value.
+        seconds: Its period, or a `(low, high)` range. A search can fire it at any step.
+    """
+
+    call: Member
+    when: Callable[[Any], object] | None = None
+    seconds: Delay = (1.0, 2.0)
+
+
+@dataclass(frozen=True, eq=False)
+class Connection:
+    """The arguments of `connect`, after their checks.
+
+    `parameters` has the parameters of `construct`, each with the name of the value that it gets.
+    `timers` has the timeouts and the tick by name, each with the seconds that pass when it fires.
+    """
+
+    construct: Callable[..., Any]
+    parameters: tuple[tuple[inspect.Parameter, str], ...]
+    receive: Member
+    outbox: Member | None
+    returns: bool | Callable[[Any], Any]
+    route: Member | Everyone | None
+    timers: dict[str, tuple[Timeout, float]]
+    durable: Member | tuple[str, ...] | None
+    sync: str | None
+    ids: Callable[[int], Any] | None
+    start: Member | None
+    after: Member | None
+
+    def __post_init__(self) -> None:
+        for option in ("receive", "outbox", "start", "after"):
+            _check_member(option, getattr(self, option))
+        if not isinstance(self.route, Everyone):
+            _check_member("route", self.route)
+        if not (type(self.returns) is bool or callable(self.returns)):
+            raise _bad("returns", self.returns, "pass True, or a function of a call's result")
+        if not (self.ids is None or callable(self.ids)):
+            raise _bad("ids", self.ids, "pass a function of a server's index, such as `int`")
+        if not (self.outbox or self.returns or self.takes("send") or self.takes("broadcast")):
+            raise ProtocolError(
+                "connect: say how the object sends messages; pass outbox= or returns=True, or "
+                "give the constructor a parameter `send`"
+            )
+        self._check_storage()
+
+    def _check_storage(self) -> None:
+        durable = self.durable
+        if isinstance(durable, tuple):
+            if not (durable and all(map(_is_path, durable))):
+                raise _bad("durable", list(durable), "list the names of attributes")
+        elif durable is not None:
+            _check_member("durable", durable)
+            if not self.takes("saved"):
+                raise ProtocolError(
+                    "connect: a restart cannot pass on what durable= gives; give the constructor "
+                    "a parameter `saved`, or list the attributes to assign after it, as in "
+                    'durable=["term", "log"]'
+                )
+        elif self.takes("saved") or self.has_sync:
+            raise ProtocolError(
+                "connect: `saved` and `sync` need durable=, the part that survives a crash"
+            )
+        if not (self.sync is None or _is_path(self.sync)):
+            raise _bad("sync", self.sync, 'pass the name of a method, such as "storage.flush"')
+
+    def takes(self, value: str) -> bool:
+        """Return whether the constructor has a parameter for `value`, such as "saved"."""
+        return any(value == each for _, each in self.parameters)
+
+    @property
+    def has_sync(self) -> bool:
+        """Whether the object syncs by itself, so that a crash can lose its other writes."""
+        return self.sync is not None or self.takes("sync")
+
+    def functions(self) -> tuple[Any, ...]:
+        """Return the user's functions among the arguments."""
+        timed = [it for each, _ in self.timers.values() for it in (each.call, each.when)]
+        return tuple(filter(callable, (*vars(self).values(), *timed)))
+
+    def check_object(self, made: Any) -> None:
+        """Raise `ProtocolError` unless the new object `made` has the methods that were named."""
+        calls = [("start", self.start), ("after", self.after)]
+        for name, (timeout, _) in self.timers.items():
+            calls += [("tick" if name == "tick" else "timeouts", timeout.call)]
+            calls += [("when", timeout.when)]
+        for option, member in calls:
+            if member is not None and _required(option, made, member):
+                raise _bad(
+                    option,
+                    member,
+                    f"it takes the arguments {', '.join(_required(option, made, member))}; pass a "
+                    "function of the object alone, which supplies them",
+                )
+        self.delivery(made, None, None)
+
+    def delivery(self, made: Any, sender: Any, message: Any) -> tuple[Any, ...]:
+        """Return the arguments that `receive` takes after the object `made`."""
+        names = _required("receive", made, self.receive)
+        if len(names) == 1:
+            return (message,)
+        if len(names) == 2:
+            return (message, sender) if names[0] in _NAMES_OF_MESSAGES else (sender, message)
+        raise _bad(
+            "receive",
+            self.receive,
+            "it must take a message, or a sender and a message; write "
+            "receive=lambda impl, sender, message: ...",
+        )
+
+
+def parameters_of(construct: Any) -> tuple[tuple[inspect.Parameter, str], ...]:
+    """Return each parameter of `construct` that gets a value, with the name of that value."""
+    remedy = "write connect(lambda name, peers: YourClass(...), ...)"
+    try:
+        declared = inspect.signature(construct).parameters.values()
+    except (TypeError, ValueError):
+        raise ProtocolError(f"connect({construct!r:.60}): not a constructor; {remedy}") from None
+    found = []
+    for at, each in enumerate(declared):
+        if each.kind in (each.VAR_POSITIONAL, each.VAR_KEYWORD):
+            continue
+        if each.name in _PARAMETERS or at == 0:
+            found.append((each, each.name if each.name in _PARAMETERS else "name"))
+        elif each.default is each.empty:
+            raise ProtocolError(
+                f"connect: no value for the constructor's parameter `{each.name}`; {remedy}, with "
+                f"any of the parameters {', '.join(_PARAMETERS)}"
+            )
+    return tuple(found)
+
+
+def timers_of(timeouts: Any, tick: Any, seconds: Any) -> dict[str, tuple[Timeout, float]]:
+    """Return `Connection.timers` for these arguments of `connect`."""
+    found = {}
+    if not (isinstance(seconds, int | float) and 0 < seconds < float("inf")):
+        raise _bad("seconds", seconds, "give the positive number of seconds between two ticks")
+    if tick is not None:
+        _check_member("tick", tick)
+        # Servers that tick in lockstep would split the vote forever.
+        found["tick"] = Timeout(tick, None, (0.8 * seconds, 1.2 * seconds)), float(seconds)
+    is_many = isinstance(timeouts, list | tuple)
+    for each in timeouts if is_many else [timeouts]:
+        timeout = each if isinstance(each, Timeout) else Timeout(each)
+        _check_member("timeouts", timeout.call or "")
+        if not (timeout.when is None or callable(timeout.when)):
+            raise _bad("timeouts", timeout, "its `when` must be a function of the object")
+        name = timeout.call if isinstance(timeout.call, str) else _name_of(timeout.call)
+        name += f"_{len(found) + 1}" * (name in found)
+        found[name] = timeout, seconds_pair(timeout.seconds, "connect: Timeout")[1]
+    return found
+
+
+def _name_of(function: Any) -> str:
+    name = getattr(function, "__name__", "")
+    return name if name.isidentifier() else "timeout"
+
+
+def _is_path(value: Any) -> bool:
+    return isinstance(value, str) and all(map(str.isidentifier, value.split(".")))
+
+
+def _check_member(option: str, value: Any) -> None:
+    if not ((value is None and option != "receive") or _is_path(value) or callable(value)):
+        raise _bad(option, value, "pass the name of a method or an attribute, or a function")
+
+
+def _bad(option: str, value: Any, remedy: str) -> ProtocolError:
+    shown = value.__name__ if isinstance(value, FunctionType) else f"{value!r:.60}"
+    return ProtocolError(f"connect({option}={shown}): {remedy}")
+
+
+def attribute(option: str, made: Any, path: str) -> Any:
+    """Return the attribute of `made` at the dotted `path`, which was passed as `option`."""
+    for name in path.split("."):
+        try:
+            made = getattr(made, name)
+        except AttributeError as error:
+            if error.obj is not made or error.name != name:
+                raise
+            known = ", ".join(_public(dir(made))) or "none"
+            problem = f"{type(made).__name__} has no attribute `{name}`; it has {known}"
+            raise _bad(option, path, problem) from None
+    return made
+
+
+def _public(names: Iterable[str]) -> Iterator[str]:
+    return (name for name in names if not name.startswith("_"))
+
+
+def invoke(made: Any, member: Member, *arguments: Any) -> Any:
+    """Call `member` of the object `made` with `arguments`."""
+    if isinstance(member, str):
+        return attrgetter(member)(made)(*arguments)
+    return member(made, *arguments)
+
+
+def _required(option: str, made: Any, member: Member) -> tuple[str, ...]:
+    """Return the names of the arguments that `member` of `made` needs, apart from the object."""
+    function, bound = (attribute(option, made, member), 0) if type(member) is str else (member, 1)
+    if not callable(function):
+        raise _bad(option, member, f"this is a {type(function).__name__}; name a method")
+    if type(function) is MethodType:
+        function, bound = function.__func__, bound + 1
+    is_shared = type(function) is FunctionType
+    return (_cached_positional if is_shared else _positional)(function)[bound:]
+
+
+def _positional(function: Any) -> tuple[str, ...]:
+    try:
+        declared = inspect.signature(function).parameters.values()
+    except ValueError:  # Some built-in callables have no signature.
+        return ()
+    return tuple(e.name for e in declared if e.kind in _POSITIONAL and e.default is e.empty)
+
+
+_cached_positional = lru_cache(maxsize=256)(_positional)
