@@ -195,7 +195,7 @@ def test_every_example_is_tested_here_and_listed_in_the_readme() -> None:
 
 def test_examples_import_only_public_modules_and_ignore_no_check() -> None:
     public = re.compile(
-        r"happysim(\.faults|\.networks|\.objects|\.specifications|\.protocols\.\w+)?"
+        r"happysim(\.clients|\.faults|\.networks|\.objects|\.specifications|\.protocols\.\w+)?"
     )
     for file in EXAMPLES.rglob("*.py"):
         text = file.read_text()

@@ -133,6 +133,7 @@ class Choice:
         invoke c1 -> log Line()                   a client script posts a message
         fire n1 election                          a timer fires
         fire c1 timeout, fire c1 sleep            a script's call times out, or it wakes
+        act c1 choose choosing 2                  a script chooses, and sends no request
         act rm1 prepare, act tm abort(2)          an action runs, with its values of `over`
         start n1 choosing 'a'                     a node starts, and its on_start chooses
         drop c1 -> lock Acquire()                 a message is lost

@@ -12,9 +12,9 @@ from __future__ import annotations
 
 import ast
 import inspect
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cache
 from math import isfinite
 from textwrap import dedent
@@ -22,11 +22,15 @@ from types import CodeType
 from typing import Any, TypeVarTuple
 
 from happysim.content.freeze import Frozen, freeze, thaw
+from happysim.content.stable_set import listed_in_order
 from happysim.errors import ProtocolError
 from happysim.model.awaited import Awaited
 from happysim.model.latency import NS_PER_S
 
 _CLOSINGS_MAX = 16
+# The name of the action in which a script only chooses, and the most choices of one step. A loop
+# of choices would otherwise have infinitely many outcomes.
+CHOOSE, _CHOICES_MAX = "choose", 8
 _Arguments = TypeVarTuple("_Arguments")
 
 ScriptFunction = Callable[..., Any]
@@ -55,6 +59,33 @@ class Sleep(Awaited):
 
     low_ns: int
     high_ns: int
+
+
+@dataclass(frozen=True)
+class Choose(Awaited):
+    """Take one of the distinct `options`. `frozen` has their frozen forms, in the same order."""
+
+    frozen: tuple[Frozen, ...] = field(repr=False)
+    options: tuple[Any, ...] = field(compare=False)
+
+
+Asked = Request | Post | Sleep | Choose
+
+
+def continues_choosing(asked: Asked | None, posted: object, count: int) -> bool:
+    """Return whether a step that has made `count` choices also makes the one that is `asked` now.
+
+    `posted` has the one-way messages that the script has sent since the last of them.
+    """
+    return isinstance(asked, Choose) and not posted and count < _CHOICES_MAX
+
+
+def sends_with_choices(asked: Asked | None, posted: object) -> bool:
+    """Return whether choices that led to `asked` and `posted` are part of the step that sends it.
+
+    Otherwise they are a step of their own, the action `CHOOSE`.
+    """
+    return isinstance(asked, Request | Post) and not posted
 
 
 @dataclass(frozen=True)
@@ -119,6 +150,33 @@ def sleep(seconds: float | tuple[float, float]) -> Sleep:
     return Sleep(*times)
 
 
+def choose(options: Iterable[Any]) -> Choose:
+    """Make a nondeterministic choice in a client: `server = yield choose(["n1", "n2"])`.
+
+    The result is one of `options`. A search explores each distinct option, and a simulation draws
+    one. A coroutine in a `program` or under `spawn` awaits it.
+
+    Choices are part of the step that sends the next request: `invoke c1 -> n2 Read() as call 1
+    choosing 'n2'`. If no request follows, they are a step that takes no time, `act c1 choose`.
+
+    Args:
+        options: Plain data, such as names, commands, or requests to yield next.
+
+    Raises:
+        ProtocolError: If `options` is empty, is a string, or is not a collection of plain data.
+    """
+    if isinstance(options, str | bytes) or not isinstance(options, Iterable):
+        raise ProtocolError(
+            f"choose({options!r:.60}): give a collection of options, as in choose(['n1', 'n2'])"
+        )
+    distinct: dict[Frozen, Any] = {}
+    for option in listed_in_order(options) if isinstance(options, set | frozenset) else options:
+        distinct.setdefault(freeze(option, "an option of choose"), option)
+    if not distinct:
+        raise ProtocolError("choose: nothing to choose from; give at least one option")
+    return Choose(tuple(distinct), tuple(distinct.values()))
+
+
 def _nanoseconds(seconds: tuple[float, ...], what: str, example: str) -> tuple[int, ...]:
     for each in seconds:
         number = isinstance(each, int | float) and not isinstance(each, bool)
@@ -159,12 +217,12 @@ class Script:
 
         World.of(Server("server"), Script("c1", writer, 1))
 
-    The generator can yield `call`, `post` and `sleep`, and has at most one call open at a time.
-    Sending a request and receiving its response are separate steps. The calls and responses form
-    `World.history`.
+    The generator can yield `call`, `post`, `sleep` and `happysim.clients.choose`, and has at most
+    one call open at a time. Sending a request and receiving its response are separate steps. The
+    calls and responses form `World.history`.
 
     A search restores a script by running it again, so it must depend only on its arguments and on
-    the responses.
+    the results of its `yield`s.
 
     If the class of a response has a method `__bind__(outbox)`, the generator receives the result of
     that method instead. Requests appended to the list `outbox` are sent one-way in the same step,
@@ -202,7 +260,7 @@ def _check_yields(name: str, function: ScriptFunction) -> None:
     code = getattr(function, "__code__", None)
     if isinstance(code, CodeType) and code.co_flags & inspect.CO_GENERATOR:
         known = getattr(function, "__globals__", {})
-        makers = (call, post, sleep)
+        makers = (call, post, sleep, choose)
         used = {name for name in code.co_names if any(known.get(name) is each for each in makers)}
         if said := _not_yielded(code, frozenset(used)):
             raise ProtocolError(f"script {name}, {said} does nothing by itself; yield it")
@@ -232,9 +290,9 @@ class LiveScript:
     """A running script: `start` it, then pass it the `answer` to each request.
 
     Both return the next request, which is also in `request`, or None if the script has finished. A
-    `Request` is answered with its response or `TimedOut()`, and a `Post` or a `Sleep` with None.
-    `posted` holds the one-way messages sent since the previous request. `number` counts the calls
-    from 1, including the current one, as `Operation.number` does.
+    `Request` is answered with its response or `TimedOut()`, a `Choose` with a thawed option, and a
+    `Post` or a `Sleep` with None. `posted` holds the one-way messages sent since the previous
+    request. `number` counts the calls from 1, including the current one, like `Operation.number`.
 
     The script may mutate an answer, so pass it a copy. Its exceptions propagate. `ProtocolError` is
     raised if it yields something other than a request.
@@ -242,7 +300,7 @@ class LiveScript:
 
     def __init__(self, script: Script) -> None:
         self.script = script
-        self.request: Request | Post | Sleep | None = None
+        self.request: Asked | None = None
         self.posted: tuple[Request | Post, ...] = ()
         self.number = 0
         self.result: Any = None  # the script's return value
@@ -254,15 +312,18 @@ class LiveScript:
                 "write `answer = yield call(node, message)` in it"
             )
 
-    def start(self) -> Request | Post | Sleep | None:
+    def start(self) -> Asked | None:
         """Run the script up to its first request, and return that request."""
         return self._advance(lambda: next(self._generator))
 
-    def answer(self, value: Any) -> Request | Post | Sleep | None:
+    def answer(self, value: Any) -> Asked | None:
         """Pass `value` as the answer to the current request, and run to the next one."""
-        bind = getattr(type(value), "__bind__", None)
-        bound = value if bind is None else bind(value, self._outbox)
-        return self._advance(lambda: self._generator.send(bound))
+        if isinstance(self.request, Choose):
+            # The script gets its own object back, not a copy.
+            value = self.request.options[self.request.frozen.index(freeze(value))]
+        elif bind := getattr(type(value), "__bind__", None):
+            value = bind(value, self._outbox)
+        return self._advance(lambda: self._generator.send(value))
 
     def close(self) -> None:
         """Abandon the script. The effects of its `finally` blocks are not part of the run."""
@@ -277,13 +338,13 @@ class LiveScript:
         if hasattr(self, "_generator"):
             self.close()
 
-    def _advance(self, run: Callable[[], Any]) -> Request | Post | Sleep | None:
+    def _advance(self, run: Callable[[], Any]) -> Asked | None:
         try:
             asked = run()
         except StopIteration as ended:
             asked, self.result = None, ended.value
         else:
-            self._check(asked, (Request, Post, Sleep), "yielded")
+            self._check(asked, (Request, Post, Sleep, Choose), "yielded")
         posted = [each for each in self._outbox if each is not asked]
         self._outbox.clear()
         for each in posted:
@@ -296,5 +357,5 @@ class LiveScript:
         if not isinstance(asked, kinds):
             raise ProtocolError(
                 f"script {self.script.name} {did} a {type(asked).__name__}; yield call(node, "
-                "message), post(node, message) or sleep(seconds)"
+                "message), post(node, message), sleep(seconds) or choose(options)"
             )

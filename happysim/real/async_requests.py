@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any, Protocol
 
 from happysim.model.latency import NS_PER_S
-from happysim.model.script import Post, Request, Sleep
+from happysim.model.script import Asked, Choose, Post, Request, Sleep
 from happysim.real.real_client import RealClient
 from happysim.real.real_host import SYSTEM_RANDOM
 
@@ -33,10 +33,12 @@ class AsyncRequests:
         # Requests made through a response's outbox. Unless awaited at once, they are sent one-way.
         self.posted: list[tuple[Any, RealClient]] = []
 
-    async def request(self, asked: Request | Post | Sleep) -> Any:
+    async def request(self, asked: Asked) -> Any:
         """Execute the request `asked`, and return the value that a script would receive."""
         self.posted = [each for each in self.posted if each[0] is not asked]
         self.flush()
+        if isinstance(asked, Choose):
+            return SYSTEM_RANDOM.choice(asked.options)
         if isinstance(asked, Sleep):
             return await asyncio.sleep(
                 SYSTEM_RANDOM.uniform(asked.low_ns, asked.high_ns) / NS_PER_S

@@ -8,9 +8,19 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
+from happysim.content.freeze import thaw
 from happysim.model.latency import NS_PER_S
 from happysim.model.message import freeze_message
-from happysim.model.script import LiveScript, Post, Request, Response, Script, Sleep, TimedOut
+from happysim.model.script import (
+    Choose,
+    LiveScript,
+    Post,
+    Request,
+    Response,
+    Script,
+    Sleep,
+    TimedOut,
+)
 from happysim.model.site import Site
 from happysim.real.connections import Link, Wiring
 from happysim.real.real_host import SYSTEM_RANDOM
@@ -77,6 +87,8 @@ class RealClient:
             answer = None
             if isinstance(request, Request):
                 answer = await self.call(request)
+            elif isinstance(request, Choose):
+                answer = thaw(SYSTEM_RANDOM.choice(request.frozen))
             elif isinstance(request, Sleep):
                 await asyncio.sleep(
                     SYSTEM_RANDOM.uniform(request.low_ns, request.high_ns) / NS_PER_S

@@ -193,21 +193,25 @@ class ScriptedSimulation(Simulation):
             self.watch(live, None)
 
     def _do(self, wanted: Choice) -> None:
-        kind = wanted.kind
+        kind, client = wanted.kind, self.processes.get(wanted.node)
         if kind in OF_MESSAGES:
             self._apply_to_message(wanted)
         elif kind in _OF_LINKS:
             self._inject_network_fault(wanted)
         elif kind is Kind.INVOKE:
             client = self._process(wanted.node)
+            if isinstance(client, ScriptedClient) and client.is_choosing:
+                client.choose_as(wanted.choosing)
             asked = client.request_text if isinstance(client, ScriptedClient) else ""
             if not isinstance(client, ScriptedClient) or asked != wanted.what:
                 raise Impossible(f"{wanted.node} asks for {asked or 'nothing'} now")
             client.ask()
-        elif kind is Kind.FIRE and isinstance(self.processes.get(wanted.node), ScriptedClient):
-            client = self._process(wanted.node)
-            assert isinstance(client, ScriptedClient)
+        elif kind is Kind.FIRE and isinstance(client, ScriptedClient):
             client.fire(wanted.what)
+        elif kind is Kind.ACT and isinstance(client, ScriptedClient):
+            client.choose_as(wanted.choosing)
+            if client.next_picks:
+                raise Impossible(f"with these choices it asks for {client.request_text}")
         else:
             live = self._process(wanted.node)
             if not isinstance(live, ScriptedNode):

@@ -7,14 +7,18 @@ resumed instead.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from happysim.content.describe import describe
 from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.errors import DeterminismError, HappysimError, ProtocolError
 from happysim.model.message import freeze_message
 from happysim.model.script import (
+    CHOOSE,
+    Asked,
+    Choose,
     LiveScript,
     Operation,
     Post,
@@ -22,6 +26,8 @@ from happysim.model.script import (
     Script,
     Sleep,
     TimedOut,
+    continues_choosing,
+    sends_with_choices,
 )
 from happysim.model.site import Site
 from happysim.sandbox.determinism import run_shifted
@@ -31,6 +37,7 @@ from happysim.sandbox.rejecting_sandbox import RejectingSandbox
 from happysim.step.local_step import ADVICE, Event, Outcome, ScriptState, raised_by, response_parts
 
 _TIMED_OUT = freeze(TimedOut())
+_INVOKE, _CHOOSE = Event("invoke"), Event("act", CHOOSE)
 
 
 class Step(NamedTuple):
@@ -40,9 +47,20 @@ class Step(NamedTuple):
     has the one-way messages that it sent on the way there.
     """
 
-    asked: Request | Post | Sleep | None
+    asked: Asked | None
     number: int
     posted: tuple[Request | Post, ...]
+
+
+class Branch(NamedTuple):
+    """The `options` that a script may take in its next choices, and the `event` that takes them.
+
+    `choosing` is their text.
+    """
+
+    event: Event
+    options: tuple[Frozen, ...]
+    choosing: str
 
 
 @dataclass
@@ -68,14 +86,36 @@ class ScriptProcess:
         return ScriptState()
 
     def events(self, state: ScriptState) -> Iterable[Event]:
-        """Return the enabled event, if any: the next request, the end of a sleep, or a timeout."""
+        """Return the enabled events: the next request, choices, a wake-up, or a timeout."""
         step = self._checked_step(state.answers)
         if state.waiting:
             timed = isinstance(step.asked, Request) and step.asked.timeout_ns is not None
             return [Event("fire", "timeout")] if timed else []
         if isinstance(step.asked, Sleep):
             return [Event("fire", "sleep")]
-        return [] if step.asked is None else [Event("invoke")]
+        if isinstance(step.asked, Choose):
+            return [*dict.fromkeys(each.event for each in self._branches(state.answers))]
+        return [] if step.asked is None else [_INVOKE]
+
+    def _branches(
+        self, answers: tuple[Frozen, ...], taken: tuple[Frozen, ...] = ()
+    ) -> Iterator[Branch]:
+        """Yield each way to make the choices that follow `answers` and the options `taken`."""
+        asked = self._step((*answers, *taken)).asked
+        assert isinstance(asked, Choose)
+        for option in asked.frozen:
+            options = (*taken, option)
+            try:
+                then, _, posted = self._step((*answers, *options))
+            except HappysimError:
+                raise
+            except (Exception, SystemExit):
+                then, posted = None, ()  # The step of this branch reports the exception.
+            if continues_choosing(then, posted, len(options)):
+                yield from self._branches(answers, options)
+            else:
+                event = _INVOKE if sends_with_choices(then, posted) else _CHOOSE
+                yield Branch(event, options, ", ".join(map(describe, options)))
 
     def waits_ns(self, state: ScriptState) -> tuple[int, int] | None:
         """Return the minimum and maximum duration of the current sleep or timeout, or None."""
@@ -126,7 +166,7 @@ class ScriptProcess:
         It is for comparing two runs of the script, whose messages need not define `==`.
         """
         asked = step.asked
-        if asked is None or isinstance(asked, Sleep):
+        if asked is None or isinstance(asked, Sleep | Choose):
             return asked, *map(self._sent, step.posted)
         timeout = asked.timeout_ns if isinstance(asked, Request) else None
         return self._sent(asked, step.number), timeout, *map(self._sent, step.posted)
@@ -151,6 +191,9 @@ class ScriptProcess:
         return []
 
     def run(self, state: ScriptState, event: Event) -> list[Outcome]:
+        if event.kind != "deliver" and isinstance(self._step(state.answers).asked, Choose):
+            branches = (each for each in self._branches(state.answers) if each.event == event)
+            return [self._take(state, each)._replace(choosing=each.choosing) for each in branches]
         if event.kind == "invoke":
             step = self._step(state.answers)
             assert isinstance(step.asked, Request | Post)
@@ -169,14 +212,26 @@ class ScriptProcess:
             return [Outcome(state)]
         return [self._resume(state, value, records=(("complete", self.name, value),))]
 
-    def answer_in(self, event: Event) -> Frozen:
-        """Return the frozen value that the script's `yield` gives if `event` resumes it.
+    def _take(self, state: ScriptState, branch: Branch) -> Outcome:
+        answers = (*state.answers, *branch.options)
+        if branch.event == _CHOOSE:
+            return self._resume(ScriptState(answers[:-1]), answers[-1])
+        return self.run(ScriptState(answers), _INVOKE)[0]
 
-        That is the response, `TimedOut` after a timeout, or else None.
+    def answers_in(self, state: ScriptState, event: Event, choosing: str) -> tuple[Frozen, ...]:
+        """Return the frozen values that the script's `yield`s give if `event` resumes it.
+
+        Those are the response, `TimedOut`, the options whose text is `choosing`, or else None.
         """
         if event.kind == "deliver":
-            return response_parts(event.what)[1]
-        return _TIMED_OUT if event.what == "timeout" else None
+            return (response_parts(event.what)[1],)
+        if not choosing:
+            return (_TIMED_OUT if event.what == "timeout" else None,)
+        branch = next(each for each in self._branches(state.answers) if each.choosing == choosing)
+        if branch.event == _CHOOSE:
+            return branch.options
+        is_post = isinstance(self._step((*state.answers, *branch.options)).asked, Post)
+        return branch.options + (None,) * is_post
 
     def _resume(
         self,

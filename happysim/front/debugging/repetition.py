@@ -115,7 +115,8 @@ class Repetition:
         try:
             if isinstance(process, ScriptProcess):
                 if has_raised or _has_advanced(state, _state(self.run.worlds[step], slot)):
-                    self._answer(step, process, process.answer_in(event))
+                    for answer in process.answers_in(state, event, choice.choosing):
+                        self._answer(step, process, answer)
             elif is_program(process.kind):
                 programs = cast("Any", tables.programs).caches.values()
                 for cache, move in moves_in(programs, partial(take_again, world, choice)):

@@ -16,7 +16,7 @@ from happysim.errors import ProtocolError
 from happysim.model.host import Host, check_immutable
 from happysim.model.latency import NS_PER_S
 from happysim.model.message import freeze_message
-from happysim.model.script import Operation, Post, Request, Response, Sleep, TimedOut
+from happysim.model.script import Asked, Choose, Operation, Post, Request, Response, Sleep, TimedOut
 from happysim.model.service_messages import HttpRequest, TcpRequest
 from happysim.programs.loop import Pending, settle
 from happysim.programs.net.request_bridge import RequestBridge
@@ -113,11 +113,14 @@ class Mail:
         held = self.open, self.received._queue, self.received._getters, self.exchanges  # type: ignore[attr-defined]
         return [*held, self.is_read, self.calls, self.clients, self.posted]
 
-    async def request(self, asked: Request | Post | Sleep) -> Any:
-        """Perform the call, post or sleep `asked` for a program, and return a call's answer."""
+    async def request(self, asked: Asked) -> Any:
+        """Perform the call, post, sleep or choice `asked` for a program, and return its result."""
         loop = self.loop
         if isinstance(asked, Post):
             return self.send(asked.to, asked.message)
+        if isinstance(asked, Choose):
+            count = len(asked.options)
+            return asked.options[loop.scheduler.choose(range(count)) if count > 1 else 0]
         future = loop.create_future()
         if isinstance(asked, Sleep):
             sleep = Pending("a sleep is over", asked.low_ns // 1000, asked.high_ns // 1000, True)

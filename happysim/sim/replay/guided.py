@@ -19,7 +19,7 @@ from happysim.content.prng import Random
 from happysim.errors import HappysimError
 from happysim.model.choice import Choice, Kind
 from happysim.model.link import Link
-from happysim.model.script import Operation, Request, Response, Sleep
+from happysim.model.script import Choose, Operation, Request, Response, Sleep
 from happysim.sim.fault_text import pairs_of
 from happysim.sim.faults.network import Partition
 from happysim.sim.replay.guide import Guide
@@ -164,9 +164,17 @@ class GuidedNode(LiveNode):
 
 
 class GuidedClient(LiveClient):
-    """A client script whose sleeps have their recorded durations. A call may be put off."""
+    """A client script that sleeps and chooses as recorded. A call may be put off."""
 
     guide: Guide
+    _picks_left = ""
+
+    def _pick(self, request: Choose) -> int:
+        if not self.picks:
+            self._picks_left = self.guide.picks(self.name, self.event_queue.now)
+        texts = [describe(each) for each in request.frozen]
+        at, self._picks_left = named_option(self._picks_left, texts)
+        return super()._pick(request) if at is None else at
 
     def _schedule_request(self) -> None:
         request, now = self.script.request, self.event_queue.now

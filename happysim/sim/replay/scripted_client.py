@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from happysim.content.describe import describe
 from happysim.content.freeze import freeze
-from happysim.model.script import Operation, Post, Request, Sleep
+from happysim.model.script import Choose, Operation, Post, Request, Sleep
 from happysim.sim.fault_text import Span
-from happysim.sim.replay.scripted_node import Impossible
+from happysim.sim.replay.scripted_node import Impossible, recorded_option
 from happysim.sim.runtime.client import LiveClient
 from happysim.sim.runtime.event_queue import seconds_text
 from happysim.step.local_step import ScriptState
@@ -17,6 +18,7 @@ class ScriptedClient(LiveClient):
 
     # When its current wait began, or None if that was before the run.
     since: int | None = None
+    _picks_left = ""
 
     def resume_as(self, state: ScriptState) -> None:
         """Restore the script to `state`, if the simulation starts from a world in mid-run."""
@@ -41,9 +43,9 @@ class ScriptedClient(LiveClient):
 
     @property
     def asks(self) -> Request | Post | None:
-        """The next request, or None if the script is waiting or has finished."""
+        """The next request, or None if the script is waiting, is choosing or has finished."""
         request = self.script.request
-        return None if self.waiting or isinstance(request, Sleep) else request
+        return None if self.waiting or isinstance(request, Sleep | Choose) else request
 
     @property
     def request_text(self) -> str:
@@ -54,6 +56,25 @@ class ScriptedClient(LiveClient):
         is_call = isinstance(request, Request)
         operation = Operation(self.name, self.script.number) if is_call else None
         return f"{request.to} {message_text(freeze(request.message), operation)}"
+
+    @property
+    def is_choosing(self) -> bool:
+        """Whether the script's next step begins with a choice."""
+        return isinstance(self.script.request, Choose)
+
+    def choose_as(self, choosing: str) -> None:
+        """Take the options whose text is `choosing`. Raises `Impossible` if there are none such."""
+        if not self.is_choosing:
+            raise Impossible(f"{self.name} has no choice to make")
+        self._picks_left = choosing
+        self.choose()
+        if self._picks_left:
+            raise Impossible(f"{self.name} chooses only {', '.join(self.picks)}")
+
+    def _pick(self, request: Choose) -> int:
+        texts = [describe(each) for each in request.frozen]
+        at, self._picks_left = recorded_option(self._picks_left, texts, self.name)
+        return at
 
     def fire(self, what: str) -> None:
         """End the "sleep" or "timeout" `what`. Raises `Impossible` if it is not due."""

@@ -8,6 +8,7 @@ from typing import Any
 from happysim.content.freeze import freeze
 from happysim.errors import HappysimError
 from happysim.model.choice import Choice, Kind
+from happysim.model.script import CHOOSE
 from happysim.sim.replay.scripted_client import ScriptedClient
 from happysim.sim.replay.scripted_node import ScriptedHost, ScriptedNode, ScriptedTimers
 from happysim.sim.replay.scripted_route import ScriptedRoute
@@ -64,6 +65,8 @@ class ScriptedCluster(Cluster):
                     yield Choice(Kind.FIRE, name, what=live.waits[0])
                 if live.asks is not None:
                     yield Choice(Kind.INVOKE, name, what=live.request_text)
+                if live.is_choosing:
+                    yield Choice(Kind.ACT, name, what=CHOOSE)
             elif isinstance(live, ScriptedNode):
                 if live.status == NEW:
                     yield Choice(Kind.START, name)

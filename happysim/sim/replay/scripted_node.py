@@ -39,6 +39,15 @@ def named_option(text: str, options: Sequence[str]) -> tuple[int | None, str]:
     return at, text[len(options[at]) + 2 :]
 
 
+def recorded_option(text: str, options: Sequence[str], chooser: str) -> tuple[int, str]:
+    """Return what `named_option` does. If nothing matches, raise `Impossible` about `chooser`."""
+    at, rest = named_option(text, options)
+    if at is None:
+        advice = f"not {text}" if text else f"add `choosing {options[0]}`, or another"
+        raise Impossible(f"{chooser} chooses from {', '.join(options)}: {advice}")
+    return at, rest
+
+
 class ScriptedTimers(Timers):
     """Timers that fire only when the schedule says so, and track when they become overdue."""
 
@@ -140,18 +149,11 @@ class ScriptedHost(LiveHost):
         kept, frozen = self._distinct(options, self._use("choose"))
         if len(kept) == 1:
             return kept[0]
-        at = self._named([describe(each) for each in frozen])
+        texts = [describe(each) for each in frozen]
+        at, self._picks_left = recorded_option(self._picks_left, texts, "its handler")
         self.picks.append(describe(frozen[at]))
         self.was_used = True
         return kept[at]
-
-    def _named(self, options: Sequence[str]) -> int:
-        rest = self._picks_left
-        at, self._picks_left = named_option(rest, options)
-        if at is None:
-            advice = f"not {rest}" if rest else f"add `choosing {options[0]}`, or another"
-            raise Impossible(f"its handler chooses from {', '.join(options)}: {advice}")
-        return at
 
     def _reading(self, clock: str) -> int:
         """Return the next recorded reading of `clock`, or its actual one if there is none."""

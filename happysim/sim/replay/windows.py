@@ -247,7 +247,8 @@ class WindowClient(GuidedClient):
         if not (self._is_silent and isinstance(request, Request)):
             return None
         text = message_text(freeze(request.message), Operation(self.name, self.script.number))
-        return Choice(Kind.INVOKE, self.name, "", f"{request.to} {text}", at=at)
+        choosing = ", ".join(self.next_picks)
+        return Choice(Kind.INVOKE, self.name, "", f"{request.to} {text}", choosing, at=at)
 
     def _set_timeout(self) -> None:
         request = self.script.request

@@ -5,11 +5,24 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from happysim.content.describe import describe
 from happysim.content.freeze import thaw
 from happysim.errors import HappysimError
 from happysim.model.choice import Kind
 from happysim.model.message import freeze_message
-from happysim.model.script import LiveScript, Operation, Post, Request, Response, Sleep, TimedOut
+from happysim.model.script import (
+    CHOOSE,
+    Choose,
+    LiveScript,
+    Operation,
+    Post,
+    Request,
+    Response,
+    Sleep,
+    TimedOut,
+    continues_choosing,
+    sends_with_choices,
+)
 from happysim.sim.runtime.event_queue import EventQueue, LivelockDetector
 from happysim.sim.runtime.node import Observer, StepDetails
 from happysim.sim.runtime.route import Route
@@ -40,6 +53,9 @@ class LiveClient:
         # The current step. It stays set if an error interrupts the step.
         self.aborted_step: StepDetails | None = None
         self.waiting = False
+        # The texts of the options that belong to its latest request or action, and to its next.
+        self.picks: list[str] = []
+        self.next_picks: list[str] = []
         self._steps, self._look_at, self._livelock_detector = 0, 1, LivelockDetector()
         self.script = LiveScript(process.script)
 
@@ -60,17 +76,22 @@ class LiveClient:
             self._schedule_request()
 
     def _schedule_request(self) -> None:
-        """Schedule the script's next request, or the end of its sleep."""
+        """Schedule the script's next request or choices, or the end of its sleep."""
         request, now = self.script.request, self.event_queue.now
         if isinstance(request, Sleep):
             span = request.high_ns - request.low_ns
             delay = request.low_ns + (int(self.draw() * span) if span else 0)
             self.event_queue.at(now + delay, self.wake)
         elif request is not None:
-            self.event_queue.at(now, self.ask)
+            self.event_queue.at(now, self.choose if isinstance(request, Choose) else self.ask)
 
     def _resume_script(self, value: Any) -> bool:
-        """Resume the script with `value`. Return False if it raises."""
+        """Resume the script with `value`, and schedule what follows. Return False if it raises."""
+        if has_run := self._answer(value):
+            self._schedule_request()
+        return has_run
+
+    def _answer(self, value: Any) -> bool:
         self._steps += 1
         if self._steps == self._look_at:
             self._look_at *= 2
@@ -85,7 +106,6 @@ class LiveClient:
             return False
         for each in self.script.posted:
             self._send(each, None)
-        self._schedule_request()
         return True
 
     def _send(self, request: Request | Post, operation: Operation | None) -> Any:
@@ -99,8 +119,32 @@ class LiveClient:
 
     # -- steps -----------------------------------------------------------------------------------
 
+    def choose(self, *_: Any) -> None:
+        """Make the script's next choices. They are a step only if no request follows them."""
+        script, self.picks = self.script, []
+        self.aborted_step = Kind.ACT, "", CHOOSE, None
+        while True:
+            assert isinstance(script.request, Choose)
+            option = script.request.frozen[self._pick(script.request)]
+            self.picks.append(describe(option))
+            has_run = self._answer(thaw(option))
+            if not (has_run and continues_choosing(script.request, script.posted, len(self.picks))):
+                break
+        self.aborted_step = None
+        if has_run:
+            self._schedule_request()
+        if has_run and sends_with_choices(script.request, script.posted):
+            self.next_picks = self.picks
+        elif self.observe is not None:
+            self.observe(Kind.ACT, self, "", CHOOSE, None)
+
+    def _pick(self, request: Choose) -> int:
+        """Return the index of the option of `request` to take."""
+        return int(self.draw() * len(request.frozen))
+
     def ask(self, *_: Any) -> None:
         """Send the request that the script has made."""
+        self.picks, self.next_picks = self.next_picks, []
         request = self.script.request
         assert isinstance(request, Request | Post)
         operation = None

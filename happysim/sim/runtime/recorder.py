@@ -67,6 +67,8 @@ class Recorder:
             host, crashing = process.host, process.crashing
             if host.picks or host.readings:
                 picks, readings = tuple(host.picks), tuple(host.readings)
+        elif kind is Kind.INVOKE or kind is Kind.ACT:
+            picks = tuple(process.picks)
         if kind is Kind.DELIVER and self._queues:
             self.drop_before(source, node)
         if kind is not Kind.START or node in self._to_start:

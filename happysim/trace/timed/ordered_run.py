@@ -421,11 +421,11 @@ def order_of(schedule: Sequence[Choice], keeps_drops: bool, now: int = 0) -> lis
     """Return the order that repeats the timed `schedule`, whose crashes are steps of their own.
 
     It starts at the time `now`. Requests and duplicates follow from the other steps, and so do
-    losses unless `keeps_drops`.
+    losses unless `keeps_drops`. A request stays if it has a client's choices.
     """
     implied = {Kind.INVOKE, Kind.DUPLICATE, *([] if keeps_drops else [Kind.DROP])}
     order = []
-    for choice in (each for each in schedule if each.kind not in implied):
+    for choice in (each for each in schedule if each.kind not in implied or each.choosing):
         order.append(Step(choice, (choice.at or 0) - now))
         now = choice.at or 0
     return order
