@@ -15,7 +15,7 @@ from itertools import count
 
 from happysim import Property, Verdict, check, portfolio, suites
 
-NAMES = [each for each in suites.__all__ if each not in ("Case", "Suite", "op_crdt", "state_crdt")]
+NAMES = [e for e in suites.__all__ if ".suites.protocols." in getattr(suites, e).__module__]
 
 
 def search_for(prop: Property, cpu_seconds: float) -> Verdict:

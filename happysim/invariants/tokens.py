@@ -24,7 +24,9 @@ from happysim.worlds.client_history.history import History, Span
 from happysim.worlds.world import World
 
 
-class _Grant(NamedTuple):
+class Grant(NamedTuple):
+    """A call in which a client got a token for a lock."""
+
     client: str
     token: Any
     lock: Any
@@ -59,31 +61,33 @@ def fencing_monotonic(
     check_accessor("fencing_monotonic", "token", token)
     check_accessor("fencing_monotonic", "lock", lock)
 
-    def grants(history: History) -> Iterator[_Grant]:
+    def grants(history: History) -> Iterator[Grant]:
         for span in history.spans():
             result, client = span.call.result, span.call.client.partition("~")[0]
             if span.returned is None:
                 continue
             if token is None:
                 if is_shipped_grant(result):
-                    yield _Grant(client, result.token, result.lock, True, span)
-            elif (number := _read("token", token, result)) is not None:
-                name = None if lock is None else _read("lock", lock, result)
-                yield _Grant(client, number, name, reentrant, span)
+                    yield Grant(client, result.token, result.lock, True, span)
+            elif (number := read_result("fencing_monotonic", "token", token, result)) is not None:
+                name = (
+                    None if lock is None else read_result("fencing_monotonic", "lock", lock, result)
+                )
+                yield Grant(client, number, name, reentrant, span)
 
-    def pairs(world: World) -> Iterator[tuple[_Grant, _Grant]]:
+    def pairs(world: World) -> Iterator[tuple[Grant, Grant]]:
         return ((a, b) for a, b in combinations(grants(world.history), 2) if a.lock == b.lock)
 
     def fencing_monotonic(world: World) -> bool | str:
         """A later grant of a lock has a higher fencing token."""
-        return next(filter(None, (_violation(*each) for each in pairs(world))), True)
+        return next(filter(None, (token_violation(*each) for each in pairs(world))), True)
 
     lack = "no lock was granted twice" + "; pass token= for a lock of your own" * (token is None)
     witness = Witness(lambda world: any(pairs(world)), lack)
     return make_property(fencing_monotonic, scenario, arguments, witness)
 
 
-def _violation(first: _Grant, second: _Grant) -> str:
+def token_violation(first: Grant, second: Grant) -> str:
     """Return why two lock grants violate the order of fencing tokens, or "" if they do not.
 
     `first` is the earlier grant.
@@ -107,14 +111,16 @@ def _violation(first: _Grant, second: _Grant) -> str:
     )
 
 
-def _read(role: str, accessor: str | Callable[[Any], Any], result: Any) -> Any:
+def read_result(
+    invariant: str, role: str, accessor: str | Callable[[Any], Any], result: Any
+) -> Any:
     """Return the value of `accessor` in a call's `result`, or None if it has no such field."""
     if isinstance(accessor, str):
         name = accessor.partition(".")[0]
         if not (name in result if isinstance(result, Mapping) else hasattr(result, name)):
             if is_dataclass(result) and (role == "lock" or not _is_field_of_some_class(name)):
                 raise ScenarioError(
-                    f"fencing_monotonic({role}={accessor!r}): there is no such field; "
+                    f"{invariant}({role}={accessor!r}): there is no such field; "
                     f"{_fields_text(result)}"
                 )
             return None
@@ -124,10 +130,10 @@ def _read(role: str, accessor: str | Callable[[Any], Any], result: Any) -> Any:
         raise
     except Exception as error:
         raise ScenarioError(
-            f"fencing_monotonic: {role}= raised {type(error).__name__} on {shown(result)}: "
+            f"{invariant}: {role}= raised {type(error).__name__} on {shown(result)}: "
             f"{error}; {_fields_text(result)}; return None if a result is not a grant"
         ) from error
-    check_value("fencing_monotonic", role, value, f"a {type(result).__name__}")
+    check_value(invariant, role, value, f"a {type(result).__name__}")
     return value
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -11,6 +11,9 @@ from happysim.spec.declarations.call_sites import guarded_truth
 from happysim.spec.declarations.records import declare_suite
 from happysim.spec.property import Property, PropertyError, check_property
 from happysim.spec.scenario import Scenario
+
+# On the function of a suite's scenario: what `left_out_of` returns.
+LEFT_OUT = "happysim_left_out"
 
 
 class Suite:
@@ -43,6 +46,11 @@ class Suite:
         """The names of the invariants, without their scenarios."""
         self.note_use()
         return tuple(dict.fromkeys(map(invariant_of, self._members)))
+
+    @property
+    def left_out(self) -> dict[str, str]:
+        """The invariants that the suite does not check, each with the arguments that it needs."""
+        return {name: needs for each in self for name, needs in left_out_of(each.scenario).items()}
 
     def __iter__(self) -> Iterator[Property]:
         self.note_use()
@@ -137,6 +145,11 @@ def members_in(name: str, value: object) -> Iterator[tuple[str, Property, Suite 
 def is_of_suite(scenario: Scenario) -> bool:
     """Return whether `scenario` was created by `happysim.suites`, and not written by the user."""
     return scenario.function.__module__ == "happysim.suites"
+
+
+def left_out_of(scenario: Scenario) -> Mapping[str, str]:
+    """Return `Suite.left_out` for the suite that has created `scenario`, if any."""
+    return getattr(scenario.function, LEFT_OUT, {})
 
 
 def advice(scenario: Scenario, text: str, in_suite: str = "") -> str:

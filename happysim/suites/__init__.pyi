@@ -1,4 +1,12 @@
 from happysim.suites.crdts.suite import op_crdt, state_crdt
+from happysim.suites.implementations.clients import ClientOperation
+from happysim.suites.implementations.suites import (
+    consensus,
+    fenced_lock,
+    leader_election,
+    linearizable_store,
+    replicated_log,
+)
 from happysim.suites.protocols.chain.suite import chain
 from happysim.suites.protocols.crdt_store.suite import crdt_store
 from happysim.suites.protocols.election.suite import election
@@ -14,11 +22,16 @@ from happysim.suites.suite import Case, Suite
 
 __all__ = [
     "Case",
+    "ClientOperation",
     "Suite",
     "chain",
+    "consensus",
     "crdt_store",
     "election",
+    "fenced_lock",
     "flexible_paxos",
+    "leader_election",
+    "linearizable_store",
     "lock",
     "multi_leader",
     "multi_paxos",
@@ -27,6 +40,7 @@ __all__ = [
     "phi_accrual",
     "primary_backup",
     "raft",
+    "replicated_log",
     "state_crdt",
     "swim",
 ]

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import KW_ONLY, dataclass, replace
+from dataclasses import KW_ONLY, dataclass, field, replace
 from typing import Literal, get_args
 
 from happysim.errors import ScenarioError
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario, bounded
-from happysim.spec.suite import Suite
+from happysim.spec.suite import LEFT_OUT, Suite
 from happysim.worlds.world import World
 
 __all__ = ["Case", "Check", "Effort", "Suite", "check_effort"]
@@ -41,6 +41,7 @@ class Case:
             defaults or a swarm draws them.
         checks: By the name of each invariant, a function that states it over a scenario.
         by: The search strategy. It and the bounds below are as for `bounded`.
+        left_out: By the name of each invariant that the suite lacks, the arguments that it needs.
     """
 
     name: str
@@ -52,6 +53,7 @@ class Case:
     max_depth: int | None = None
     max_worlds: int | None = None
     unknown_passes: bool = False
+    left_out: Mapping[str, str] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         for name in (self.name, *self.checks):
@@ -82,5 +84,6 @@ class Case:
         # will do.
         scenario.__module__ = "happysim.suites"
         scenario.__name__ = scenario.__qualname__ = self.name
+        vars(scenario)[LEFT_OUT] = self.left_out
         scenario.__wrapped__ = make  # type: ignore[attr-defined]
         return Scenario(scenario)

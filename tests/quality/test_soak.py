@@ -40,7 +40,7 @@ LOADS = {
 }
 
 
-NOT_PROTOCOLS = ("Case", "Suite", "op_crdt", "state_crdt")
+SHIPPED = [e for e in suites.__all__ if ".suites.protocols." in getattr(suites, e).__module__]
 SIZES = tuple(range(2, 8))
 # Values for each argument that sets the number of servers. `members` is (initial, joining).
 SIZED: dict[str, tuple[Any, ...]] = {
@@ -96,7 +96,7 @@ def test_many_runs_break_nothing(protocol: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", [each for each in suites.__all__ if each not in NOT_PROTOCOLS])
+@pytest.mark.parametrize("name", SHIPPED)
 def test_the_start_of_the_thorough_suite_finds_nothing(name: str) -> None:
     """`python benchmarks/suites.py --effort thorough` runs all of it."""
     quick, thorough = (getattr(suites, name)(effort=each) for each in ("quick", "thorough"))

@@ -12,7 +12,7 @@ from happysim.front.reporting.rows import Row
 from happysim.front.reporting.totals import Outcome
 from happysim.front.reporting.verdict_lines import name_width_of, named_lines
 from happysim.spec.report import Report
-from happysim.spec.suite import invariant_of
+from happysim.spec.suite import invariant_of, left_out_of
 from happysim.spec.verdict import Holds
 
 _SAMPLED, _STOPPED = Outcome.SAMPLED.value, "stopped"
@@ -42,6 +42,7 @@ class _Explored(NamedTuple):
 class _Suite:
     outcomes: dict[str, Counter[str]] = field(default_factory=lambda: defaultdict(Counter))
     scenarios: dict[str, _Explored] = field(default_factory=dict)
+    left_out: dict[str, str] = field(default_factory=dict)
 
     def by_kind(self) -> list[tuple[str, str, _Explored]]:
         """Return a row for each method of search: its name, "N scenarios", and its counts."""
@@ -72,6 +73,7 @@ class SuiteSummary:
         variable, _, invariant = name.rpartition(".")
         suite = self.suites[f"{row.home}::{variable}"]
         suite.outcomes[invariant][_outcome(result, report)] += 1
+        suite.left_out.update(left_out_of(result.prop.scenario))
         scenario = result.prop.name.removeprefix(name).strip("[]") or str(report.scenario)
         if suite.scenarios.get(scenario, _Explored(_STOPPED)).how == _STOPPED:
             suite.scenarios[scenario] = _explored(result, report)
@@ -91,6 +93,8 @@ class SuiteSummary:
                 invariants.append((invariant, "; ".join(parts), color))
             if others := len(suite.outcomes) - len(invariants):
                 invariants.append((f"{others} more", "no violation; -v lists them", "green"))
+            for invariant, needs in suite.left_out.items():
+                invariants.append((invariant, f"left out; needs {needs}", "yellow"))
             is_brief = self.is_brief or is_cut
             each = [(name, explored.how, explored) for name, explored in suite.scenarios.items()]
             scenarios = [

@@ -243,7 +243,7 @@ class Environment:
             yield "swarm", replace(mixed, core="quorum", seed=2), False
         else:
             yield "swarm", mixed, True
-        plans = [each for each in _churn(timing) if self.allows(each.fault)]
+        plans = [each for each in churn(timing) if self.allows(each.fault)]
         yield "churn", self.swarm(runs, timing.until, timing.calm, (), arguments, plans), True
 
     def permitted(self, fault: Fault) -> Iterator[Fault]:
@@ -278,7 +278,7 @@ class Environment:
             yield fault
 
 
-def _churn(timing: Timing) -> list[Plan]:
+def churn(timing: Timing) -> list[Plan]:
     """Return faults that cause an election every few timeouts, and deliver very late messages."""
     timeout = timing.timeout
     slow = Link(exponential(timeout / 3), reorder=0.1, reorder_by=exponential(3 * timeout))

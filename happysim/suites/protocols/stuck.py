@@ -20,7 +20,7 @@ from happysim.spec.liveness.fairness import eventual_synchrony
 from happysim.spec.liveness.properties import eventually_always
 from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.environment import Environment
-from happysim.suites.suite import Case
+from happysim.suites.suite import Case, Check
 from happysim.worlds.world import World
 
 Goal = Callable[[World], bool | str]
@@ -98,6 +98,19 @@ def stuck_cases(
         answers = (goal(world) for goal in goals)
         return next((each for each in answers if each is not True), True)
 
+    checks = checks_of(partial(eventually_always, fair=eventual_synchrony()), never_stuck)
+    for case, _ in recovery_cases(environment, make, checks, down, cuts):
+        yield replace(case, name=prefix + case.name)
+
+
+def recovery_cases(
+    environment: Environment,
+    make: Callable[[Faults], World],
+    checks: Mapping[str, Check],
+    down: int,
+    cuts: int,
+) -> Iterator[tuple[Case, bool]]:
+    """Like `stuck_cases`, for any liveness `checks`. Also yield whether all faults end."""
     budgets = {"transient_faults": _TRANSIENT}
     if environment.faults is not None:
         budgets = {"given_faults": environment.faults}
@@ -105,11 +118,11 @@ def stuck_cases(
         crashes = replace(_TRANSIENT, crashes=down + 1, restarts=1)
         budgets |= {"permanent_crashes": crashes} if down else {}
         budgets |= {"permanent_cuts": replace(_TRANSIENT, cuts=cuts, mends=0)} if cuts else {}
-    checks = checks_of(partial(eventually_always, fair=eventual_synchrony()), never_stuck)
     for name, faults in budgets.items():
         if _is_tolerated(faults, down, cuts):
             world, states = _with_faults(make, faults), environment.runs(_STATES)
-            yield Case(prefix + name, world, checks, max_worlds=states, unknown_passes=True)
+            case = Case(name, world, checks, max_worlds=states, unknown_passes=True)
+            yield case, _is_tolerated(faults, 0, 0)
 
 
 def _with_faults(make: Callable[[Faults], World], faults: Faults) -> Callable[[], World]:

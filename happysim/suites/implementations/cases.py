@@ -1,0 +1,206 @@
+"""The scenarios that all suites for any implementation share."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
+from math import inf
+from typing import Any, TypedDict
+
+from happysim.errors import ScenarioError
+from happysim.invariants.accessors import Accessor, Accessors
+from happysim.model.choice import Faults, unlimited
+from happysim.model.connection import Member
+from happysim.model.network import Delivery, is_delivery
+from happysim.model.node import Node
+from happysim.sim.faults.network import Degrade, Partition
+from happysim.sim.nemesis import randomly
+from happysim.spec.liveness.fairness import eventual_synchrony
+from happysim.spec.property_decorators import eventually
+from happysim.suites.implementations.clients import Client, Interface, Responses
+from happysim.suites.implementations.servers import Factory, Submit, make_servers, submitting
+from happysim.suites.names import server_names
+from happysim.suites.protocols.checks import checks_of
+from happysim.suites.protocols.environment import Environment, Timing, churn, lan
+from happysim.suites.protocols.stuck import Goal, recovery_cases
+from happysim.suites.suite import Case, Check, Effort, Suite
+from happysim.worlds.world import World
+
+_CRASHES = Faults(crashes=2, unsynced_loss=True, duplicates=1)
+# A simulation has no budgets, so this only selects its kinds of fault.
+_ALL_KINDS = replace(_CRASHES, partitions=1, cuts=1, drops=unlimited)
+# The runs of a quick scenario: guided ones of up to three servers, and simulated ones.
+_RUNS, _SIMULATED_RUNS = 3000, 4
+# In timeouts: how long a simulation injects faults, and how long progress may then take.
+_FAULTY, _CALM = 30, 300
+
+
+class Options(TypedDict, total=False):
+    """The keywords that all suites for any implementation take; see `replicated_log`."""
+
+    nodes: int | None
+    faults: Faults | None
+    effort: Effort
+    seed: int
+    network: Delivery | None
+    timeout: float
+    timed: bool
+    progress_under_cuts: bool
+
+
+@dataclass(frozen=True)
+class Table:
+    """What a suite checks for one kind of protocol.
+
+    Attributes:
+        safety: The invariants by name. A string instead says what the user must pass to get one.
+        goals: Likewise the goals that must be reached once faults stop. Only `never_stuck` is
+            required while a fault lasts.
+        racing: Returns the clients of a search for safety violations, given the number of servers
+            and whether there are faults. Each makes a few calls.
+        retrying: Returns the clients that never give up, given the number of servers.
+        takes_duplicates: Whether it is harmless if the network duplicates a client's request.
+    """
+
+    safety: Mapping[str, Check | str]
+    goals: Mapping[str, Goal | str]
+    racing: Callable[[int, bool], Sequence[Client]] = lambda size, is_faulty: ()
+    retrying: Callable[[int], Sequence[Client]] = lambda size: ()
+    takes_duplicates: bool = True
+
+
+@dataclass
+class Implementation:
+    """The user's servers and `options`, for the suite `name`. It makes the suite for a `Table`."""
+
+    name: str
+    factory: Factory
+    options: Options
+    interface: Interface = field(init=False)
+
+    def __post_init__(self) -> None:
+        self.title, given = f"suites.{self.name}", self.options
+        for name in sorted(given.keys() - Options.__annotations__.keys()):
+            raise ScenarioError(
+                f"{self.title}: there is no keyword {name}=; give options of your servers in the "
+                "factory, as in `lambda name, peers: Server(name, peers, ...)`"
+            )
+        self.env = Environment(
+            self.name,
+            given.get("nodes"),
+            given.get("faults"),
+            given.get("effort", "quick"),
+            given.get("seed", 1),
+            nodes_max=9,
+        )
+        self.timeout, self.network = given.get("timeout", 1.0), given.get("network")
+        if type(self.timeout) not in (int, float) or not 0 < self.timeout < inf:
+            raise ScenarioError(f"{self.title}: timeout={self.timeout!r}; give seconds above 0")
+        if self.network is not None and not is_delivery(self.network):
+            raise ScenarioError(f"{self.title}: network={self.network!r:.60}; pass ordered()")
+        self._extend: Callable[[Node], Node] = lambda node: node
+
+    def reader(self, **given: Accessor | None) -> Accessors:
+        """Return a reader of the servers, for those of the `given` accessors that are not None."""
+        return Accessors(self.title, Node, **given)
+
+    def serve(
+        self,
+        request: Callable[[Any], Any] | None,
+        submit: Member | None,
+        results: Accessor | None = None,
+        no_effect: Responses = (),
+        unknown: Responses = (),
+    ) -> Interface:
+        """Let clients reach the servers by `request`, or by `submit` and `results`."""
+        given: Any = submit if request is None else request
+        if (request is None) == (submit is None) or not (
+            callable(given) or (request is None and isinstance(submit, str))
+        ):
+            raise ScenarioError(
+                f"{self.title}: pass either request=, a function that makes the message for a "
+                "server, or submit=, the method of a connected object that takes a request"
+            )
+        if submit is not None:
+            reader = None if results is None else self.reader(results=results)
+            self._extend = submitting(self.title, submit, reader)
+        self.interface = Interface(self.title, request or Submit, self.timeout, no_effect, unknown)
+        return self.interface
+
+    def suite(self, table: Table) -> Suite:
+        """Return the suite that checks `table`."""
+        self._servers(self.env.size)  # A bad factory is reported here, and not by each member.
+        rows: dict[str, Any] = {**table.safety, **table.goals}
+        left_out = {name: each for name, each in rows.items() if isinstance(each, str)}
+        safety = {name: rows[name] for name in table.safety if name not in left_out}
+        goals = {name: rows[name] for name in table.goals if name not in left_out}
+        if self.options.get("timed"):
+            all_end = self.env.budget(_ALL_KINDS).all_can_end
+            cases = [
+                self._simulated(table, safety | checks_of(eventually, **goals if all_end else {}))
+            ]
+        else:
+            cases = [*self._searches(table, safety), self._simulated(table, safety)]
+            cases += self._recoveries(table, goals)
+        return self.env.suite_of(replace(case, left_out=left_out) for case in cases if case.checks)
+
+    def _servers(self, size: int) -> list[Node]:
+        return [*map(self._extend, make_servers(self.title, self.factory, server_names(size)))]
+
+    def _world(
+        self, size: int, clients: Sequence[Client], is_paced: bool, network: Any, faults: Faults
+    ) -> World:
+        scripts = [self.interface.script(each, server_names(size), is_paced) for each in clients]
+        return World.of(*self._servers(size), *scripts, faults=faults, network=network)
+
+    def _faults(self, table: Table, preferred: Faults) -> Faults:
+        """Return the user's faults, or `preferred` without duplicates that may do harm."""
+        is_harmless = table.takes_duplicates and self.network is None
+        return self.env.budget(preferred if is_harmless else replace(preferred, duplicates=0))
+
+    def _searches(self, table: Table, checks: Mapping[str, Check]) -> Iterator[Case]:
+        """Yield guided searches. A message can wait forever, which covers partitions and cuts."""
+
+        def case(name: str, size: int, clients: Sequence[Client], faults: Faults) -> Case:
+            make = partial(self._world, size, clients, False, self.network, faults)
+            runs = _RUNS // (1 if clients else 3) // (1 if size <= 3 else 4)
+            return Case(f"{size}_nodes{name}", make, checks, self.env.guided(runs))
+
+        # An ordered link can lose a message only by a fault.
+        faults = self._faults(table, replace(_CRASHES, drops=2) if self.network else _CRASHES)
+        name = "_crashes" if self.env.faults is None else "_given_faults"
+        # The steps of clients would distract a search from the bugs of elections.
+        electing = {key: checks[key] for key in checks if key == "single_leader_per_term"}
+        for size in self.env.sizes(3, 5):
+            if clients := table.racing(size, True):
+                yield replace(case("_elections", size, (), faults), checks=electing)
+            if size == self.env.size:
+                yield case("", size, table.racing(size, False), Faults())
+            yield case(name, size, clients, faults)
+
+    def _simulated(self, table: Table, checks: Mapping[str, Check]) -> Case:
+        """Return long runs in virtual time, with crashes, partitions and one-way cuts."""
+        timeout, sizes = self.timeout, self.env.sizes(3, 5)
+        timing = Timing(2 * timeout, timeout / 100, _FAULTY * timeout, _CALM * timeout)
+        faults = self._faults(table, _ALL_KINDS)
+        plans = [e for e in churn(timing) if not (self.network and isinstance(e.fault, Degrade))]
+        plans.append(randomly(Partition(one_way=True), every=10 * timeout, lasting=4 * timeout))
+
+        def make(size: int = sizes[0]) -> World:
+            return self._world(size, table.retrying(size), True, lan(timing.latency), faults)
+
+        is_timed = self.options.get("timed")
+        runs, calm = (10 * _SIMULATED_RUNS, timing.calm) if is_timed else (_SIMULATED_RUNS, None)
+        env = replace(self.env, faults=faults)
+        by = env.simulated(runs, timing.until, plans, calm, {"size": sizes})
+        return Case("random_faults", make, checks, by)
+
+    def _recoveries(self, table: Table, goals: Mapping[str, Goal]) -> Iterator[Case]:
+        """Yield the searches for dead states."""
+        size = self.env.size
+        make = partial(self._world, size, table.retrying(size), True, self.network)
+        checks = checks_of(partial(eventually, fair=eventual_synchrony()), **goals)
+        cuts = min(2, size - 2) if self.options.get("progress_under_cuts") and size > 2 else 0
+        for case, all_end in recovery_cases(self.env, make, checks, (size - 1) // 2, cuts):
+            yield case if all_end else replace(case, checks={"never_stuck": checks["never_stuck"]})

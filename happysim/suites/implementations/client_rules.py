@@ -1,0 +1,149 @@
+"""Invariants and goals that read only what the clients of a store or of a lock have seen."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from itertools import combinations, groupby
+from typing import Any
+
+from happysim.errors import ScenarioError
+from happysim.invariants.accessors import Accessor, shown
+from happysim.invariants.tokens import Grant, token_violation
+from happysim.spec.linearizability import Outcome, linearize
+from happysim.spec.objects import Read, Register, Write
+from happysim.spec.witness import Witness
+from happysim.suites.implementations.clients import Attempt, Client, Failure, Interface
+from happysim.worlds.client_history.history import History, Span
+from happysim.worlds.world import World
+
+
+def witnessed(holds: Callable[[World], bool], lack: str, invariant: Any) -> Any:
+    """Return `invariant` as a function whose pass warns with `lack` unless some state `holds`."""
+
+    def checked(world: World) -> Any:
+        return invariant(world)
+
+    checked.__name__, checked.__doc__ = invariant.__name__, invariant.__doc__
+    vars(checked)["happysim_witnesses"] = (Witness(holds, lack),)
+    return checked
+
+
+@dataclass(frozen=True)
+class _Observer:
+    """Interprets the history of `clients`, whose names decide their workloads in every scenario."""
+
+    interface: Interface
+    clients: Sequence[Client]
+
+    def operations(self, history: History) -> Iterator[tuple[Attempt, Span]]:
+        """Yield the last attempt at each operation that may have had an effect, and its span.
+
+        That begins with the first such attempt, and stays open unless the last one succeeded.
+        """
+        spans = {(each.call.client, each.index): each for each in history.spans()}
+        for client in self.clients:
+            attempts = self.interface.attempts(history, client)
+            for _, alike in groupby(attempts, lambda each: each.operation.serial):
+                if tries := [each for each in alike if each.outcome is not Failure.NO_EFFECT]:
+                    first, last = spans[tries[0].place], spans[tries[-1].place]
+                    returned = last.returned if tries[-1].succeeded else None
+                    yield tries[-1], replace(last, invoked=first.invoked, returned=returned)
+
+    def results(self, history: History, client: Client) -> list[Attempt]:
+        """Return the calls of `client` that have succeeded."""
+        return [each for each in self.interface.attempts(history, client) if each.succeeded]
+
+
+@dataclass(frozen=True)
+class StoreRules(_Observer):
+    """The rules of a store. `value` is the accessor for the value in the result of a read."""
+
+    value: Accessor | None
+
+    def linearizable(self, world: World) -> bool | str:
+        """Each operation takes effect once, between its request and its response."""
+        calls = []
+        for attempt, span in self.operations(world.history):
+            operation = attempt.operation
+            lane = operation.client if attempt.succeeded else operation.id
+            if operation.kind == "write":
+                calls.append((lane, Write(operation.value), span.invoked, span.returned, None))
+            elif attempt.succeeded:
+                calls.append((lane, Read(), span.invoked, span.returned, self._value(attempt)))
+        found = linearize(History.timed(calls), Register())
+        return found.outcome is not Outcome.NOT_LINEARIZABLE or (
+            f"{found.explanation}\nIf a response says that its write has failed, name it in "
+            "no_effect= or unknown=."
+        )
+
+    def _value(self, read: Attempt) -> Any:
+        value = read.outcome
+        if self.value is not None:
+            value = self.interface.read("value", self.value, value)
+        owner = value.partition("-")[0] if isinstance(value, str) else None
+        if value is not None and all(owner != each.name for each in self.clients):
+            raise ScenarioError(
+                f"{self.interface.suite}: a read gave {shown(value)}, which no client writes; let "
+                "value= give the value in a response, or None if there is none yet, and name "
+                "responses without a result in no_effect= or unknown="
+            )
+        return value
+
+    def has_read(self, world: World) -> bool:
+        """Return whether a read has succeeded."""
+        results = (each for client in self.clients for each in self.results(world.history, client))
+        return any(each.operation.kind == "read" for each in results)
+
+    def never_stuck(self, world: World) -> bool | str:
+        """Once faults stop and messages are timely, the operations of two clients succeed."""
+        for client in self.clients[:2]:
+            kinds = {each.operation.kind for each in self.results(world.history, client)}
+            for kind in sorted({"read", "write"} - kinds, reverse=True):
+                return f"no {kind} of {client.name} succeeds"
+        return True
+
+
+@dataclass(frozen=True)
+class LockRules(_Observer):
+    """The rules of a lock. `token_of` gives the token in the result of an acquire, or None."""
+
+    token_of: Callable[[Any], Any]
+
+    def _token(self, attempt: Attempt) -> Any:
+        is_answered = attempt.succeeded and attempt.operation.kind == "acquire"
+        return self.token_of(attempt.outcome) if is_answered else None
+
+    def _grants(self, history: History) -> list[Grant]:
+        grants = [
+            Grant(attempt.operation.client, token, None, False, span)
+            for attempt, span in self.operations(history)
+            if (token := self._token(attempt)) is not None
+        ]
+        return sorted(grants, key=lambda each: each.span.invoked)
+
+    def fencing_monotonic(self, world: World) -> bool | str:
+        """A later grant of the lock has a higher fencing token."""
+        pairs = combinations(self._grants(world.history), 2)
+        return next(filter(None, (token_violation(*each) for each in pairs)), True)
+
+    def mutual_exclusion(self, world: World) -> bool | str:
+        """No client is granted the lock before the holder has asked to release it."""
+        holders = [
+            client.name
+            for client in self.clients
+            for last in [*self.interface.attempts(world.history, client)][-1:]
+            if self._token(last) is not None
+        ]
+        return len(holders) < 2 or f"{holders[0]} and {holders[1]} both hold the lock"
+
+    def is_granted_twice(self, world: World) -> bool:
+        """Return whether the lock was granted twice."""
+        return len(self._grants(world.history)) > 1
+
+    def never_stuck(self, world: World) -> bool | str:
+        """Once faults stop and messages are timely, each of two clients gets the lock."""
+        for client in self.clients[:2]:
+            if all(self._token(each) is None for each in self.results(world.history, client)):
+                return f"{client.name} never gets the lock"
+        return True

@@ -1,0 +1,228 @@
+"""The clients that a suite brings: what they ask for, when they retry, and what they have seen.
+
+A *workload* is a generator that yields operations and is sent their outcomes. The client's script
+drives it to make calls, and an invariant drives it again to learn what the recorded calls meant.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from enum import Enum
+from itertools import count
+from typing import Any, Literal, NamedTuple
+
+from happysim.errors import HappysimError, ScenarioError
+from happysim.invariants.accessors import Accessor, follow, shown
+from happysim.model.commands import NoResult, Rejected
+from happysim.model.message import message
+from happysim.model.script import Script, TimedOut, call, sleep
+from happysim.protocols.requests import NotLeader
+from happysim.worlds.client_history.history import Call, History
+
+# Classes of responses, or a predicate on a response.
+Responses = type | tuple[type, ...] | Callable[[Any], bool]
+
+
+@message
+class ClientOperation:
+    """What a client of `linearizable_store` or `fenced_lock` asks for.
+
+    Attributes:
+        kind: "read" or "write" for a store; "acquire" or "release" for a lock.
+        client: The name of the client.
+        serial: Counts the client's operations from 1. A retry has the same one.
+        key: The key, or the name of the lock. It is always "x".
+        value: The string to write, which no other write has; or the token of the lock to release.
+    """
+
+    kind: Literal["read", "write", "acquire", "release"]
+    client: str
+    serial: int
+    key: str = "x"
+    value: Any = None
+
+    @property
+    def id(self) -> str:
+        """The client and the serial in one string, such as "c1-2"."""
+        return f"{self.client}-{self.serial}"
+
+
+class Failure(Enum):
+    """The outcome of a call that gave no result."""
+
+    NO_EFFECT = "no effect"
+    UNKNOWN = "unknown"
+
+
+Workload = Generator[Any, Any, None]
+
+
+class Attempt(NamedTuple):
+    """One recorded call for an `operation`. Its `outcome` is the response, or a `Failure`.
+
+    `place` is its lane and its index in the history.
+    """
+
+    operation: ClientOperation
+    outcome: Any
+    place: tuple[str, int]
+
+    @property
+    def succeeded(self) -> bool:
+        """True if the call gave a result."""
+        return not isinstance(self.outcome, Failure)
+
+
+@dataclass(frozen=True)
+class Client:
+    """A client that sends the operations of `workload(name)`, first to the server number `home`.
+
+    It moves on to the next server after each failure, unless it `stays`. It ends with its workload,
+    or after `calls_max` calls. Unless it `times_out`, it waits forever for a response.
+    """
+
+    name: str
+    home: int
+    workload: Callable[[str], Workload]
+    calls_max: int | None = None
+    times_out: bool = True
+    stays: bool = False
+
+
+@dataclass(frozen=True)
+class Interface:
+    """How the clients of `suite` turn an operation into a `request`, and classify the response.
+
+    `timeout` is in seconds. `no_effect` and `unknown` are the user's arguments.
+    """
+
+    suite: str
+    request: Callable[[Any], Any]
+    timeout: float
+    no_effect: Responses = ()
+    unknown: Responses = ()
+
+    def __post_init__(self) -> None:
+        for role, given in (("no_effect", self.no_effect), ("unknown", self.unknown)):
+            are_classes = isinstance(given, tuple) and all(isinstance(e, type) for e in given)
+            if not (are_classes or callable(given)):
+                raise ScenarioError(
+                    f"{self.suite}({role}={given!r:.60}): pass a class of responses, a tuple of "
+                    "classes, or a function of a response"
+                )
+
+    def script(self, client: Client, servers: Sequence[str], is_paced: bool) -> Script:
+        """Return the script of `client`. If it `is_paced`, it pauses before each call."""
+
+        def run() -> Workload:
+            workload, at, outcome = client.workload(client.name), client.home, None
+            for _ in count() if client.calls_max is None else range(client.calls_max):
+                try:
+                    operation = workload.send(outcome)
+                except StopIteration:
+                    return
+                if is_paced:
+                    # Random, so that the clients do not keep preempting each other.
+                    yield sleep((self.timeout / 4, 2 * self.timeout))
+                request = self.read("request", self.request, operation)
+                timeout = self.timeout if client.times_out else None
+                outcome = self.outcome((yield call(servers[at % len(servers)], request, timeout)))
+                at += isinstance(outcome, Failure) and not client.stays
+
+        return Script(client.name, run)
+
+    def outcome(self, response: Any) -> Any:
+        """Return `response` if it is a result, or else the `Failure` that it stands for."""
+        if isinstance(response, TimedOut):
+            return Failure.UNKNOWN
+        if self._is("unknown", self.unknown, response):
+            return Failure.UNKNOWN
+        if isinstance(response, Rejected | NotLeader):
+            return Failure.NO_EFFECT
+        if self._is("no_effect", self.no_effect, response):
+            return Failure.NO_EFFECT
+        return Failure.UNKNOWN if isinstance(response, NoResult) else response
+
+    def _is(self, role: str, given: Responses, response: Any) -> bool:
+        if isinstance(given, type | tuple):
+            return isinstance(response, given)
+        return bool(self.read(role, given, response))
+
+    def read(self, role: str, accessor: Accessor, value: Any) -> Any:
+        """Apply the user's `accessor` for `role` to `value`, or raise `ScenarioError`."""
+        try:
+            return follow(accessor, value) if isinstance(accessor, str) else accessor(value)
+        except HappysimError:
+            raise
+        except Exception as error:
+            advice = "; name responses without a result in no_effect= or unknown="
+            raise ScenarioError(
+                f"{self.suite}: {role}= raised {type(error).__name__} on {shown(value)}: {error}"
+                + advice * (role == "value")
+            ) from error
+
+    def attempts(self, history: History, client: Client) -> Iterator[Attempt]:
+        """Yield the calls that `client` has made in `history`, in order."""
+        workload, outcome = client.workload(client.name), None
+        for index, each in _calls_of(history, client.name):
+            operation = workload.send(outcome)
+            outcome = self.outcome(each.result) if each.done else Failure.UNKNOWN
+            yield Attempt(operation, outcome, (each.client, index))
+
+
+def _calls_of(history: History, client: str) -> list[tuple[int, Call]]:
+    """Return the calls of `client` in order, each with its index in its lane.
+
+    A call that timed out has a lane of its own, and follows the client's last completed call.
+    """
+    placed = {(index, 1, 0): (index, each) for index, each in enumerate(history.of(client))}
+    for lane, calls in history.lanes:
+        owner, _, number = lane.partition("~")
+        if number and owner == client:
+            placed[dict(calls[0].after).get(client, -1) + 1, 0, int(number)] = 0, calls[0]
+    return [placed[place] for place in sorted(placed)]
+
+
+def commands(name: str) -> Workload:
+    """Submit a new command each time, whatever became of the last one: "c1-1", "c1-2", ..."""
+    for serial in count(1):
+        yield f"{name}-{serial}"
+
+
+def proposals(name: str) -> Workload:
+    """Propose one value, again and again."""
+    while True:
+        yield f"{name}-1"
+
+
+def reads_and_writes(kinds: Iterable[Any], repeats: bool, name: str) -> Workload:
+    """Try an operation of each of `kinds` until one succeeds.
+
+    If the client `repeats` a failed operation, the servers must detect the duplicate. Otherwise it
+    makes a new one, and the failed one may still take effect.
+    """
+    serials = count(1)
+    for kind in kinds:
+        serial = next(serials)
+        while True:
+            operation = ClientOperation(kind, name, serial)
+            if kind == "write":
+                operation = replace(operation, value=operation.id)
+            if not isinstance((yield operation), Failure):
+                break
+            serial = serial if repeats else next(serials)
+
+
+def holds(token_of: Callable[[Any], Any], name: str) -> Workload:
+    """Acquire and release the lock, again and again. Repeat each operation until it has a result.
+
+    `token_of` gives the token in the result of an acquire, or None if the lock was not granted.
+    """
+    token = None
+    for serial in count(1):
+        kind: Any = "acquire" if token is None else "release"
+        operation = ClientOperation(kind, name, serial, value=token)
+        while isinstance(outcome := (yield operation), Failure):
+            pass
+        token = token_of(outcome) if token is None else None

@@ -1,0 +1,310 @@
+"""The five suites for any implementation. Each is a table of invariants, goals and clients."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+from typing import Any, Unpack
+
+from happysim.errors import ScenarioError
+from happysim.invariants import agreement, logs_agree, single_leader_per_term
+from happysim.invariants.accessors import Accessor, check_accessor, shown
+from happysim.invariants.tokens import read_result
+from happysim.model.connection import Member
+from happysim.model.node import Node
+from happysim.spec.property_decorators import always
+from happysim.suites.implementations import clients, server_rules
+from happysim.suites.implementations.cases import Implementation, Options, Table
+from happysim.suites.implementations.client_rules import LockRules, StoreRules, witnessed
+from happysim.suites.implementations.clients import Client, Responses, Workload
+from happysim.suites.implementations.servers import Factory
+from happysim.suites.suite import Check, Suite
+
+
+def replicated_log(
+    factory: Factory,
+    *,
+    committed: Accessor,
+    request: Callable[[str], Any] | None = None,
+    submit: Member | None = None,
+    term: Accessor | None = None,
+    leads: Accessor | None = None,
+    log: Accessor | None = None,
+    **options: Unpack[Options],
+) -> Suite:
+    """Return the suite for any replicated log: Raft, Multi-Paxos or Viewstamped Replication.
+
+    Clients submit commands, which are strings such as "c1-2", to every server. Their responses do
+    not matter. The members are `logs_agree`, `single_leader_per_term`, `leader_completeness`,
+    `never_stuck` and `replicas_catch_up`; `Suite.left_out` names those that lack an accessor.
+
+    Example::
+
+        mine = suites.replicated_log(
+            Server,
+            submit="submit",
+            committed=lambda node: [e.command for e in node.impl.log[: node.impl.commit_index]],
+        )
+
+    All suites for any implementation take these `options`:
+
+    - `nodes`: the number of servers, n1, n2, ... By default three, and five in some scenarios.
+    - `faults`: the fault budgets. By default servers crash and lose unsynced writes, messages are
+      lost, reordered and duplicated, and there are partitions and one-way cuts.
+    - `network`: `ordered()` if the servers need links that neither reorder nor duplicate.
+    - `timeout`: the seconds that a client waits for a response, by default 1. It also sets the pace
+      of simulated faults, so it should be about as long as an election timeout.
+    - `timed`: True if safety depends on time, as with leases, or a handler reads its host's clock.
+      The suite then only simulates.
+    - `progress_under_cuts`: True to require progress while up to two one-way cuts last.
+    - `effort`: "quick", or "thorough" for 15 times as many runs.
+    - `seed`: another seed gives other runs.
+
+    Args:
+        factory: A node class, or a function of `(name, peers)` that returns a node.
+        committed: The accessor for a server's committed commands: a sequence, or a mapping by index
+            if the log has holes or is compacted. Give None for a no-op, and a tuple for a batch.
+        request: Returns the message that asks a server to append a command.
+        submit: Instead of `request`, for a class from `connect`: the name of the object's method
+            that takes a command, or a function of the object and the command.
+        term: The accessor for a server's term, ballot or view.
+        leads: The accessor for whether it is the leader.
+        log: The accessor for all its commands, in the form of `committed`. Give it only if a new
+            leader must have every committed entry from the start, as in Raft.
+        options: See above.
+
+    Raises:
+        ScenarioError: If an argument is invalid. An accessor that raises, or that gives a value of
+            the wrong kind, is reported when the suite is checked.
+    """
+    tested = Implementation("replicated_log", factory, options)
+    tested.serve(request, submit)
+    read = tested.reader(committed=committed, term=term, leads=leads, log=log)
+    commands = partial(server_rules.commands_in, read, "committed")
+    complete = _always(server_rules.leader_completeness(read))
+    safety: dict[str, Check | str] = {
+        "logs_agree": partial(logs_agree, committed=commands),
+        "single_leader_per_term": _single_leader(term, leads),
+        "leader_completeness": _needs(term=term, leads=leads, log=log) or complete,
+    }
+    goals = server_rules.log_goals(read)
+    return tested.suite(Table(safety, goals, *_at_every_server(clients.commands)))
+
+
+def consensus(
+    factory: Factory,
+    *,
+    decided: Accessor,
+    request: Callable[[str], Any] | None = None,
+    submit: Member | None = None,
+    **options: Unpack[Options],
+) -> Suite:
+    """Return the suite for any single-decree consensus, such as Paxos.
+
+    Clients propose strings such as "c1-1" to every server, and keep doing so. The members are
+    `agreement`, `validity` and `never_stuck`.
+
+    Args:
+        factory: As for `replicated_log`.
+        decided: The accessor for the value that a server has decided, or None before that.
+        request: Returns the message that asks a server to propose a value.
+        submit: Instead of `request`, the method of a connected object that proposes a value.
+        options: As for `replicated_log`.
+
+    Raises:
+        ScenarioError: As for `replicated_log`.
+    """
+    tested = Implementation("consensus", factory, options)
+    tested.serve(request, submit)
+    read = tested.reader(decided=decided)
+    validity, never_stuck = server_rules.consensus_rules(read)
+    agrees = partial(agreement, decided=partial(server_rules.decision, read))
+    safety = {"agreement": agrees, "validity": _always(validity)}
+    goals = {"never_stuck": never_stuck}
+    return tested.suite(Table(safety, goals, *_at_every_server(clients.proposals)))
+
+
+def leader_election(
+    factory: Factory,
+    *,
+    leads: Accessor,
+    term: Accessor | None = None,
+    leader: Accessor | None = None,
+    **options: Unpack[Options],
+) -> Suite:
+    """Return the suite for any leader election. It has no clients.
+
+    The members are `single_leader_per_term`, `never_stuck` and `followers_agree`.
+
+    Args:
+        factory: As for `replicated_log`.
+        leads: The accessor for whether a server is the leader.
+        term: The accessor for its term, epoch or view.
+        leader: The accessor for the name of the server that it follows, or None.
+        options: As for `replicated_log`.
+
+    Raises:
+        ScenarioError: As for `replicated_log`.
+    """
+    tested = Implementation("leader_election", factory, options)
+    never_stuck, agree = server_rules.election_goals(tested.reader(leads=leads, leader=leader))
+    safety = {"single_leader_per_term": _single_leader(term, leads)}
+    goals = {"never_stuck": never_stuck, "followers_agree": _needs(leader=leader) or agree}
+    return tested.suite(Table(safety, goals))
+
+
+def linearizable_store(  # noqa: PLR0913 - each is a keyword that a user sets alone
+    factory: Factory,
+    *,
+    request: Callable[[clients.ClientOperation], Any] | None = None,
+    submit: Member | None = None,
+    results: Accessor | None = None,
+    value: Accessor | None = None,
+    no_effect: Responses = (),
+    unknown: Responses = (),
+    exactly_once: bool = False,
+    **options: Unpack[Options],
+) -> Suite:
+    """Return the suite for any linearizable register or key-value store.
+
+    Clients read and write one key, which has the value None at first. After a timeout or a failure
+    they try the next server. The members are `linearizable` and `never_stuck`.
+
+    Args:
+        factory: As for `replicated_log`.
+        request: Returns the message for a `ClientOperation`. A server answers it by `Host.respond`.
+        submit: Instead of `request`, the method of a connected object that takes a
+            `ClientOperation`. If it returns False, the operation has had no effect.
+        results: With `submit`, the accessor for a mapping from the `id` of each operation that the
+            server has finished to its response.
+        value: The accessor for the value in the response to a read; by default the response.
+        no_effect: The responses which say that a request had no effect, and never will: a class,
+            a tuple of classes, or a predicate. `Rejected` and `NotLeader` always count.
+        unknown: Likewise those after which it may still take effect, as after a timeout.
+        exactly_once: True if the servers detect duplicates by `client` and `serial`. Clients then
+            repeat a failed operation, and the network may duplicate it. Otherwise they make a new
+            one.
+        options: As for `replicated_log`.
+
+    Raises:
+        ScenarioError: As for `replicated_log`.
+    """
+    tested = Implementation("linearizable_store", factory, options)
+    _check_results(tested, submit, results)
+    check_accessor(tested.title, "value", value)
+    interface = tested.serve(request, submit, results, no_effect, unknown)
+    plans = ("write", "read") * 4, ("write", "read") * 4, ("read",) * 8
+    everyone = _three(*(partial(clients.reads_and_writes, each, exactly_once) for each in plans))
+    rules = StoreRules(interface, everyone, value)
+    linearizable = witnessed(rules.has_read, "no read ever succeeded", rules.linearizable)
+    safety, goals = {"linearizable": _always(linearizable)}, {"never_stuck": rules.never_stuck}
+    return tested.suite(Table(safety, goals, *_racing(everyone, 3), takes_duplicates=exactly_once))
+
+
+def fenced_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
+    factory: Factory,
+    *,
+    token: Accessor,
+    request: Callable[[clients.ClientOperation], Any] | None = None,
+    submit: Member | None = None,
+    results: Accessor | None = None,
+    no_effect: Responses = (),
+    unknown: Responses = (),
+    expires: bool = True,
+    **options: Unpack[Options],
+) -> Suite:
+    """Return the suite for any lock service with fencing tokens.
+
+    Clients acquire and release one lock in turn. After a timeout or a failure they repeat the
+    operation at the next server. The members are `fencing_monotonic`, `mutual_exclusion` and
+    `never_stuck`.
+
+    Args:
+        factory: As for `replicated_log`.
+        token: The accessor for the token in the response to an acquire. If the lock is not granted,
+            a function gives None, and a named field is None or missing.
+        request: As for `linearizable_store`.
+        submit: As for `linearizable_store`.
+        results: As for `linearizable_store`.
+        no_effect: As for `linearizable_store`.
+        unknown: As for `linearizable_store`.
+        expires: Pass False if only a release ends a hold. That adds `mutual_exclusion`.
+        options: As for `replicated_log`.
+
+    Raises:
+        ScenarioError: As for `replicated_log`.
+    """
+    tested = Implementation("fenced_lock", factory, options)
+    _check_results(tested, submit, results)
+    check_accessor(tested.title, "token", token)
+    interface = tested.serve(request, submit, results, no_effect, unknown)
+
+    def token_of(response: Any) -> Any:
+        found = read_result(tested.title, "token", token, response)
+        if isinstance(found, bool) or not isinstance(found, int | float | tuple | None):
+            raise ScenarioError(
+                f"{tested.title}: token= gave {shown(found)} for {shown(response)}; give a number "
+                "or a tuple, or None if the lock was not granted"
+            )
+        return found
+
+    everyone = _three(*[partial(clients.holds, token_of)] * 3)
+    rules = LockRules(interface, everyone, token_of)
+    lack = "the lock was never granted twice"
+    safety: dict[str, Check | str] = {
+        each.__name__: _always(witnessed(rules.is_granted_twice, lack, each))
+        for each in (rules.fencing_monotonic, rules.mutual_exclusion)
+    }
+    if expires:
+        safety["mutual_exclusion"] = "expires=False"
+    goals = {"never_stuck": rules.never_stuck}
+    return tested.suite(Table(safety, goals, *_racing(everyone, 4), takes_duplicates=False))
+
+
+def _needs(**accessors: Accessor | None) -> str:
+    """Return the keywords of the `accessors` that are missing, as in "term= and leads="."""
+    return " and ".join(f"{role}=" for role, given in accessors.items() if given is None)
+
+
+def _always(invariant: Any) -> Check:
+    return lambda scenario: always(scenario)(invariant)
+
+
+def _single_leader(term: Accessor | None, leads: Accessor | None) -> Check | str:
+    check = partial(single_leader_per_term, term=term, leads=leads, of=Node)
+    return _needs(term=term, leads=leads) or check
+
+
+def _check_results(tested: Implementation, submit: object, results: object) -> None:
+    if (submit is None) != (results is None):
+        raise ScenarioError(
+            f"{tested.title}: submit= and results= go together; results= gives a server's dict "
+            "from the id of each finished operation to its result"
+        )
+
+
+def _at_every_server(workload: Callable[[str], Workload]) -> tuple[Any, Any]:
+    """Return `racing` and `retrying` of a `Table`, for clients that ignore their responses."""
+
+    def retrying(size: int) -> list[Client]:
+        return [Client(f"c{at + 1}", at, workload, stays=True) for at in range(size)]
+
+    def racing(size: int, is_faulty: bool) -> list[Client]:
+        homes = [*range(min(size, 3)), *((0, 1) if is_faulty or size == 1 else ())]
+        return [Client(f"c{n}", at, workload, 1, times_out=False) for n, at in enumerate(homes, 1)]
+
+    return racing, retrying
+
+
+def _three(*workloads: Callable[[str], Workload]) -> list[Client]:
+    return [Client(f"c{at + 1}", at, each) for at, each in enumerate(workloads)]
+
+
+def _racing(everyone: list[Client], calls: int) -> tuple[Any, Any]:
+    """Return `racing` and `retrying` of a `Table`. Each racing client makes that many `calls`."""
+
+    def racing(size: int, is_faulty: bool) -> list[Client]:
+        return [replace(each, calls_max=calls, times_out=is_faulty) for each in everyone]
+
+    return racing, lambda size: everyone[:2]
