@@ -29,7 +29,7 @@ from happysim.worlds.world import World
 
 _CRASHES = Faults(crashes=2, unsynced_loss=True, duplicates=1)
 # A simulation has no budgets, so this only selects its kinds of fault.
-_ALL_KINDS = replace(_CRASHES, partitions=1, cuts=1, drops=unlimited)
+_ALL_KINDS = Faults(crashes=1, unsynced_loss=True, duplicates=1, partitions=1, drops=unlimited)
 # The runs of a quick scenario: guided ones of up to three servers, and simulated ones.
 _RUNS, _SIMULATED_RUNS = 3000, 4
 # In timeouts: how long a simulation injects faults, and how long progress may then take.
@@ -201,6 +201,6 @@ class Implementation:
         size = self.env.size
         make = partial(self._world, size, table.retrying(size), True, self.network)
         checks = checks_of(partial(eventually, fair=eventual_synchrony()), **goals)
-        cuts = min(2, size - 2) if self.options.get("progress_under_cuts") and size > 2 else 0
+        cuts = 2 if self.options.get("progress_under_cuts") and size > 2 else 0
         for case, all_end in recovery_cases(self.env, make, checks, (size - 1) // 2, cuts):
             yield case if all_end else replace(case, checks={"never_stuck": checks["never_stuck"]})

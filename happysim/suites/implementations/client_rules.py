@@ -31,10 +31,14 @@ def witnessed(holds: Callable[[World], bool], lack: str, invariant: Any) -> Any:
 
 @dataclass(frozen=True)
 class _Observer:
-    """Interprets the history of `clients`, whose names decide their workloads in every scenario."""
+    """Interprets the history of `clients`, whose names decide their workloads in every scenario.
+
+    If a client `repeats` a failed operation, a response without effect concerns only one copy.
+    """
 
     interface: Interface
     clients: Sequence[Client]
+    repeats: bool
 
     def operations(self, history: History) -> Iterator[tuple[Attempt, Span]]:
         """Yield the last attempt at each operation that may have had an effect, and its span.
@@ -45,7 +49,8 @@ class _Observer:
         for client in self.clients:
             attempts = self.interface.attempts(history, client)
             for _, alike in groupby(attempts, lambda each: each.operation.serial):
-                if tries := [each for each in alike if each.outcome is not Failure.NO_EFFECT]:
+                tries = [e for e in alike if self.repeats or e.outcome is not Failure.NO_EFFECT]
+                if tries:
                     first, last = spans[tries[0].place], spans[tries[-1].place]
                     returned = last.returned if tries[-1].succeeded else None
                     yield tries[-1], replace(last, invoked=first.invoked, returned=returned)

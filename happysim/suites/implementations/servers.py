@@ -82,6 +82,8 @@ def submitting(suite: str, submit: Member, results: Accessors | None) -> Callabl
                 f"{type(node).__name__}, pass request=, which makes the message to send to it"
             )
         node.__class__ = extended(type(node))
+        if results is not None:
+            vars(node)["_calls"] = ()
         return node
 
     return extend

@@ -196,7 +196,7 @@ def linearizable_store(  # noqa: PLR0913 - each is a keyword that a user sets al
     interface = tested.serve(request, submit, results, no_effect, unknown)
     plans = ("write", "read") * 4, ("write", "read") * 4, ("read",) * 8
     everyone = _three(*(partial(clients.reads_and_writes, each, exactly_once) for each in plans))
-    rules = StoreRules(interface, everyone, value)
+    rules = StoreRules(interface, everyone, exactly_once, value)
     linearizable = witnessed(rules.has_read, "no read ever succeeded", rules.linearizable)
     safety, goals = {"linearizable": _always(linearizable)}, {"never_stuck": rules.never_stuck}
     return tested.suite(Table(safety, goals, *_racing(everyone, 3), takes_duplicates=exactly_once))
@@ -250,7 +250,7 @@ def fenced_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
         return found
 
     everyone = _three(*[partial(clients.holds, token_of)] * 3)
-    rules = LockRules(interface, everyone, token_of)
+    rules = LockRules(interface, everyone, True, token_of)
     lack = "the lock was never granted twice"
     safety: dict[str, Check | str] = {
         each.__name__: _always(witnessed(rules.is_granted_twice, lack, each))
