@@ -23,6 +23,6 @@ def divide_runs(suite: Suite, divisor: int) -> Suite:
         if runs := getattr(bounds.by, "runs", None):
             fewer = replace(bounds.by, runs=max(1, runs // divisor))
             function.happysim_bounds = replace(bounds, by=fewer)
-        elif bounds.unknown_passes and bounds.max_worlds:
+        elif bounds.unknown_passes and bounds.max_worlds and bounds.within is None:
             function.happysim_bounds = replace(bounds, max_worlds=bounds.max_worlds // divisor)
     return suite

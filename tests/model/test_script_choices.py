@@ -118,8 +118,7 @@ def test_choices_that_no_request_follows_are_a_step_of_their_own() -> None:
     with pytest.raises(HandlerRaised, match="ValueError"):
         moods("raise").step("act c choose choosing 'raise'")
     with pytest.raises(HandlerRaised, match="ValueError"):
-        for seed in range(100):
-            simulate(lambda: moods("raise"), seed=seed, until=1)
+        [simulate(lambda: moods("raise"), seed=seed, until=1) for seed in range(100)]
 
 
 def test_a_loop_of_choices_is_split_into_steps() -> None:

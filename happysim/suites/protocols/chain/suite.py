@@ -10,6 +10,7 @@ from happysim.errors import ScenarioError
 from happysim.invariants import logs_agree
 from happysim.model.choice import Faults
 from happysim.model.network import duplicating, unordered
+from happysim.model.script import Script
 from happysim.protocols.chain import ChainMaster, ChainServer, Query, Reads, Update, first_chain
 from happysim.search.strategies.bfs import bfs
 from happysim.search.strategies.guided import guided
@@ -31,6 +32,7 @@ from happysim.suites.protocols.chain_and_primary_backup import (
 from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.class_under_test import check_options, server_and_coordinator
 from happysim.suites.protocols.environment import Environment
+from happysim.suites.protocols.equal_commands import Stock, equal_commands_case
 from happysim.suites.protocols.stuck import RetryingClients, stuck_cases
 from happysim.suites.suite import Case, Check, Effort, Suite
 from happysim.worlds.world import World
@@ -157,6 +159,11 @@ def _guided(chains: ChainScenarios, environment: Environment) -> Iterator[Case]:
     ) -> Case:
         return Case(name, make, own, guided(1, environment.runs(runs), workers=1), within=within)
 
+    def stocking(machine: Stock, clients: list[Script]) -> World:
+        nodes = chains.nodes(environment.size, 0, None, machine=machine, has_leases=False)
+        return environment.searched(*nodes, *clients, crashes=1)
+
+    yield equal_commands_case(environment, server_names(environment.size), stocking)
     silent = checks | checks_of(always, invariants.removed_servers_are_silent)
     crashes = environment.budget(Faults(crashes=4, unsynced_loss=True))
     for size in environment.sizes(2, 3):

@@ -123,10 +123,11 @@ class _Cluster:
             yield Case(f"{size}_stores", make, _checks(plan), bfs(), within=within)
 
     def guided(self) -> Iterator[Case]:
-        """Yield a guided search for each kind of CRDT: counters, registers and sets."""
-        for name, plan in {"counters": _counters, "registers": _registers, "sets": _sets}.items():
+        """Yield a guided search for counters, registers and sets, and one with falsy values."""
+        plans = {"counters": _counters, "registers": _registers, "sets": _sets}
+        for name, plan in (plans | {"falsy_values": _falsy_values}).items():
             make = partial(self._untimed, plan, GUIDED_FAULTS, 2, name != "registers")
-            by = guided(runs=self.environment.runs(60), workers=1)
+            by = guided(runs=self.environment.runs(60 if name in plans else 10), workers=1)
             checks = _checks(plan) | _OF_TYPES | _OF_HISTORY
             yield Case(f"{len(self.names)}_stores_{name}", make, checks, by)
 
@@ -275,6 +276,15 @@ def _sets(client: str) -> Sequence[Any]:
         "at_b": [Add("s", "1"), Remove("s", 1), Add("b", 2), Get(SET, "b")],
     }
     return plans.get(client, [Add("s", 1), Remove("s", "1")])
+
+
+def _falsy_values(client: str) -> Sequence[Any]:
+    """Return requests with values that careless code takes for missing, or for each other."""
+    plans = {
+        "at_a": [Put("a", 0), Get(REGISTER, "a"), Add("s", 0), Add("s", False), Remove("s", 0)],
+        "at_b": [Assign("b", ""), Get(VALUES, "b"), Put("k", 1), Put("k", None), Add("s", "")],
+    }
+    return plans.get(client, [Add("s", None), Assign("k", 0), Assign("k", None), Put("", False)])
 
 
 @cache

@@ -25,8 +25,14 @@ from happysim.suites.names import server_names
 from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.class_under_test import ClassUnderTest, check_options, for_any
 from happysim.suites.protocols.environment import Environment, check_count, nodes_or
-from happysim.suites.protocols.lock import client_invariants, server_invariants, table_invariants
+from happysim.suites.protocols.lock import (
+    client_invariants,
+    server_invariants,
+    several_locks,
+    table_invariants,
+)
 from happysim.suites.protocols.lock import clients as scripts
+from happysim.suites.protocols.lock.failover import failover_cases
 from happysim.suites.protocols.raft.nemesis import ALL_FAULTS, DECLARED_FAULTS, DrawnRuns, Nemesis
 from happysim.suites.protocols.stuck import stuck_cases
 from happysim.suites.suite import Case, Check, Effort, Suite
@@ -249,6 +255,8 @@ class _LockCases:
         faults = self.faults or _SEARCH_FAULTS
         by = guided(self.seed, (2000 if self.is_single else 800) * self.scale, workers=1)
         numbers = range(1, (self.clients or 3) + 1)
+        if self.servers in (None, 1):
+            yield from self._several_locks_cases()
         if self.is_single:
             visitors = [Script(f"c{n}", scripts.visit_server, "mutex", 1 + n % 2) for n in numbers]
             checks = _FENCING | _STORE | _SINGLE_SERVER
@@ -273,6 +281,9 @@ class _LockCases:
         )
         if not self.options.get("lease_reads"):  # A search has no clock.
             yield Case("guided", lambda: self.world(size, visiting, faults, **basic), checks, by)
+            if self.is_raft and self.clients in (None, 2):
+                make = partial(self.world, size, **basic)
+                yield from failover_cases(server_names(size), faults, make, _FENCING)
 
     def stuck(self, effort: Effort) -> Iterator[Case]:
         """Yield the searches for dead states, in which the first client never releases the lock."""
@@ -294,6 +305,23 @@ class _LockCases:
             make = partial(self.world, size, clients)
             yield from stuck_cases(environment, make, all_get_the_lock, down=(size - 1) // 2)
 
+    def _one_server(self, clients: Callable[[Any], list[Script]]) -> World:
+        """Return a world without faults: the `LockServer`, or the table on one `RaftNode`."""
+        if self.is_single:
+            return self.world(1, clients, None)
+        basic = {"no_op": False, "heartbeat_seconds": None}
+        return self.world(1, clients, None, RaftNode.basic, **basic).follow("fire n1 election")
+
+    def _several_locks_cases(self) -> Iterator[Case]:
+        """Yield searches in which clients choose their locks and operations."""
+        checks = (_SINGLE_SERVER if self.is_single else _TABLE) | several_locks.CHECKS
+        if self.clients in (None, 1):
+            make = partial(self._one_server, several_locks.one_client)
+            yield Case("two_locks_held", make, checks, bfs(), max_depth=40)
+        make = partial(self._one_server, partial(several_locks.rivals, self.clients or 3))
+        by = guided(self.seed, 200 * self.scale, workers=1)
+        yield Case("several_locks", make, _FENCING | checks, by)
+
     def _table_cases(self) -> Iterator[Case]:
         """Yield exhaustive searches of `LockTable` and `FencedStore`, on a single `RaftNode`."""
         workloads = {
@@ -307,10 +335,7 @@ class _LockCases:
             def clients(handle: Any) -> list[Script]:
                 return [Script(f"c{n}", each, handle, "n1") for n, each in enumerate(styles, 1)]
 
-            basic = {"no_op": False, "heartbeat_seconds": None}
-            return lambda: self.world(1, clients, None, RaftNode.basic, **basic).follow(
-                "fire n1 election"
-            )
+            return partial(self._one_server, clients)
 
         for name, styles in workloads.items():
             if self.clients in (None, len(styles)):

@@ -9,7 +9,7 @@ from typing import Any
 
 from happysim.invariants import converges
 from happysim.model.choice import Faults
-from happysim.model.script import Script, call, sleep
+from happysim.model.script import Script, call, choose, sleep
 from happysim.protocols.multi_leader import (
     Compare,
     Context,
@@ -53,13 +53,15 @@ REPLICATION = Push | Compare | Equal | Leaf
 RESOLVERS = {"siblings": Siblings(), "last_writer_wins": LastWriterWins(), "merged": Merged()}
 
 # The steps of a client, each "action key leader". The actions are: `get` and `delete` with the
-# client's context, `put` with it, and `blind`, a `Put` without one. Leaders are counted from 0.
+# client's context, `put` with it, and `blind`, a `Put` without one. `empty` puts an empty value.
+# Leaders are counted from 0. In the step "any key", the client chooses its action and leader.
 _Plans = Mapping[str, Sequence[str]]
 _GUIDED = {
     "c1": ("put k 0", "put m 0", "put k 0", "get k 1", "delete k 1"),
     "c2": ("get k 0", "put k 1", "get k 2", "blind m 2"),
     "c3": ("put k 2", "blind k 0", "get m 1", "delete m 2"),
 }
+_CHOSEN = {"c1": ("any k",) * 4, "c2": ("any k",) * 4}
 _SIMULATED = {
     "c1": (*_GUIDED["c1"], "put k 3", "get m 4", "put m 2", "get k 0"),
     "c2": (*_GUIDED["c2"], "put k 4", "delete k 0", "put n 1", "get n 3"),
@@ -131,7 +133,8 @@ class _Cluster:
     def guided(self) -> Iterator[Case]:
         """Yield guided searches: one keeps concurrent writes, and one uses last-writer-wins.
 
-        If the user has set the conflict resolver, there is one search, with that resolver.
+        If the user has set the conflict resolver, there is one search, with that resolver. In a
+        further one, the clients choose their requests.
         """
         is_fixed = "resolver" in self.role.fixed
         names = ["siblings"] if is_fixed else ["siblings", "last_writer_wins"]
@@ -140,6 +143,8 @@ class _Cluster:
             by = guided(runs=self.environment.runs(200) // len(names), workers=1)
             title = f"{len(self.names)}_nodes_{'guided' if is_fixed else name}"
             yield Case(title, make, _OF_LEADERS | _OF_HISTORY, by)
+        make = partial(self._untimed, _CHOSEN, GUIDED_FAULTS, 2, "siblings", 0)
+        yield Case("chosen_requests", make, _OF_LEADERS | _OF_HISTORY, self.environment.guided(25))
 
     def simulated(self) -> Case:
         """Return the simulated case, in which each run draws a combination of options."""
@@ -264,16 +269,24 @@ def _client(
     A step such as "put k 0" has an action, a key, and an index into `leaders`.
     """
     contexts: dict[str, Context] = {}
+    actions = ["get", "put", "blind", "delete", "empty"]
     for number, step in enumerate(steps, 1):
-        action, key, index = step.split()
+        action, key, *index = step.split()
+        if action == "any":
+            action, leader = (yield choose(actions)), (yield choose(leaders))
+            if action in ("delete", "empty"):
+                actions.remove(action)  # `no_lost_updates` could not tell two of them apart.
+        else:
+            leader = leaders[int(index[0]) % len(leaders)]
         context, value = contexts.get(key, ()), frozenset({f"{name}.{number}"})
         request = {
             "get": Get(key, context),
             "put": Put(key, value, context),
             "blind": Put(key, value),
+            "empty": Put(key, frozenset(), context),
             "delete": Delete(key, context),
         }[action]
-        leader, tried = leaders[int(index) % len(leaders)], 0
+        tried = 0
         while not isinstance(
             response := (yield call(leader, request, timeout=timeout)), Found | Done
         ):

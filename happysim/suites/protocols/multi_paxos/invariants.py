@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from functools import lru_cache
+from itertools import product
 from typing import Any
 
 from happysim.protocols.ballot import Ballot
@@ -146,6 +147,18 @@ def leader_completeness(world: World) -> bool | str:
         for name, slot, entry in _learned(world):
             if entry and entry.ballot <= ballot and value_of(_at(log, slot)) != value_of(entry):
                 return f"{leader.name} leads without the command that {name} has in slot {slot}"
+    return True
+
+
+def leader_has_unlearned_slots(world: World) -> bool | str:
+    """A leader has every command that a quorum holds from one lower ballot, even behind a hole."""
+    logs = {server.name: server.log for server in servers_of(world)}
+    held = [(slot, each) for log in logs.values() for slot, each in enumerate(log, 1) if each]
+    for leader, (slot, entry) in product(leaders_of(world), held):
+        if entry.ballot < leader.ballot and value_of(_at(leader.log, slot)) != value_of(entry):
+            holders = [name for name, log in logs.items() if _at(log, slot) == entry]
+            if _phases(world).choosing.holds(holders):
+                return f"{leader.name} leads without slot {slot}, which {', '.join(holders)} chose"
     return True
 
 

@@ -12,6 +12,7 @@ from happysim.suites.names import server_names
 from happysim.suites.protocols.class_under_test import ClassUnderTest, check_options
 from happysim.suites.protocols.environment import Environment
 from happysim.suites.protocols.multi_paxos.clusters import Cluster, flexible_clusters, given_cluster
+from happysim.suites.protocols.multi_paxos.open_slots import cases_with_a_leader
 from happysim.suites.protocols.multi_paxos.searches import search_cases
 from happysim.suites.protocols.multi_paxos.simulations import simulated_cases
 from happysim.suites.protocols.multi_paxos.stuck import multi_paxos_stuck_cases
@@ -101,7 +102,8 @@ def _suite(
     loads = workloads(plan.env.suite, sample.machine, commands, "machine" in plan.given)
     is_set = "patient" in plan.given or sample.patient
     modes = (sample.patient,) if is_set else (False, True)
-    cases = [*search_cases(plan, clusters, loads, modes)]
+    cases = [*cases_with_a_leader(plan, first, loads[0], modes[0])]
+    cases += search_cases(plan, clusters, loads, modes)
     cases += simulated_cases(plan, sample, clusters, loads, modes)
     cases += multi_paxos_stuck_cases(plan, sample, first, loads[0])
     return environment.suite_of(cases)

@@ -9,6 +9,7 @@ from typing import Any
 from happysim.invariants import logs_agree, single_leader_per_term
 from happysim.model.choice import Faults
 from happysim.model.network import duplicating, unordered
+from happysim.model.script import Script
 from happysim.protocols.primary_backup import Mode, PrimaryBackupServer, ViewService, first_view
 from happysim.protocols.requests import ClientRequest
 from happysim.search.strategies.bfs import bfs
@@ -29,6 +30,7 @@ from happysim.suites.protocols.chain_and_primary_backup import (
 from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.class_under_test import check_options, server_and_coordinator
 from happysim.suites.protocols.environment import Environment
+from happysim.suites.protocols.equal_commands import Stock, equal_commands_case
 from happysim.suites.protocols.primary_backup import invariants, monitors
 from happysim.suites.protocols.primary_backup.scenarios import PrimaryBackupScenarios, client
 from happysim.suites.protocols.stuck import RetryingClients, stuck_cases
@@ -145,6 +147,13 @@ def _guided(groups: PrimaryBackupScenarios, environment: Environment) -> Iterato
     faults = environment.budget(Faults(crashes=2, unsynced_loss=True))
     size, network = environment.size, environment.delivery()
     modes = _modes(groups, Mode.SEMI_SYNC, Mode.SYNC, Mode.ASYNC)
+
+    def stocking(machine: Stock, clients: list[Script]) -> World:
+        """Return a world without failovers, in which even ASYNC is linearizable."""
+        nodes = groups.nodes(environment.size, None, machine=machine, mode=modes[0])
+        return environment.searched(*nodes, *clients, crashes=1)
+
+    yield equal_commands_case(environment, server_names(size), stocking)
     for mode, runs, log_max in zip(modes, (800, 400, 200), (100, 1, 0), strict=False):
         checks = _search_checks(is_durable=mode is not Mode.ASYNC)
         if mode is not Mode.ASYNC:

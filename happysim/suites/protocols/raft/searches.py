@@ -21,6 +21,8 @@ from happysim.spec.property_decorators import always
 from happysim.suites.clients import is_linearizable, send_requests, try_servers
 from happysim.suites.names import server_names
 from happysim.suites.protocols.checks import checks_of
+from happysim.suites.protocols.equal_commands import Stock, equal_commands_case
+from happysim.suites.protocols.opening import elected
 from happysim.suites.protocols.raft import elections, membership, replication
 from happysim.suites.protocols.raft.clusters import cluster, max_term
 from happysim.suites.protocols.raft.rules import Rule
@@ -71,13 +73,17 @@ def search_cases(subject: RaftUnderTest, seed: int, scale: int) -> Iterator[Case
     size = subject.env.nodes or 3
     names = server_names(size)
 
-    def world(*clients: Script, faults: Faults = _FAULTS, **preferred: Any) -> World:
+    def world(
+        *clients: Script, faults: Faults = _FAULTS, machine: Any = None, **preferred: Any
+    ) -> World:
         # A search has no clock for leases, and lets any message wait, so it needs no heartbeats.
         options = subject.options(**{"heartbeat_seconds": None} | preferred) | {
             "lease_reads": False
         }
         given = subject.env.faults or faults
-        return cluster(size, *clients, kind=subject.kind, faults=given, machine=Writes(), **options)
+        return cluster(
+            size, *clients, kind=subject.kind, faults=given, machine=machine or Writes(), **options
+        )
 
     def writers(count: int) -> list[Script]:
         return [
@@ -113,6 +119,13 @@ def search_cases(subject: RaftUnderTest, seed: int, scale: int) -> Iterator[Case
     logs |= checks_of(always, linearizable)
     figure_2: dict[str, Any] = BASIC_OPTIONS | {"no_op": False, "max_entries": 1}
     yield Case("replication", lambda: world(*writers(3), **figure_2), logs, by(1500))
+
+    def stocking(machine: Stock, clients: list[Script]) -> World:
+        options: dict[str, Any] = BASIC_OPTIONS | {"snapshot_entries": 1, "trailing_entries": 0}
+        return elected(world(*clients, machine=machine, **options), names[0])
+
+    agree = {"replicas_agree": replication.replicas_agree}
+    yield equal_commands_case(subject.env, names, stocking, agree)
 
     def changing() -> World:
         # Two clients remove different voters. Each change is valid after the other, too.
