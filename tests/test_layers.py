@@ -78,13 +78,13 @@ ORDERS = {
         "clock_log cpython determinism elf_imports forking log_text ownership",
         "intercept internal_errors",
         "debugger finalizers",
-        "current_handler early_bindings hidden_state reachable_code stacks",
+        "current_handler early_bindings hidden_state output reachable_code stacks",
         "rejecting_sandbox virtual_system",
         "type_calls watchdog",
     ],
     "programs": [
         "library",
-        "config errors fidelity frames output packets pending_event",
+        "config errors fidelity frames packets pending_event",
         "scheduler",
         "heap internal_errors server_engine tasks",
         "clock driver_outside_program",
@@ -127,12 +127,14 @@ ORDERS = {
     "front": [
         "hypothesis_strategies options reporting time_slicing",
         "debugging discovery policy_options unused_code_warnings web",
+        "reproduction",
         "commands pytest_plugin",
         "cli plugin",
     ],
 }
 # Allowed lazy imports of a higher layer or module, for names that the higher one implements.
 OFFERED = {
+    ("happysim.front.reporting.counterexamples", "happysim.front.debugging.step_notes"),
     ("happysim.front.commands.hosted_traces", "happysim.front.plugin.every_order.replay_host"),
     ("happysim.front.commands.try_app.options", "happysim.front.commands.try_app.command"),
     (

@@ -7,7 +7,7 @@ import sys
 from collections.abc import Callable, Iterable
 from functools import cached_property
 from types import FrameType
-from typing import Any, NamedTuple
+from typing import Any, ClassVar, NamedTuple
 
 from happysim.content.describe import digest
 from happysim.content.snapshots.snapshot import Snapshot
@@ -15,6 +15,7 @@ from happysim.model.host import Host
 from happysim.model.latency import NS_PER_S
 from happysim.model.note import unexplored
 from happysim.sandbox.intercept import InterceptedCall, Sandbox, here, sandboxed
+from happysim.sandbox.output import Output, mute_streams
 from happysim.sandbox.rejecting_sandbox import is_free
 from happysim.sandbox.virtual_system import FIRST_PID, OUTCOMES_MAX, WALL_START_NS, VirtualSystem
 
@@ -25,6 +26,7 @@ RANDOMNESS_ASSUMED = unexplored(
 PID_ASSUMED = "all adopted objects had the same process id"
 # A search of the stack for the handler skips their frames, because reading a frame is slow.
 PROXY_MODULES = frozenset({"happysim.model.adopted", "happysim.model.adopted_sharing"})
+_MUTED = Output()
 
 
 class Outside(NamedTuple):
@@ -48,6 +50,18 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
 
     monotonic_start_ns = WALL_START_NS
     has_read_clock = False
+    # By kind of rejected call. The object has no host, so the advice for handlers would not help.
+    advice: ClassVar[dict[str, str]] = {
+        "time": "an adopted object can read the clocks of `time` and `datetime`",
+        "chance": "an adopted object can use `random`, `secrets` and `uuid.uuid4`",
+        "files": "give the adopted object a storage in memory, and name that as durable= of "
+        "happysim.sans_io.connect",
+        "network": "replace the adopted object's transport by one that appends to a list, or that "
+        "calls the callback `send` of happysim.sans_io.connect",
+        "processes": "pass the value to the adopted object's constructor",
+        "threads": "create the adopted object without its thread, and do that work from a timer, "
+        "such as tick= or timeouts= of happysim.sans_io.connect",
+    }
 
     def __init__(
         self, outside: Outside, seed: object = "", repeated: Iterable[int] | None = None
@@ -57,6 +71,18 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
         self.drawn: list[int] = []
         self._seed, self._outer = seed, here.sandbox
         self._replayed = None if repeated is None else iter(repeated)
+        if self._outer is not None or repeated is not None or self._host is not None:
+            mute_streams(())
+
+    @property
+    def output(self) -> Output | None:
+        """Where prints and logs go: nowhere, unless the call is on a real node or outside a run.
+
+        A report repeats the steps of a counterexample, and shows what they write.
+        """
+        host = self._host
+        is_shown = self._outer is None if host is None else host._is_real
+        return None if is_shown and self._replayed is None else _MUTED
 
     @property
     def outside(self) -> Outside:

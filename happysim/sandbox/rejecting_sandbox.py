@@ -86,8 +86,9 @@ class RejectingSandbox(Sandbox):
         if callers is None:
             return
         where = self.where or _title(callers)
+        advice = getattr(here.sandbox, "advice", _ADVICE)
         instead = self.instead or (
-            f"{_ADVICE[reach.kind]}. If its behaviour does not depend on the result, write "
+            f"{advice[reach.kind]}. If its behaviour does not depend on the result, write "
             f'World.of(..., allows=["{reach.kind}"])'
         )
         self.aborted_by = DeterminismError(

@@ -10,15 +10,22 @@ from happysim.step.local_step import (
     Outcome,
 )
 
+_ADOPTED_ADVICE = (
+    "a handler and its adopted objects may depend only on their own state and the message, not on "
+    "a global, a class attribute, id() or the hash() of a string; keep such a value in an "
+    "attribute of the object, or draw it with `random`"
+)
+
 
 def describe_difference(handler: str, kind: type[Node], first: Outcome, second: Outcome) -> str:
     """Return the error message for two identical runs of `handler` with different outcomes."""
     where = f"{handler} is not deterministic"
+    advice = _ADOPTED_ADVICE if kind.happysim_adopts else ADVICE
     if first is DISABLED or second is DISABLED:
-        return f"{where}: it was enabled in only one of two identical runs; {ADVICE}"
+        return f"{where}: it was enabled in only one of two identical runs; {advice}"
     if first.raised or second.raised:
         raised = first.raised or second.raised
-        return f"{where}: {raised} in only one of two identical runs; {ADVICE}"
+        return f"{where}: {raised} in only one of two identical runs; {advice}"
     for field, one, two in zip(
         kind.happysim_fields, first.state.fields, second.state.fields, strict=True
     ):
@@ -27,9 +34,9 @@ def describe_difference(handler: str, kind: type[Node], first: Outcome, second: 
             same = next((at for at, each in enumerate(was) if each != now[at : at + 1]), len(was))
             cut = same - 30 if same > 50 else 0
             shown = " and ".join(f"{'...' * bool(cut)}{each[cut:]:.60}" for each in (was, now))
-            return f"{where}: field `{path}` became {shown} in two identical runs; {ADVICE}"
+            return f"{where}: field `{path}` became {shown} in two identical runs; {advice}"
     timers = (first.state, first.delays) != (second.state, second.delays)
     part = "its timers" if timers else "the messages it sent"
     if first._replace(progress=None) == second._replace(progress=None):
         part = "the data it synced"
-    return f"{where}: {part} differed in two identical runs; {ADVICE}"
+    return f"{where}: {part} differed in two identical runs; {advice}"

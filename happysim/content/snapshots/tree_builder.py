@@ -41,7 +41,14 @@ from happysim.sandbox.intercept import REPLACED
 _ADDRESS_MIN = 1 << 32
 # Bound early, because the determinism check replaces the built-in.
 _id = id
-_OUTBOX = "have the object append outgoing messages to a list that the handler drains"
+_OUTBOX = (
+    "have the object append outgoing messages to a list that the handler drains, or give it the "
+    "callback `send` of happysim.sans_io.connect"
+)
+_STORAGE = (
+    "give it an io.BytesIO or another storage in memory; to keep that across a crash, name it as "
+    "durable= of happysim.sans_io.connect"
+)
 # Rejected classes and bases, with advice on what to do instead. Named by text to avoid imports.
 _REJECTED = {
     "_socket.socket": _OUTBOX,
@@ -357,7 +364,7 @@ def _rule(kind: type) -> _Rule:
     for name in filter(_REJECTED.__contains__, names):
         raise ExternalResource(kind, _REJECTED[name])
     if issubclass(kind, _FILES):
-        raise ExternalResource(kind, "give it an io.BytesIO, and keep that in a durable field")
+        raise ExternalResource(kind, _STORAGE)
     if issubclass(kind, _SHARED) or _SHARED_BY_NAME.intersection(names):
         return TreeBuilder.shared
     if issubclass(kind, types.BuiltinFunctionType | types.MethodWrapperType):

@@ -79,20 +79,40 @@ def notes_on(
     """
     notes = StepNotes()
     if tap.was_used:
-        module = import_module("happysim.front.debugging.repetition")  # asyncio is slow to load.
-        with closing(module.Repetition(run, prop, _Recorder(tap, stops))) as repetition:
-            repetition.repeat()
-        notes.output = tap.take()
-        for step, choice in enumerate(run.schedule, 1):
-            if choice.crashing and step in notes.output:
-                notes.output[step].append(Written("note", _CRASHED))
-        if repetition.diverged:
-            step, why = repetition.diverged
-            text = f"later output is missing, because repeating this step diverged: {why}"
-            notes.output.setdefault(step, []).append(Written("note", text))
+        notes.output = _output(run, prop, tap, stops)
     for step, world in enumerate(run.worlds if watches else ()):
         notes.watched[step] = [_watched(each, world, prop) for each in watches]
     return notes
+
+
+def output_of_adopted(run: Run) -> dict[int, list[str]]:
+    """Return the lines that the steps of `run` print and log, if its nodes have adopted objects.
+
+    A run with programs or external nodes is not repeated for that.
+    """
+    kinds = [kind for each in run.worlds[0].node_classes.values() for kind in each]
+    is_costly = run.world.tables.has_programs or any(kind.happysim_external for kind in kinds)
+    if is_costly or not any(kind.happysim_adopts for kind in kinds):
+        return {}
+    with OutputTap() as tap:
+        return StepNotes(_output(run, None, tap, stops=False)).lines()
+
+
+def _output(
+    run: Run, prop: Property | None, tap: OutputTap, stops: bool
+) -> dict[int, list[Written]]:
+    module = import_module("happysim.front.debugging.repetition")  # asyncio is slow to load.
+    with closing(module.Repetition(run, prop, _Recorder(tap, stops))) as repetition:
+        repetition.repeat()
+    output = tap.take()
+    for step, choice in enumerate(run.schedule, 1):
+        if choice.crashing and step in output:
+            output[step].append(Written("note", _CRASHED))
+    if repetition.diverged:
+        step, why = repetition.diverged
+        text = f"later output is missing, because repeating this step diverged: {why}"
+        output.setdefault(step, []).append(Written("note", text))
+    return output
 
 
 def _watched(expression: str, world: World, prop: Property) -> Watched:

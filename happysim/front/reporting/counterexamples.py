@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Callable, Container, Iterator, Sequence
 from dataclasses import replace
+from importlib import import_module
 from itertools import islice
 from pathlib import Path
 from typing import Any
@@ -68,7 +69,9 @@ def drawing(verdict: Verdict, *, is_whole: bool, **look: Any) -> str:
     # The reason is printed in full below the run.
     heading = replace(verdict, reason="") if isinstance(verdict, Broken) else verdict
     start = f", from the initial state {verdict.start!r}" if verdict.start else ""
-    has_programs, given = run.world.tables.has_programs, look.pop("below", None) or {}
+    has_programs, given = run.world.tables.has_programs, look.pop("below", None)
+    if given is None:  # A search has muted adopted objects, so their output is shown here.
+        given = import_module("happysim.front.debugging.step_notes").output_of_adopted(run)
     is_stuck = (verdict.broken and verdict.of.is_of_liveness) or run.stall is not None
     is_open = is_stuck and not has_programs and (run.stall is not None or is_timed(verdict))
     undelivered = never_taken(run) if is_open else {}

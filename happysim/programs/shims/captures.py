@@ -1,7 +1,7 @@
 """Keeps captured logs, output and warnings private to one run.
 
 Otherwise a test would see what other runs wrote. Lines that only go to a terminal or a file are not
-part of the state; see `programs/output.py`.
+part of the state; see `sandbox/output.py`.
 """
 
 from __future__ import annotations

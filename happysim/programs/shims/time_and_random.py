@@ -15,11 +15,11 @@ from happysim.programs.frames import callers, is_aside, own_caller, package_of, 
 from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.heap.patches import Patches
 from happysim.programs.net.network_loop import ProgramLoop
-from happysim.programs.output import Output
 from happysim.programs.shims.files.virtual_disk import VirtualDisk
 from happysim.programs.shims.shim_errors import reject_if_accident, watch_accidents
 from happysim.programs.threads.locks import Locks
 from happysim.sandbox.intercept import InterceptedCall, Sandbox, here
+from happysim.sandbox.output import Output
 from happysim.sandbox.virtual_system import FIRST_PID, OUTCOMES_MAX, VirtualSystem
 
 # Some of Python's draws use rejection sampling. Only this many in a step are choices, and the rest

@@ -25,7 +25,6 @@ from happysim.programs.frames import name_of, own_frame, place
 from happysim.programs.loop import Task
 from happysim.programs.net import server_link
 from happysim.programs.net.network_loop import ProgramLoop
-from happysim.programs.output import mute_streams
 from happysim.programs.pending_event import Pending
 from happysim.programs.scheduler import UNSCHEDULED, Scheduler
 from happysim.programs.shims import signals
@@ -46,6 +45,7 @@ from happysim.programs.threads.locks import SCHEDULED
 from happysim.programs.threads.switching import NeedsThread
 from happysim.sandbox.finalizers import FINALIZERS
 from happysim.sandbox.intercept import here, sandboxed
+from happysim.sandbox.output import mute_streams
 
 _T = TypeVar("_T")
 # The kinds of input. Their arguments are, in order: the disk; the key of the due event; a packet;

@@ -70,6 +70,7 @@ def check_hidden_state(scenario: Scenario, tables: Tables) -> None:
     if kinds == hidden.kinds:
         raise DeterminismError(
             f"{changed}: state outside a node's fields is not saved or restored by the search, so "
-            "verdicts could be wrong. Declare a field; or, if no behaviour depends on it, as "
-            'with a cache, write World.of(..., allows=["state"])'
+            "verdicts could be wrong. Declare a field, or for an adopted object set an attribute "
+            "in its constructor; or, if no behaviour depends on it, as with a cache, write "
+            'World.of(..., allows=["state"])'
         )

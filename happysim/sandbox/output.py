@@ -1,7 +1,7 @@
-"""Mutes the prints and logs of programs, which would otherwise appear once for each branch.
+"""Mutes the prints and logs of programs and adopted objects, which would appear for each branch.
 
 `write` is replaced on the stream objects themselves, so it also covers a reference that was taken
-earlier, such as that of a log handler. Outside of a program the streams work as before.
+earlier, such as that of a log handler. For other code the streams work as before.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ class Output:
 
 
 def mute_streams(known: Container[int]) -> None:
-    """Patch stdout and stderr so that the output of programs is muted.
+    """Patch stdout and stderr to mute the code whose sandbox has an `output`.
 
     `known` has the `id` of each object that a program can reach. A `StringIO` among those is left
     alone, because a test will read it.
