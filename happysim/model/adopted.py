@@ -10,11 +10,12 @@ from __future__ import annotations
 import enum
 import inspect
 import math
+import threading
 from collections.abc import Callable, Generator, Iterator
 from contextlib import suppress
 from functools import cache, lru_cache, partial
 from types import FunctionType, GeneratorType
-from typing import Any, NamedTuple, TypeVar, overload
+from typing import Any, NamedTuple, Protocol, TypeVar, overload
 
 from happysim.content.freeze import Frozen, thaw
 from happysim.content.snapshots.restoring import class_of
@@ -38,6 +39,23 @@ _get_attribute = object.__getattribute__
 _AT_START = Outside()
 # Code compares these with `is`, which a proxy cannot answer. Fields can hold them as they are.
 _SINGLETONS = (enum.Enum, bool, type(None))
+
+
+class CallObserver(Protocol):
+    """Sees the calls on adopted objects. Each object is identified by its `_AdoptedState`."""
+
+    def call(self, held: Any, function: Any, /, *arguments: Any, **keywords: Any) -> Any:
+        """Return `function(*arguments, **keywords)`, which uses or creates the object `held`."""
+
+    def continued(self, maker: Any, held: Any) -> None:
+        """Note that the object which was created as `maker` is `held` from now on."""
+
+
+class _Observed(threading.local):
+    by: CallObserver | None = None
+
+
+OBSERVED = _Observed()
 
 
 class _Call(NamedTuple):
@@ -158,7 +176,8 @@ class _AdoptedState:
                 self.arguments = None
         around, has_raised = AdoptedSandbox(self.outside, "" if target else given), True
         try:
-            call = partial(function, **keywords) if keywords else function
+            call = function if OBSERVED.by is None else partial(OBSERVED.by.call, self, function)
+            call = partial(call, **keywords) if keywords else call
             result = sandboxed(around, call, *target, *arguments)
             has_raised = False
         finally:
@@ -574,6 +593,8 @@ def constructed(
     snapshot = _snapshot(made, lambda: tuple(maker.calls), parts)
     proxy = _adopted(snapshot, maker.outside, parts, maker.arguments)
     proxy._happysim.has_read_clock = maker.has_read_clock
+    if OBSERVED.by is not None:
+        OBSERVED.by.continued(maker, proxy._happysim)
     return made, proxy
 
 

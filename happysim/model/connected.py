@@ -290,7 +290,7 @@ def connect(  # noqa: PLR0913 - each keyword is one fact about the object
             **members,
             "connection": connection,
             # The checks that follow a node's code to the user's functions find them here.
-            "happysim_functions": functions,
+            "connected_functions": functions,
             "__module__": sys._getframe(1).f_globals.get("__name__", __name__),
         },
     )

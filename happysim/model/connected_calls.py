@@ -51,18 +51,43 @@ class Effects:
 
     def __enter__(self) -> Effects:
         # One call can rebuild another object, by repeating that object's calls.
-        self._outer, _running.effects = _running.effects, self
+        self._outer, RUNNING.effects = RUNNING.effects, self
         return self
 
     def __exit__(self, *error: object) -> None:
-        _running.effects = self._outer
+        RUNNING.effects = self._outer
+
+    def construct(self, arguments: list[Any], keywords: dict[str, Any]) -> None:
+        """Create the object."""
+        self.made = self.connection.construct(*arguments, **keywords)
+
+    def invoke(self, member: Member, *arguments: Any) -> Any:
+        """Call `member` of the object. A generator of messages is run to its end."""
+        result = invoke(self.made, member, *arguments)
+        return list(result) if self.connection.returns and isinstance(result, Iterator) else result
+
+    def take(self, member: Member) -> list[Any]:
+        """Empty the outbox `member`, and return the items that it had."""
+        return _drained(self._read("outbox", member))
+
+    def restore(self, paths: tuple[str, ...], values: tuple[Any, ...]) -> None:
+        """Assign the saved `values` to the object's attributes at `paths`."""
+        for path, value in zip(paths, values, strict=True):
+            _assign("durable", self.made, path, value)
+
+    def called_back(self, item: Any) -> None:
+        """Send `item`, which the object has passed to the callback `send`."""
+        self.send(item)
+
+    def broadcast(self, message: Any) -> None:
+        """Send `message`, which the object has passed to the callback `broadcast`."""
+        self.send_to(PEERS, message)
 
     def run(self, member: Member, *arguments: Any) -> Any:
         """Call `member` of the object, and send what it returns if that is how the object sends."""
-        result, returns = invoke(self.made, member, *arguments), self.connection.returns
+        result, returns = self.invoke(member, *arguments), self.connection.returns
         if not returns or result is None or isinstance(result, int):
             return result
-        result = list(result) if isinstance(result, Iterator) else result
         for item in _batch(result if returns is True else returns(result)):
             self.send(item)
         return result
@@ -73,7 +98,7 @@ class Effects:
         if connection.after is not None:
             self.run(connection.after)
         if connection.outbox is not None:
-            for item in _drained(self._read("outbox", connection.outbox), connection.outbox):
+            for item in self.take(connection.outbox):
                 self.send(item)
         if connection.durable is not None:
             self.saved = self.durable()
@@ -136,30 +161,32 @@ class Effects:
 class _Running(threading.local):
     effects: Effects | None = None
     first: Effects
+    # Whoever records the calls sets a subclass.
+    create: Callable[..., Effects] = Effects
 
 
-_running = _Running()
+RUNNING = _Running()
 
 
 def _effects(callback: str) -> Effects:
-    if _running.effects is None:
+    if RUNNING.effects is None:
         raise ProtocolError(
             f"a connected object used `{callback}` in a direct call on `impl`; in a handler, write "
             "self.call(function, *arguments), and in a property, only read the object"
         )
-    return _running.effects
+    return RUNNING.effects
 
 
 # The callbacks hold no state, so a snapshot of the object can refer to them.
 def send(*item: Any) -> bool:
     """Send a message: `send(to, message)`, or what else `route` splits into those two."""
-    _effects("send").send(item[0] if len(item) == 1 else item)
+    _effects("send").called_back(item[0] if len(item) == 1 else item)
     return True
 
 
 def broadcast(message: Any) -> None:
     """Send `message` to all other servers."""
-    _effects("broadcast").send_to(PEERS, message)
+    _effects("broadcast").broadcast(message)
 
 
 def sync() -> None:
@@ -187,12 +214,12 @@ def constructed(kind: Any, values: dict[str, Any], saved: Snapshot | None) -> An
     taken = connection.parameters
     arguments = [values[value] for it, value in taken if it.kind is it.POSITIONAL_ONLY]
     keywords = {it.name: values[value] for it, value in taken if it.kind is not it.POSITIONAL_ONLY}
-    with Effects(connection) as effects:
-        made = effects.made = connection.construct(*arguments, **keywords)
+    with RUNNING.create(connection) as effects:
+        effects.construct(arguments, keywords)
+        made = effects.made
         connection.check_object(made)
         if isinstance(connection.durable, tuple) and kept and not connection.takes("saved"):
-            for path, value in zip(connection.durable, kept, strict=True):
-                _assign("durable", made, path, value)
+            effects.restore(connection.durable, kept)
         if connection.sync is not None:
             method = attribute("sync", made, connection.sync)
             if getattr(method, "func", None) is not synced:  # A saved storage has it already.
@@ -200,18 +227,18 @@ def constructed(kind: Any, values: dict[str, Any], saved: Snapshot | None) -> An
         if connection.start is not None:
             effects.run(connection.start)
         effects.finish()
-    _running.first = effects
+    RUNNING.first = effects
     return made
 
 
 def first_effects() -> Effects:
     """Return the effects of the last call of `constructed` on this thread."""
-    return vars(_running).pop("first")  # type: ignore[no-any-return]
+    return vars(RUNNING).pop("first")  # type: ignore[no-any-return]
 
 
 def called(made: Any, kind: Any, member: Member, *arguments: Any) -> Effects:
     """Call `member` of `made`, the object of a node of the class `kind`, and return the effects."""
-    with Effects(kind.connection, made) as effects:
+    with RUNNING.create(kind.connection, made) as effects:
         effects.result = effects.run(member, *arguments)
         effects.finish()
     return effects
@@ -254,10 +281,10 @@ def _batch(value: Any) -> list[Any]:
     return [] if value is None else [value]
 
 
-def _drained(outbox: Any, member: Member) -> list[Any]:
-    """Empty `outbox`, which `member` gave, and return the items that it had."""
+def _drained(outbox: Any) -> list[Any]:
+    """Empty `outbox`, and return the items that it had."""
     if isinstance(outbox, Mapping):
-        return [(to, each) for to, queue in outbox.items() for each in _drained(queue, member)]
+        return [(to, each) for to, queue in outbox.items() for each in _drained(queue)]
     if hasattr(outbox, "get_nowait"):
         return [outbox.get_nowait() for _ in range(outbox.qsize())]
     if isinstance(outbox, list | deque):

@@ -186,7 +186,8 @@ def timers_of(timeouts: Any, tick: Any, seconds: Any) -> dict[str, tuple[Timeout
             raise _bad("timeouts", timeout, "its `when` must be a function of the object")
         name = timeout.call if isinstance(timeout.call, str) else _name_of(timeout.call)
         name += f"_{len(found) + 1}" * (name in found)
-        found[name] = timeout, seconds_pair(timeout.seconds, "connect: Timeout")[1]
+        longest = seconds_pair(timeout.seconds, "connect: Timeout")[1]
+        found[name] = timeout, longest if tick is None else 0.0
     return found
 
 

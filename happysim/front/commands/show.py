@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 from functools import partial
+from importlib import import_module
 from pathlib import Path
 from typing import Any
 
@@ -48,9 +49,10 @@ def add_show(commands: Any) -> None:
     how.add_argument(
         "--format",
         dest="exports",
-        choices=list(_FORMATS),
-        help="write the run to stdout as ITF (the JSON trace format of Apalache and Quint) or as "
-        "a Mermaid sequence diagram",
+        choices=[*_FORMATS, "python"],
+        help="write the run to stdout as ITF (the JSON trace format of Apalache and Quint), as "
+        "a Mermaid sequence diagram, or as a Python script that repeats the calls on its adopted "
+        "objects without happysim",
     )
     add_host_options(drawing)
     drawing.set_defaults(run=_show)
@@ -67,7 +69,13 @@ def _show_trace(options: argparse.Namespace, console: Console, trace: Trace) -> 
     if replayed.drift:
         console.out(replayed.drift, highlight=False)
     ending = "reached" if replayed.prop.sort is Sort.REACHABLE else "broken"
-    if options.exports is not None:
+    if options.exports == "python":
+        script = import_module("happysim.front.reproduction.script")  # asyncio is slow to load.
+        text = script.python_script(
+            replayed.run, replayed.prop.scenario, title=summary_of(replayed), ending=ending
+        )
+        print(text, file=options.stdout)
+    elif options.exports is not None:
         text = _FORMATS[options.exports](replayed.run, title=summary_of(replayed), ending=ending)
         print(text, file=options.stdout)
     elif options.plot is not None:
