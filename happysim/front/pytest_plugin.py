@@ -472,7 +472,7 @@ def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> Non
         terminalreporter.section("witnesses")
         terminalreporter.line("\n\n".join(witnesses))
     checked = [report for report, each in zip(calls, said, strict=True) if MARK in each]
-    notes = sorted({each["policy"] for each in said if "policy" in each})
+    notes = sorted({each[key] for each in said for key in ("policy", "left_out") if key in each})
     notes += [*_left_to_tests(config), *_every_order_summary(checked, config)]
     with_rows = [report for report in calls if hasattr(report, "happysim_row")]
     if sum(report.duration for report in with_rows) >= _LONG:

@@ -31,6 +31,7 @@ from happysim import (
     ordered,
     suites,
 )
+from happysim.front.cli import main
 from happysim.protocols.election import RandomizedStrategy
 from happysim.protocols.paxos import Propose
 from happysim.protocols.raft import ReadRequest
@@ -92,9 +93,7 @@ def raft_store(**options: Any) -> Suite:
 
     factory = partial(RaftNode, machine=Register(), roll_call=None, **options)
     is_timed = "lease_reads" in options
-    return suites.linearizable_store(
-        factory, request=request, exactly_once=True, timed=is_timed
-    )
+    return suites.linearizable_store(factory, request=request, exactly_once=True, timed=is_timed)
 
 
 def election(**given: Any) -> Suite:
@@ -244,6 +243,23 @@ def test_a_suite_names_the_invariants_that_it_leaves_out() -> None:
     }
     assert log().invariants == ("logs_agree", "never_stuck", "replicas_catch_up")
     assert raft_log().left_out == {}
+
+
+LACKS_TERM = """
+from happysim import Node, suites
+
+mine = suites.leader_election(Node, leads=lambda node: True, nodes=1, timed=True)
+"""
+
+
+def test_pytest_and_the_command_say_what_was_left_out(
+    pytester: pytest.Pytester, capsys: pytest.CaptureFixture[str]
+) -> None:
+    pytester.makepyfile(test_mine=LACKS_TERM)
+    said = "*the suite mine leaves out single_leader_per_term, which needs term=; followers_agree*"
+    pytester.runpytest().stdout.fnmatch_lines([said])
+    assert main(["check", "test_mine.py"]) == 0
+    assert "single_leader_per_term  left out; needs term=" in capsys.readouterr().out
 
 
 def test_calls_that_timed_out_keep_their_place_among_the_attempts() -> None:

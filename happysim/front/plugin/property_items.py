@@ -30,6 +30,7 @@ from happysim.front.reporting.rows import Row, row_of
 from happysim.front.reporting.verdict_lines import note_lines
 from happysim.spec.property import Property
 from happysim.spec.report import Report
+from happysim.spec.suite import invariant_of, left_out_of
 from happysim.spec.verdict import Broken, Holds
 
 MARK = "happysim"
@@ -203,6 +204,10 @@ class PropertyItem(pytest.Function):
         ]
         if note := self._searches.policy_note(self.prop.scenario):
             self.user_properties.append(("policy", note))
+        if left_out := left_out_of(self.prop.scenario):
+            listed = "; ".join(f"{name}, which needs {needs}" for name, needs in left_out.items())
+            suite = invariant_of(self.prop.name).rpartition(".")[0]
+            self.user_properties.append(("left_out", f"the suite {suite} leaves out {listed}"))
         passes, verdict = result.status is ResultStatus.PASSED, result.verdict
         text = ""
         if isinstance(verdict, Broken) and verdict.schedule is not None and not passes:

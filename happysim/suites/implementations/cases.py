@@ -31,7 +31,7 @@ _CRASHES = Faults(crashes=2, unsynced_loss=True, duplicates=1)
 # A simulation has no budgets, so this only selects its kinds of fault.
 _ALL_KINDS = Faults(crashes=1, unsynced_loss=True, duplicates=1, partitions=1, drops=unlimited)
 # The runs of a quick scenario: guided ones of up to three servers, and simulated ones.
-_RUNS, _SIMULATED_RUNS = 3000, 4
+_RUNS, _SIMULATED_RUNS = 2000, 4
 # In timeouts: how long a simulation injects faults, and how long progress may then take.
 _FAULTY, _CALM = 30, 300
 

@@ -68,7 +68,7 @@ class StoreRules(_Observer):
 
     def linearizable(self, world: World) -> bool | str:
         """Each operation takes effect once, between its request and its response."""
-        calls = []
+        calls: list[Any] = []
         for attempt, span in self.operations(world.history):
             operation = attempt.operation
             lane = operation.client if attempt.succeeded else operation.id

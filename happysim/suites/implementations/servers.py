@@ -29,14 +29,14 @@ class Submit:
     operation: Any
 
 
-def make_servers(suite: str, factory: Factory, names: Sequence[str]) -> list[Node]:
+def make_servers(suite: str, factory: Any, names: Sequence[str]) -> list[Node]:
     """Return a node from `factory` for each of `names`, or raise `ScenarioError`."""
     advice = (
         "pass a subclass of Node, or a function of (name, peers) that returns a node; make such a "
         "class for a plain object with happysim.sans_io.connect"
     )
     is_class = isinstance(factory, type)
-    if not callable(factory) or (isinstance(factory, type) and not issubclass(factory, Node)):
+    if not callable(factory) or (is_class and not issubclass(factory, Node)):
         raise ScenarioError(f"{suite}({factory!r:.60}): {advice}")
     parameters = signature(factory).parameters
     required = [each for each in parameters.values() if each.default is each.empty]
@@ -81,7 +81,8 @@ def submitting(suite: str, submit: Member, results: Accessors | None) -> Callabl
                 f"{suite}: submit= is for a class from happysim.sans_io.connect; for a "
                 f"{type(node).__name__}, pass request=, which makes the message to send to it"
             )
-        node.__class__ = extended(type(node))
+        kind: Any = type(node)
+        node.__class__ = extended(kind)
         if results is not None:
             vars(node)["_calls"] = ()
         return node

@@ -120,7 +120,7 @@ def consensus(
     read = tested.reader(decided=decided)
     validity, never_stuck = server_rules.consensus_rules(read)
     agrees = partial(agreement, decided=partial(server_rules.decision, read))
-    safety = {"agreement": agrees, "validity": _always(validity)}
+    safety: dict[str, Check] = {"agreement": agrees, "validity": _always(validity)}
     goals = {"never_stuck": never_stuck}
     return tested.suite(Table(safety, goals, *_at_every_server(clients.proposals)))
 
