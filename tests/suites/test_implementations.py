@@ -221,9 +221,13 @@ def test_the_options_select_the_scenarios() -> None:
     usual = scenarios(raft_log())
     assert usual == [
         *("3_nodes_elections", "3_nodes", "3_nodes_crashes", "5_nodes_elections"),
-        *("5_nodes_crashes", "random_faults", "transient_faults", "permanent_crashes"),
+        *("5_nodes_crashes", "transient_faults", "permanent_crashes", "random_faults"),
     ]
-    assert scenarios(raft_log(progress_under_cuts=True)) == [*usual, "permanent_cuts"]
+    assert scenarios(raft_log(progress_under_cuts=True)) == [
+        *usual[:-1],
+        "permanent_cuts",
+        usual[-1],
+    ]
     assert scenarios(raft_log(timed=True)) == ["random_faults"]
     assert "never_stuck" in raft_log(timed=True).invariants
     assert scenarios(election(nodes=4))[:2] == ["4_nodes", "4_nodes_crashes"]

@@ -123,7 +123,7 @@ def test_the_callers_size_faults_and_options_are_used() -> None:
     assert check(crashless["promises_are_kept[2_nodes]"]).holds
     for suite in (crashless, suites.multi_paxos(nodes=2, patient=True, progress_seconds=7.0)):
         for prop in {each.scenario.name: each for each in suite}.values():
-            (world,) = prop.scenario.worlds.values()
+            world, *_ = prop.scenario.worlds.values()
             assert [each.name for each in world.nodes()] == ["n1", "n2"]
             assert all(each.patient for each in world.nodes(MultiPaxosNode))
             if world.nodes(PaxosNode):

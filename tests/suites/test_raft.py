@@ -162,7 +162,9 @@ def test_a_server_that_is_a_term_ahead_must_rejoin() -> None:
 
 
 def test_a_simulated_violation_replays_with_and_without_time() -> None:
-    found = check(suites.raft(variants.NewMemberStartsMatched).acknowledgements_are_true)
+    found = check(
+        suites.raft(variants.NewMemberStartsMatched)["acknowledgements_are_true[random_faults]"]
+    )
     assert isinstance(found, Broken)
     world = initial_world(found.of.scenario, found.start)
     assert replay_in_time(world, found.schedule, found.of).broken == (found.of, found.reason)

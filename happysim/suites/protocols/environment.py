@@ -294,11 +294,11 @@ def churn(timing: Timing) -> list[Plan]:
 def _cost(case: Case) -> int:
     """Rank `case` by the usual cost of finding a bug in it and of shrinking the counterexample.
 
-    Small exhaustive searches come first, and then guided runs and simulations. The searches for
-    dead states, which have the default strategy, come last.
+    Small exhaustive searches come first, then guided runs, and then the searches for dead states,
+    which have the default strategy. Simulations cost the most.
     """
     can = capabilities(case.by)
-    return 3 if case.by is None else 2 if can.is_timed else 1 if can.is_sampling else 0
+    return 3 if can.is_timed else 2 if case.by is None else 1 if can.is_sampling else 0
 
 
 def check_count(suite: str, name: str, count: object, low: int, high: int | None) -> None:
