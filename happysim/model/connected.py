@@ -40,7 +40,7 @@ class Connected(Node):
         saved: An adopted copy of the part that survives a crash, or None if there is none.
     """
 
-    peers: Sequence[str] = ghost(None)  # type: ignore[assignment]
+    peers: Sequence[str] = ghost(None)  # type: ignore[arg-type]
     _: KW_ONLY
     impl: Any = None
     saved: Any = durable(None)

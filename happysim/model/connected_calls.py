@@ -12,6 +12,7 @@ import threading
 from collections import deque
 from collections.abc import Callable, ItemsView, Iterator, Mapping
 from functools import partial
+from types import CoroutineType
 from typing import Any, NamedTuple
 
 from happysim.content.snapshots.snapshot import Snapshot
@@ -62,9 +63,8 @@ class Effects:
         self.made = self.connection.construct(*arguments, **keywords)
 
     def invoke(self, member: Member, *arguments: Any) -> Any:
-        """Call `member` of the object. A generator of messages is run to its end."""
-        result = invoke(self.made, member, *arguments)
-        return list(result) if self.connection.returns and isinstance(result, Iterator) else result
+        """Call `member` of the object, and return its result."""
+        return completed(invoke(self.made, member, *arguments))
 
     def take(self, member: Member) -> list[Any]:
         """Empty the outbox `member`, and return the items that it had."""
@@ -178,8 +178,9 @@ def _effects(callback: str) -> Effects:
 
 
 # The callbacks hold no state, so a snapshot of the object can refer to them.
-def send(*item: Any) -> bool:
+def send(*arguments: Any, **keywords: Any) -> bool:
     """Send a message: `send(to, message)`, or what else `route` splits into those two."""
+    item = (*arguments, *keywords.values())
     _effects("send").called_back(item[0] if len(item) == 1 else item)
     return True
 
@@ -253,6 +254,24 @@ def delivered(made: Any, kind: Any, sender: Any, message: Any) -> Effects:
 def fired(made: Any, kind: Any, timer: str) -> Effects:
     """Like `called`, for the timeout or tick that is named `timer`."""
     return called(made, kind, kind.connection.timers[timer][0].call)
+
+
+def completed(result: Any) -> Any:
+    """Return the items of the iterator `result`, the value of a coroutine, or any other result.
+
+    The code of a generator or a coroutine has not run yet when its call returns.
+    """
+    if type(result) is not CoroutineType:
+        return list(result) if isinstance(result, Iterator) else result
+    try:
+        result.send(None)
+    except StopIteration as stop:
+        return stop.value
+    result.close()
+    raise ProtocolError(
+        f"connect: {result.__qualname__} waits for an event loop; connect only coroutines that end "
+        "without waiting, or check asyncio code with program(...)"
+    )
 
 
 def _assign(option: str, made: Any, path: str, value: Any) -> None:

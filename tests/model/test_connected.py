@@ -1,5 +1,6 @@
 """`connect` runs sans-I/O objects of many shapes, with their timers, crashes and syncs."""
 
+import asyncio
 import contextlib
 import io
 import json
@@ -82,6 +83,14 @@ def _generate(it):
     yield from ((peer, "hi") for peer in it.peers)
 
 
+async def _answer(it):
+    return PEERS, "hi"
+
+
+async def _wait(it):
+    await asyncio.sleep(0)
+
+
 BOTH = {"b": ["hi"], "c": ["hi"]}
 SHAPES = {
     "list": (greeter(lambda it: it.box.append(("b", "hi")), list, outbox="box"), {"b": ["hi"]}),
@@ -93,6 +102,7 @@ SHAPES = {
     "pairs": (greeter(lambda it: (("b", "hi"), ("c", "hi")), returns=True), BOTH),
     "no reply": (greeter(lambda it: [("b", None), None], returns=True), {}),
     "generator": (greeter(_generate, returns=True), BOTH),
+    "coroutine": (greeter(_answer, returns=True), BOTH),
     "extracted": (greeter(lambda it: (7, [({"c", "b"}, "hi")]), returns=lambda r: r[1]), BOTH),
     "all": (greeter(lambda it: "hi", returns=True, route=ALL), {"a": ["hi"], **BOTH}),
     "key": (greeter(lambda it: {"to": "b"}, returns=True, route="to"), {"b": [{"to": "b"}]}),
@@ -119,7 +129,7 @@ SHAPES = {
     ),
     "send": (
         connect(
-            lambda name, send: Greeter(name, emit=lambda it: send("c", "hi")),
+            lambda name, send: Greeter(name, emit=lambda it: send("c", text="hi")),
             receive=lambda it, sender, message: it.hear_from(message, sender),
             timeouts="greet",
         ),
@@ -401,6 +411,7 @@ MISTAKES = {
     "servers are 'a', 'b'.*PEERS": lambda: _fire(greeter(lambda it: (None, 1), returns=True)),
     r"self\.call\(function": _direct_call,
     "only in a handler": lambda: _fire(watch(tick="count"))["a"].call("count"),
+    "waits for an event loop": lambda: _fire(greeter(_wait, returns=True)),
     "only a base class": lambda: Connected("a"),
     "names of the other servers": lambda: watch()("a", ["a", "b"]),
     "different sets of servers": lambda: World.of(

@@ -32,22 +32,28 @@ from happysim.model.host import Host
 from happysim.model.message import message
 from happysim.model.node import Node
 from happysim.sandbox.cpython import attributes_of, base_in_c
+from happysim.sandbox.intercept import _Interceptor
 from happysim.sandbox.ownership import Owner, owner_of_file
 
 _CALLBACKS = (connected_calls.send, connected_calls.broadcast, connected_calls.sync)
-_CODE = (type, FunctionType, BuiltinFunctionType)
-_SETS = {set: "set", StableSet: "set", frozenset: "frozenset", StableFrozenSet: "frozenset"}
+_CODE = (type, FunctionType, BuiltinFunctionType, ModuleType, _Interceptor)
+_SETS: dict[type, str] = {
+    set: "set",
+    StableSet: "set",
+    frozenset: "frozenset",
+    StableFrozenSet: "frozenset",
+}
 _MOVE = "pass plain data, or define it in a module that does not import happysim"
 
 
 class Expressions:
-    """The expressions of one script. `reserved` has the names of its helpers.
+    """The expressions of one script. `helpers` has the source of its helpers, by name.
 
     `known(value)` returns an expression for a value that the script has already, or None.
     """
 
-    def __init__(self, reserved: Iterable[str], known: Callable[[Any], str | None]) -> None:
-        self._taken, self._known = {*reserved, *vars(builtins)}, known
+    def __init__(self, helpers: Mapping[str, str], known: Callable[[Any], str | None]) -> None:
+        self._helpers, self._known, self._taken = helpers, known, {*helpers, *vars(builtins)}
         self.imports: dict[str, str] = {}
         self.modules: list[ModuleType] = []
         self._definitions: dict[str, ast.stmt] = {}
@@ -93,7 +99,7 @@ class Expressions:
             return f"{kind.__name__}({str(value)!r})"
         if id(value) in self._named:
             return self._named[id(value)][0]
-        if issubclass(kind, (*_CODE, ModuleType)) or kind.__name__ == "_Interceptor":
+        if issubclass(kind, _CODE):
             return self._code(value)
         if any(value is each for each in self._inside):
             raise cannot_express(
@@ -122,7 +128,7 @@ class Expressions:
         return ""
 
     def _instance(self, value: Any) -> str:
-        kind = type(value)
+        kind: Any = type(value)
         if issubclass(kind, Node | Host | Adopted):
             raise cannot_express(
                 f"a call uses the {value.__class__.__name__} itself; pass plain data instead"
@@ -148,7 +154,7 @@ class Expressions:
 
     def _constructed(self, value: Any, held: Mapping[str, Any]) -> str:
         """Return a call of `value`'s class with its attributes `held`, if that gives an equal."""
-        kind = type(value)
+        kind: Any = type(value)
         try:
             names = inspect.signature(kind).parameters
             given = {it: held[at] for it in names for at in (f"_{it}", it) if at in held}
@@ -207,6 +213,8 @@ class Expressions:
         """Import `module`, or its `member` if that is not empty, and return the name."""
         home, _, name = f"{module.__name__}.{member}".strip(".").rpartition(".")
         line = f"from {home} import {name}" if home else f"import {name}"
+        if self._helpers.get(name) == line:
+            return name
         if line not in self.imports:
             self.imports[line] = self.fresh(name)
             self.modules.append(module)
@@ -233,6 +241,11 @@ class Expressions:
         elif issubclass(kind, enum.Enum):
             members = {name: each.value for name, each in kind.__members__.items()}
             maker = self.of(kind.__base__)
+        elif kind.__module__.startswith("happysim."):
+            raise cannot_express(
+                f"a call uses happysim's own class {kind.__name__}, as the suites for CRDTs do; "
+                "use `happysim replay`, or another format"
+            )
         else:
             raise cannot_express(f"the class {kind.__name__} cannot be copied; {_MOVE}")
         return self._assigned(kind, kind.__name__, self._call(maker, [kind.__name__, members], {}))
@@ -278,7 +291,7 @@ class Expressions:
         value, count = cells[name] if name in cells else home[name], 0
         while count < len(path) and _is_skipped(value):
             value, count = getattr(value, path[count]), count + 1
-        is_code = isinstance(value, (*_CODE, ModuleType))
+        is_code = issubclass(type(value), _CODE)
         if name in cells or is_code or id(value) in self._named or _is_hashed_by_value(value):
             return self.of(value) if is_code else self.argument(value), count
         return self._assigned(value, name, self.of(value)), count
@@ -370,7 +383,8 @@ def _is_skipped(value: Any) -> bool:
 def _is_hashed_by_value(value: Any) -> bool:
     with suppress(TypeError, HappysimError):
         hash(value)
-        return value is None or type(value).__hash__ is not object.__hash__
+        kind: Any = type(value)
+        return value is None or kind.__hash__ is not object.__hash__
     return False
 
 

@@ -96,8 +96,9 @@ def to(sent: Any, receiver: Any, number: int = 0) -> Any:
     return [message for key, message in sent if key == receiver][number]
 
 
-def send(*item: Any) -> bool:
+def send(*arguments: Any, **keywords: Any) -> bool:
     """Put a copy of what an object sends in `outbox`."""
+    item = (*arguments, *keywords.values())
     outbox.append(deepcopy(item[0] if len(item) == 1 else item))
     return True
 
@@ -109,6 +110,15 @@ def broadcast(message: Any) -> None:
 
 def sync() -> None:
     """Do nothing: each restart is given the data that had reached the disk."""
+
+
+def awaited(coroutine: Any) -> Any:
+    """Return the value of a `coroutine` that never waits."""
+    try:
+        coroutine.send(None)
+    except StopIteration as stop:
+        return stop.value
+    raise RuntimeError("the coroutine waits for an event loop")
 
 
 def build(made: Any, held: Any, items: Iterable[Any] = (), pairs: Iterable[Any] = ()) -> Any:

@@ -19,7 +19,7 @@ from happysim.front.reproduction.syntax import cannot_express
 from happysim.model import connected_calls
 from happysim.model.adopted import OBSERVED
 from happysim.model.connected_calls import RUNNING, Effects
-from happysim.model.connection import Connection, Member, attribute
+from happysim.model.connection import Connection, Member, attribute, invoke
 from happysim.sandbox.intercept import InterceptedCall, here
 from happysim.search.schedule import Run
 from happysim.spec.scenario import Scenario
@@ -51,8 +51,8 @@ class Call:
 
     `before` and `after` are snapshots of the object. `intercepted` names the clocks and random
     functions that it called, and `draws` has the results of the latter. `generator` is the one
-    that it returned or resumed. A call `is_listed` if the generator that it returned was run to
-    its end, and `is_connected` if `connect` made it.
+    that it returned or resumed. A call `is_connected` if `connect` made it, which runs a generator
+    or a coroutine to its end as the script's function `finisher` does.
     """
 
     use: Use
@@ -68,7 +68,7 @@ class Call:
     intercepted: list[str] = field(default_factory=list)
     draws: list[Any] = field(default_factory=list)
     generator: Any = None
-    is_listed: bool = False
+    finisher: str = ""
     is_connected: bool = False
 
 
@@ -212,9 +212,10 @@ class _RecordedEffects(Effects):
 
     def invoke(self, member: Member, *arguments: Any) -> Any:
         def run(call: Call) -> Any:
-            result = connected_calls.invoke(self.made, member, *arguments)
-            call.is_listed = bool(self.connection.returns) and isinstance(result, Iterator)
-            return list(result) if call.is_listed else result
+            result = invoke(self.made, member, *arguments)
+            call.finisher = "list" if isinstance(result, Iterator) else ""
+            call.finisher = "awaited" if inspect.iscoroutine(result) else call.finisher
+            return connected_calls.completed(result)
 
         return self._recorded(Use.CALL, member, run, *arguments)
 

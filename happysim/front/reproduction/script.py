@@ -64,7 +64,7 @@ def python_script(run: Run, scenario: Scenario, *, title: str, ending: str = "br
 
 def _helper_definitions() -> dict[str, str]:
     """Return the source of each import, variable and function of `helpers`, by its name."""
-    source, found = inspect.getsource(helpers), {}
+    source, found = inspect.getsource(helpers), dict[str, str]()
     for node in ast.parse(source).body:
         if isinstance(node, ast.Import | ast.ImportFrom):
             start = f"from {node.module} " if isinstance(node, ast.ImportFrom) else ""

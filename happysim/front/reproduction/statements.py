@@ -33,16 +33,17 @@ Place = tuple[str, str]
 class Statements:
     """The `statements` that repeat the calls in `recorder`, which has recorded `run`.
 
-    With `reuses_results`, an argument is taken from an earlier result if possible. `variables`
-    names the objects, `intercepted` has the clocks and random functions that they call, and
-    `expected` is what `helpers.states` must give in the end, for the attributes that ever change.
+    `sources` has the helpers by name. With `reuses_results`, an argument is taken from an earlier
+    result if possible. `variables` names the objects, `intercepted` has the clocks and random
+    functions that they call, and `expected` is what `helpers.states` must give in the end, for the
+    attributes that ever change.
     """
 
     def __init__(
-        self, run: Run, recorder: Recorder, reserved: Iterable[str], reuses_results: bool
+        self, run: Run, recorder: Recorder, sources: dict[str, str], reuses_results: bool
     ) -> None:
         self._run, self._recorder, self._reuses_results = run, recorder, reuses_results
-        self.expressions = Expressions(reserved, self._known)
+        self.expressions = Expressions(sources, self._known)
         self._results = Results(self.expressions.fresh)
         self.statements: list[Statement] = []
         self.intercepted: set[str] = set()
@@ -250,7 +251,8 @@ class Statements:
             code = call_text(dotted(variable, *function.split(".")), arguments, keywords)
         else:
             code = self.expressions.call(function, [variable, *arguments], keywords)
-        return f"take({code})" if use is Use.TAKE else f"list({code})" if call.is_listed else code
+        around = "take" if use is Use.TAKE else call.finisher
+        return f"{around}({code})" if around else code
 
 
 def _is_same(one: Snapshot | None, other: Snapshot | None) -> bool:

@@ -95,11 +95,14 @@ def function_source(code: CodeType) -> Function | None:
         for node in ast.walk(_tree_of(code.co_filename))
         if isinstance(node, Function)
         and getattr(node, "name", "<lambda>") == code.co_name
-        and min(it.lineno for it in (node, *getattr(node, "decorator_list", ())))
-        == code.co_firstlineno
+        and _first_line(node) == code.co_firstlineno
         and (not isinstance(node, ast.Lambda) or all(_holds(node.body, at) for at in places))
     ]
     return found[-1] if found else None
+
+
+def _first_line(node: Function | ast.ClassDef) -> int:
+    return int(min(each.lineno for each in (node, *getattr(node, "decorator_list", ()))))
 
 
 def _holds(node: ast.expr, place: Any) -> bool:
@@ -113,7 +116,7 @@ def class_source(kind: type) -> ast.ClassDef | None:
     except (OSError, TypeError):
         return None
     classes = (node for node in ast.walk(_tree_of(file or "")) if isinstance(node, ast.ClassDef))
-    return next((it for it in classes if (it.decorator_list or [it])[0].lineno == line), None)
+    return next((it for it in classes if _first_line(it) == line), None)
 
 
 def names_in(tree: ast.AST) -> list[str]:
@@ -144,7 +147,7 @@ class _Replacer(ast.NodeTransformer):
             if _MARKERS.isdisjoint(ast.unparse(node.annotation).partition("[")[0].split(".")):
                 node.annotation = ast.Constant(ast.unparse(node.annotation))
             elif isinstance(node.annotation, ast.Subscript):
-                node.annotation.slice = ast.Name("object")
+                node.annotation.slice = parsed("object")
         if isinstance(node, Function):
             return self._function(node)
         outer = self._local, self._members

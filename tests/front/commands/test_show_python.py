@@ -95,18 +95,19 @@ class Server(Node):
 """
 CALLBACKS = """
 import enum, json
+from typing import ClassVar
 
 class Code(enum.Enum):
     JSON = 1
 
 class Wired(Voter):
-    code = Code.JSON
+    code: ClassVar[Code] = Code.JSON
 
     def __init__(self, name, peers, send):
         super().__init__(name, peers, Disk())
         self.send = send
 
-    def flush(self):
+    async def flush(self):
         while self.outbox:
             self.send(*encoded(*self.outbox.pop()))
 
