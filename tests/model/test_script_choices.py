@@ -27,6 +27,7 @@ from happysim import (
     post,
     program,
     shrink,
+    shrink_in_time,
     simulate,
     simulated,
     sleep,
@@ -173,10 +174,11 @@ def test_a_simulation_continues_after_a_choice_that_its_scenario_made() -> None:
     assert written(simulate(lambda: world, until=1).world) == ((), (2,))
 
 
-def test_a_shrunk_simulation_keeps_the_choices_that_matter() -> None:
+@pytest.mark.parametrize("shrinker", [shrink, shrink_in_time])
+def test_a_shrunk_simulation_keeps_the_choices_that_matter(shrinker: Any) -> None:
     prop = always(lambda: logs(20))(lambda world: world["b"].values.count(2) < 2)
     found = check(prop, by=simulated(1, runs=50, until=10))
-    shorter = shrink(found)
+    shorter = shrinker(found)
     # Two requests, their deliveries, and the response between them.
     assert len(shorter.schedule) == 5 < len(found.schedule)
     assert logs(20).after(*shorter.schedule)["b"].values.count(2) == 2

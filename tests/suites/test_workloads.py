@@ -94,11 +94,12 @@ class FillsOneGap(MultiPaxosNode):
             super().propose(host, slot, entry)
 
 
-class RecoversUpToAHole(MultiPaxosNode):
-    def lead(self, host):
-        first, reported = min(self.reported, default=0), enumerate(self.reported.items())
-        self.reported = {slot: entry for at, (slot, entry) in reported if slot == first + at}
-        super().lead(host)
+class ReadsPromisesUpToAHole(MultiPaxosNode):
+    def take_promise(self, host, sender, promise):
+        entries = promise.entries
+        if sender != self.name:
+            entries = tuple(e for at, e in enumerate(entries) if e[0] == entries[0][0] + at)
+        super().take_promise(host, sender, replace(promise, entries=entries))
 
 
 class TakesEqualCommandsForRetries(MultiPaxosNode):
@@ -154,7 +155,7 @@ BUGS = [
     (suites.lock, RenewsAllLocksOfAClient, "locks_are_independent[two_locks_held]"),
     (suites.lock, IsBusyIfAnyLockIs, "responses_match_holders[several_locks]"),
     (suites.multi_paxos, FillsOneGap, "leaders_fill_gaps[open_slots]"),
-    (suites.multi_paxos, RecoversUpToAHole, "leader_has_unlearned_slots[open_slots]"),
+    (suites.multi_paxos, ReadsPromisesUpToAHole, "leader_has_unlearned_slots[open_slots]"),
     (suites.multi_paxos, TakesEqualCommandsForRetries, "linearizable[equal_commands]"),
     (suites.raft, RaftForgetsNone, "linearizable[equal_commands]"),
     (suites.chain, ChainForgetsNone, "linearizable[equal_commands]"),
@@ -175,6 +176,7 @@ def failover(*kinds: type, **faults: Any) -> Any:
     return suite["fencing_monotonic[failover]"]
 
 
+@pytest.mark.slow
 def test_tokens_increase_in_every_failover() -> None:
     verdict = check(failover(crashes=1, partitions=1))
     assert verdict.holds

@@ -41,16 +41,16 @@ class Stock(SequentialObject):
 
 def _client(servers: tuple[str, ...]) -> Generator[Any, Any, None]:
     """Send commands of its choice. After a timeout, retry at a server of its choice."""
-    server = servers[0]
+    server: Any = servers[0]
     for serial in range(1, _COMMANDS + 1):
-        request, result = ClientRequest((yield choose(["add", "take"])), serial), None
-        for attempt in range(_ATTEMPTS):
-            if attempt:
-                better = result.better if isinstance(result, Refusal) else None
-                server = better if better in servers else (yield choose(servers))
+        request = ClientRequest((yield choose(["add", "take"])), serial)
+        for _ in range(_ATTEMPTS):
+            if server not in servers:
+                server = yield choose(servers)
             result = yield call(server, request, timeout=1.0)
             if not isinstance(result, TimedOut | NoResult):
                 break
+            server = result.better if isinstance(result, Refusal) else None
         else:
             return
 
