@@ -71,8 +71,7 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
         self.drawn: list[int] = []
         self._seed, self._outer = seed, here.sandbox
         self._replayed = None if repeated is None else iter(repeated)
-        if self._outer is not None or repeated is not None or self._host is not None:
-            mute_streams(())
+        mute_streams(())
 
     @property
     def output(self) -> Output | None:

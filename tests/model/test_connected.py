@@ -310,6 +310,12 @@ def test_a_simulation_fires_ticks_and_timeouts_at_their_periods():
     assert impl.times[2] - impl.times[0] == pytest.approx(6, abs=2)
 
 
+def test_the_seed_of_a_simulation_decides_the_draws_of_a_constructor():
+    kind = connect(lambda name: Greeter(random.randrange(64)), receive="hear", returns=True)
+    runs = [simulate(World.of(kind("a")), seed=seed, until=1) for seed in range(8)]
+    assert len({each.world["a"].impl.name for each in runs}) > 1
+
+
 class Suspended:
     """Holds a generator, so it is rebuilt by repeating its calls."""
 

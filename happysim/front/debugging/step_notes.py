@@ -95,7 +95,8 @@ def output_of_adopted(run: Run) -> dict[int, list[str]]:
     if is_costly or not any(kind.happysim_adopts for kind in kinds):
         return {}
     with OutputTap() as tap:
-        return StepNotes(_output(run, None, tap, stops=False)).lines()
+        output = _output(run, None, tap, stops=False)
+    return StepNotes(output).lines() if tap.was_used else {}
 
 
 def _output(

@@ -108,7 +108,7 @@ class Expressions:
             )
         self._inside.append(value)
         try:
-            return self._container(value) or self._instance(value)
+            return self._container(value) or self._global(value) or self._instance(value)
         finally:
             self._inside.pop()
 
@@ -125,6 +125,14 @@ class Expressions:
             return "{" + ", ".join(f"{self.of(k)}: {self.of(v)}" for k, v in value.items()) + "}"
         if kind in _SETS:
             return f"{_SETS[kind]}([{self._listed(listed_in_order(value))}])"
+        return ""
+
+    def _global(self, value: Any) -> str:
+        """Import `value` if it is a global of a library, such as a sentinel. Else return ""."""
+        for module in filter(None, (sys.modules.get(type(value).__module__), *self.modules)):
+            names = [name for name, each in vars(module).items() if each is value and is_name(name)]
+            if names and module is not builtins and not syntax.needs_happysim(module, set()):
+                return self._imported(module, names[0])
         return ""
 
     def _instance(self, value: Any) -> str:
@@ -294,7 +302,7 @@ class Expressions:
         is_code = issubclass(type(value), _CODE)
         if name in cells or is_code or id(value) in self._named or _is_hashed_by_value(value):
             return self.of(value) if is_code else self.argument(value), count
-        return self._assigned(value, name, self.of(value)), count
+        return self._global(value) or self._assigned(value, name, self.of(value)), count
 
     def _name(self, value: Any, wanted: str = "") -> str:
         self._named[id(value)] = self.fresh(wanted or value.__name__), value
