@@ -17,6 +17,7 @@ from typing import Any
 from happysim.content.freeze import Frozen, freeze
 from happysim.errors import FreezeError, ScenarioError
 from happysim.model.external_control import children_stopped
+from happysim.model.note import Note, NoteKind
 from happysim.sandbox.watchdog import Hang, OutOfBudget, Watchdog, interruptible
 from happysim.search.checked_search import Progress
 from happysim.search.coverage import coverage_of, handlers_run, tracing_handlers
@@ -87,7 +88,11 @@ def _worst_of(suite: Suite, options: dict[str, Any]) -> Verdict:
         return is_unexpected, verdict.unknown, verdict.holds and not verdict.exhaustive
 
     notes = tuple(dict.fromkeys(note for each in verdicts for note in each.notes))
-    return replace(max(verdicts, key=weakness), notes=notes)
+    left_out = (
+        Note(NoteKind.ASSUMPTION, f"the suite leaves out {name}, which needs {needs}")
+        for name, needs in suite.left_out.items()
+    )
+    return replace(max(verdicts, key=weakness), notes=(*notes, *left_out))
 
 
 def _verdict_in(report: Report, prop: Property) -> Verdict:

@@ -174,8 +174,8 @@ def similar_choice(world: World, wanted: Choice) -> tuple[Choice, int, Move | in
 
     For a delivery, that is a message of the same class from the same sender. The one whose text has
     the longest common prefix wins, and the last in value order breaks ties. For a request, it is
-    the client's current request. For a crash or a restart, it is the same kind of disk fault with
-    the closest number of lost writes.
+    the client's current request with the most similar choices. For a crash or a restart, it is the
+    same kind of disk fault with the closest number of lost writes.
 
     Source: Scott et al., *Minimizing faulty executions of distributed systems*, NSDI 2016. After an
     early step is deleted, later messages have other values but still play the same role.
@@ -192,9 +192,10 @@ def similar_choice(world: World, wanted: Choice) -> tuple[Choice, int, Move | in
             return find(world, replace(wanted, what=texts[best]))
     if wanted.kind is Kind.INVOKE:
         slot = world.tables.slot_of.get(wanted.node, -1)
-        for move in world.tables.moves(slot, world.cells[slot])[0] if slot >= 0 else ():
-            if move.choice.kind is Kind.INVOKE:
-                return move.choice, slot, move
+        moves = world.tables.moves(slot, world.cells[slot])[0] if slot >= 0 else ()
+        if requests := [move for move in moves if move.choice.kind is Kind.INVOKE]:
+            move = max(requests, key=lambda each: _common(each.choice.choosing, wanted.choosing))
+            return move.choice, slot, move
     if wanted.kind in (Kind.CRASH, Kind.RESTART) and " " in wanted.what:
         return _other_fault(world, wanted)
     return None

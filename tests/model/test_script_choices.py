@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from happysim import (
+    Choice,
     HandlerRaised,
     Host,
     Name,
@@ -21,6 +22,7 @@ from happysim import (
     bfs,
     call,
     check,
+    eventually,
     explore,
     on,
     ordered,
@@ -32,13 +34,19 @@ from happysim import (
     simulated,
     sleep,
     spawn,
+    weakly_fair,
 )
 from happysim.clients import choose
+from happysim.kernel.switch import VARIABLE
 from happysim.objects import Write
+from happysim.search.guided.episode import Limits, Plan
+from happysim.search.schedule import similar_choice
 from happysim.sim.scripted import ScriptedSimulation
 from happysim.spec.policy import POLICIES
+from happysim.spec.scenario import Bounds
 from properties.support.sizes import sized
 from tests.support.grants import Server
+from tests.support.kernels import needs_native
 from tests.support.nodes import Ping
 from tests.support.project import Project
 
@@ -162,6 +170,42 @@ def test_each_kind_of_choice_replays_in_virtual_time_and_without() -> None:
 
 def test_a_search_tries_every_combination() -> None:
     assert searched(logs, 2) == outcomes_of(2)
+
+
+@pytest.mark.parametrize("kernel", ["reference", pytest.param("native", marks=needs_native)])
+def test_a_guided_burst_begins_at_the_chosen_server(kernel, monkeypatch) -> None:
+    monkeypatch.setenv(VARIABLE, kernel)
+
+    def five() -> World:
+        clients = (Script(name, writer, 1, tuple("abdef")) for name in ("c1", "c2"))
+        return World.of(*map(Log, "abdef"), *clients)
+
+    prop = always(five)(lambda world: not world["a"].values or world["a"].values[0] > 0)
+    # A request is left in flight only if its server is outside the burst.
+    delayed = 0
+    for seed in range(30):
+        episode = Plan(prop.scenario, [prop], Bounds(), seed, None, False).episode(0, Limits())
+        episode.run()
+        request, *rest = episode.model.schedule(episode.runs.steps())
+        delayed += [each.node for each in rest[:1]] != [request.what[0]]
+    assert not delayed
+
+
+def test_a_similar_request_makes_the_same_choices() -> None:
+    wanted = Choice.parse("invoke c -> b Write(value=2) as call 7 choosing 'b', Write(value=2)")
+    assert str(similar_choice(logs(), wanted)[0]) == texts(logs())[3]
+
+
+def test_a_fairness_rule_can_name_a_choice() -> None:
+    def dreamer() -> Any:
+        yield sleep((yield choose([0.1, 0.2])))
+        yield post("b", Ping())
+
+    def dreaming() -> World:
+        return World.of(Log("b"), Script("c", dreamer))
+
+    rule = weakly_fair("choose", "sleep", "invoke", "deliver")
+    assert check(eventually(dreaming, fair=rule)(lambda world: world["b"].values != [])).holds
 
 
 def test_simulations_draw_every_option() -> None:

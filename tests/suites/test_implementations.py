@@ -249,6 +249,12 @@ def test_a_suite_names_the_invariants_that_it_leaves_out() -> None:
     assert raft_log().left_out == {}
 
 
+def test_the_verdict_on_a_suite_says_what_was_left_out() -> None:
+    suite = suites.leader_election(Node, leads=lambda node: True, nodes=1, timed=True)
+    said = "the suite leaves out single_leader_per_term, which needs term="
+    assert said in check(suite).notes
+
+
 LACKS_TERM = """
 from happysim import Node, suites
 

@@ -194,8 +194,10 @@ class GuidedRuns(Bursts):
                 event = self._pick(events)
         slot, kind, name, _ = stepper.event(event)
         if slot not in setup.nodes:
-            # The burst of a request begins at its server.
+            # The burst of a request begins at its server, which the script may choose.
             outcomes = stepper.outcomes(slot, EVENT, event)
+            if len(outcomes) > 1:
+                outcomes = [outcomes[self._below(len(outcomes))]]
             sent = outcomes[0].sent if outcomes else ()
             self._begin(stepper.messages[sent[0]].target if sent else slot)
             self._hops += 1

@@ -20,6 +20,7 @@ from typing import NamedTuple
 
 from happysim.model.actions import action_name
 from happysim.model.choice import OF_MESSAGES, REPAIRS, Choice, Kind
+from happysim.model.script import CHOOSE
 from happysim.model.timer import ANY_TIMER, is_named, name_of
 from happysim.search.liveness.graph import FAULT, OWED, PATIENT, STRONG, Graph
 from happysim.spec.liveness.fairness import Duty, Fairness
@@ -261,7 +262,7 @@ def _declared(tables: Tables, slot: int) -> tuple[set[str], set[str], set[str]]:
     """Return the names of the timers, the actions and the message classes of process `slot`."""
     process = tables.processes[slot]
     if not isinstance(process, NodeProcess):
-        return {"timeout", "sleep"}, set(), {"answer"}
+        return {"timeout", "sleep"}, {CHOOSE}, {"answer"}
     versions = [each.kind.happysim_handlers for each in (process, *process.upgrades)]
     actions = [action for each in versions for action in each.actions.values()]
     return (

@@ -229,11 +229,12 @@ impl GuidedRuns {
         }
         let Event { slot, kind, name, .. } = self.stepper.events[event as usize];
         if !self.setup.nodes.contains(&slot) {
-            let outcomes = self.stepper.outcomes(py, slot, EVENT, event)?;
+            let all = self.stepper.outcomes(py, slot, EVENT, event)?;
+            let outcomes = if all.len() > 1 { &all[self.draws.below(all.len())..][..1] } else { &all[..] };
             let request = outcomes.first().and_then(|each| each.sent.first());
             self.begin(request.map_or(slot, |&each| self.target(each)));
             self.hops += 1;
-            return self.take(py, slot, &outcomes, None, Some(kind), 0).map(drop);
+            return self.take(py, slot, outcomes, None, Some(kind), 0).map(drop);
         }
         self.begin(slot);
         if !self.setup.has_patience && self.draws.chance(TOGETHER) {
