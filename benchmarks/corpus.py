@@ -206,11 +206,17 @@ def main() -> None:
             print(row(package.name, results), flush=True)
             total |= results
     print_total(total, options.verbose)
+    code = 0
+    if not options.names and not options.unseen:
+        print(flush=True)
+        command = [sys.executable, HERE / "corpus_implementations.py", "--scratch"]
+        code = subprocess.call([*command, scratch.folder / "implementations"])
     if options.releases:
         print(flush=True)
         command = [scratch.python, HERE / "corpus_releases.py", options.releases, "--scratch"]
         environment = os.environ | {"PYTHONPATH": str(HERE.parent)}
-        sys.exit(subprocess.call([*command, scratch.folder / "releases"], env=environment))
+        code |= subprocess.call([*command, scratch.folder / "releases"], env=environment)
+    sys.exit(code)
 
 
 if __name__ == "__main__":
