@@ -41,7 +41,7 @@ CHECKS = [
     Check("oxidedb", "0.1.0", ELECTIONS, BROKEN, "--by uniform --runs 300 --steps 30", MSGPACK),
     Check("raftos", "0.2.6", ELECTIONS, BROKEN, "--by guided --runs 3000", MSGPACK),
     Check("raft-python", "0.1.3", LOGS, CLEAN, "--runs 200"),
-    Check("simpleleader", "0.0.4", "suite.followers_agree", CLEAN, "--runs 4"),
+    Check("simpleleader", "0.0.4", "suite.never_stuck", CLEAN, "--runs 4"),
 ]
 
 
