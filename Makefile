@@ -114,7 +114,7 @@ bench-%: $(READY)
 
 # CORPUS holds arguments for the script, such as the name of one package. RELEASES is a folder
 # of scenarios for buggy and fixed releases.
-corpus: $(BUILT) ## Run the tests of published packages on stock asyncio and under happysim
+corpus: $(BUILT) ## Check published packages: their own tests, and their protocols under the suites
 	@$(RUN) benchmarks/corpus.py $(CORPUS) $(if $(RELEASES),--releases $(RELEASES))
 
 verify: $(READY) ## Show the states explored and the verdicts for each scenario
