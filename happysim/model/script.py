@@ -222,7 +222,7 @@ class Script:
     calls and responses form `World.history`.
 
     A search restores a script by running it again, so it must depend only on its arguments and on
-    the results of its `yield`s.
+    the values that it is sent.
 
     If the class of a response has a method `__bind__(outbox)`, the generator receives the result of
     that method instead. Requests appended to the list `outbox` are sent one-way in the same step,

@@ -60,7 +60,7 @@ def crdt_store(
     kind: type[CRDTStore] = CRDTStore,
     *,
     nodes: int | None = None,
-    stores: int | None = None,
+    stores: int = 3,
     faults: Faults | None = None,
     effort: Effort = "quick",
     seed: int = 1,
@@ -85,10 +85,9 @@ def crdt_store(
     Raises:
         ScenarioError: If an argument is invalid.
     """
-    size = nodes_or("crdt_store", nodes, "stores", stores)
-    names = letter_names(
-        "crdt_store", "nodes" if stores is None else "stores", 3 if size is None else size
-    )
+    size = nodes_or("crdt_store", nodes, "stores", None if stores == 3 else stores)
+    keyword = "stores" if nodes is None else "nodes"
+    names = letter_names("crdt_store", keyword, stores if size is None else size)
     environment = Environment("crdt_store", len(names), faults, effort, seed)
     role = ClassUnderTest(environment, CRDTStore, kind, options)
     check_options(options, ("name", "node_id", "peers", "network"), role)
