@@ -8,7 +8,7 @@ import sys
 from happysim._lazy import PublicNames
 from happysim._moved import MovedModules
 
-__version__ = "0.3.0"
+__version__ = "0.4.0"
 
 sys.modules[__name__].__class__ = PublicNames
 # First, or a file in a moved package would be loaded a second time under its old name.
