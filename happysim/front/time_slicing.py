@@ -13,6 +13,7 @@ from typing import Any, Protocol, TypeVar
 
 from happysim.search.check import explore
 from happysim.search.strategies.portfolio import Portfolio
+from happysim.spec.partial_samples import with_partial_samples
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property
 from happysim.spec.report import Report
@@ -88,7 +89,10 @@ def explore_for(
     limit = min((each for each in (seconds, can.seconds_max) if each is not None), default=None)
     # The last turn gets the whole time limit, so the earlier ones add at most a third to it.
     if turn is None or not can.can_pause or (limit is not None and limit < _GROWTH * turn):
-        return explore(scenario, *properties, by=by, seconds=seconds, **options)
-    seconds = turn if limit else Turn(turn)
-    report = explore(scenario, *properties, by=by, seconds=seconds, **options)
-    return replace(report, stopped="turn") if report.stopped == "seconds" else report
+        report = explore(scenario, *properties, by=by, seconds=seconds, **options)
+    else:
+        seconds = turn if limit else Turn(turn)
+        report = explore(scenario, *properties, by=by, seconds=seconds, **options)
+        if report.stopped == "seconds":
+            return replace(report, stopped="turn")
+    return with_partial_samples(report, policy or Portfolio(), limit or scenario.bounds.seconds)

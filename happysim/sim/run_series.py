@@ -344,7 +344,7 @@ class RunSeries:
             "state, keep copy.deepcopy(...) of it"
             for name in self.aliasing
         ]
-        if self.policy.faults and not self.faults:
+        if self.policy.faults and self.made and not self.faults:
             found.append(vacuous("no fault ever happened, although some were declared"))
         elif budget := self._unused_budget():
             found.append(

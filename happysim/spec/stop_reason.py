@@ -23,12 +23,14 @@ class Stop:
     """Why a search stopped early. `cause`, such as "seconds", is a key of `STOPPED`.
 
     The message is `before`, the text for `cause`, `after`, and then `advice` for the user.
+    `runs` counts the complete random runs, if the search makes some that its `Report` omits.
     """
 
     cause: str
     before: str = ""
     after: str = ""
     advice: str = ""
+    runs: int | None = None
 
     @property
     def reason(self) -> Note:
@@ -46,9 +48,12 @@ def stop_in(reason: str) -> Stop | None:
     return getattr(reason, "detail", None) if is_stop else None
 
 
-def after_runs(result: str, cause: str | None, more: str = "") -> str:
+def after_runs(result: str, cause: str | None, more: str = "", runs: int | None = None) -> str:
     """Return the reason of an `Unknown` verdict after random runs.
 
-    It consists of `result`, the text for `cause` if the runs stopped early, and `more`.
+    It consists of `result`, the text for `cause` if the runs stopped early, and `more`. `runs` is
+    as for `Stop`.
     """
-    return Stop(cause, f"{result}; ", more).reason if cause in STOPPED else result + more
+    if cause not in STOPPED:
+        return result + more
+    return Stop(cause, f"{result}; ", more, runs=runs).reason

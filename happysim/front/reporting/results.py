@@ -9,6 +9,7 @@ from typing import TypeVar
 from happysim.errors import HappysimError
 from happysim.model.note import NoteKind
 from happysim.model.raised import is_deadlock
+from happysim.spec.partial_samples import partial_sample_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken, Unknown, Verdict
@@ -42,10 +43,11 @@ class PropertyResult:
 
 
 def is_clean_sample(result: PropertyResult, report: Report) -> bool:
-    """Return whether `result` passes on a sample: random runs, or a suite's state budget."""
+    """Return whether `result` passes on a whole sample: its runs, or a suite's state budget."""
     is_budgeted = report.stopped == "worlds" and result.prop.is_in_suite
     is_sample = report.runs > 0 or report.stopped == "runs" or is_budgeted
-    return result.status is ResultStatus.PASSED and result.verdict.unknown and is_sample
+    is_whole = is_sample and partial_sample_of(result.verdict) is None
+    return result.status is ResultStatus.PASSED and result.verdict.unknown and is_whole
 
 
 def error_behind(verdict: Verdict) -> HappysimError | None:
@@ -94,7 +96,9 @@ def result_of(prop: Property, report: Report, *, strict: bool = False) -> Proper
     if isinstance(verdict, Unknown):
         passes = prop.scenario.bounds.unknown_passes and prop.sort is not Sort.REACHABLE
         # A scenario can allow a partial search, but not one that has checked nothing.
-        if not passes or report.stopped == "interrupt" or not (report.worlds or report.runs):
+        part = partial_sample_of(verdict)
+        is_empty = not (report.worlds or report.runs) or (part is not None and part.is_empty)
+        if not passes or report.stopped == "interrupt" or is_empty:
             logged = (note for note in report.notes if note.kind is NoteKind.UNHANDLED)
             text = "; ".join((str(verdict), *logged))
             return PropertyResult(prop, verdict, ResultStatus.UNDECIDED, text)

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from happysim.front.reporting.results import PropertyResult, ResultStatus, is_clean_sample
 from happysim.front.reporting.totals import Outcome
 from happysim.model.note import Note, NoteKind, as_notes, info
+from happysim.spec.partial_samples import partial_sample_of
 from happysim.spec.property import Sort
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
@@ -110,7 +111,8 @@ def _headline(result: PropertyResult, report: Report) -> str:
     verdict, passes = result.verdict, result.status is ResultStatus.PASSED
     said = headline_of(verdict)
     is_sample = report.stopped == "runs" and verdict.of.sort is not Sort.REACHABLE
-    if is_clean_sample(result, report) or (result.is_rejected and verdict.unknown and report.runs):
+    is_whole = verdict.unknown and report.runs and partial_sample_of(verdict) is None
+    if is_clean_sample(result, report) or (result.is_rejected and is_whole):
         said = Outcome.SAMPLED.value
     elif verdict.unknown and is_sample and (report.runs or report.steps):
         said = f"Unknown ({Outcome.SAMPLED.value})"

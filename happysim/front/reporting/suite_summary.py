@@ -11,6 +11,7 @@ from happysim.front.reporting.results import PropertyResult, ResultStatus, is_cl
 from happysim.front.reporting.rows import Row
 from happysim.front.reporting.totals import Outcome
 from happysim.front.reporting.verdict_lines import name_width_of, named_lines
+from happysim.spec.partial_samples import partial_sample_of
 from happysim.spec.report import Report
 from happysim.spec.suite import invariant_of, left_out_of
 from happysim.spec.verdict import Holds
@@ -124,6 +125,8 @@ def _explored(result: PropertyResult, report: Report) -> _Explored:
         if verdict.proved:
             return _Explored("proved by z3", bounds=verdict.bounds)
         return _Explored("exhaustive", report.worlds, bounds=verdict.bounds)
+    if partial_sample_of(verdict) is not None and (report.runs or report.is_simulated):
+        return _Explored(_STOPPED, report.steps, report.runs)
     if report.is_simulated or (report.runs and is_clean_sample(result, report)):
         how = "simulated" if report.is_simulated else "sampled"
         return _Explored(how, report.steps, report.runs)

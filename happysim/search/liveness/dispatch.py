@@ -180,8 +180,8 @@ def _at_random(search: TemporalSearch, how: LivenessSearch) -> Unknown:
                 done.stopped = "worlds"
     done.stopped = done.stopped or "runs"
     timed = f" and {guided.summary}" if guided else ""
-    reason = after_runs(f"no violation in {search.runs:,} random runs{timed}", done.stopped)
-    return Unknown(search.prop, reason=reason)
+    result = f"no violation in {search.runs:,} random runs{timed}"
+    return Unknown(search.prop, reason=after_runs(result, done.stopped, runs=search.runs))
 
 
 @contextmanager

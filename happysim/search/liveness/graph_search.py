@@ -340,7 +340,9 @@ class GraphSearch:
         if stopped is not None:
             has_advice = not (bounds or stopped == "worlds" or self.space.is_synchronous)
             remedy = infinite_space_advice(search.prop.scenario, ", or view=") * has_advice
-            return Stop(stopped, "", f" after {graph.worlds:,} states{runs}", remedy).reason
+            # The graph alone cannot show that a cluster is stuck.
+            made = sum(each.runs for each in samplers) if self.space.is_synchronous else None
+            return Stop(stopped, "", f" after {graph.worlds:,} states{runs}", remedy, made).reason
         if search.has_untimely_cycle:
             return (
                 f"no dead state was found in {graph.worlds:,} states{runs}; the goal can be missed "
