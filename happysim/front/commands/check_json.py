@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Literal
 
 from happysim.front.discovery.marks import Expectation
-from happysim.front.reporting.json_output import Document, Fields, run_of_verdict, verdict_fields
+from happysim.front.reporting.json_output import Document, Fields, verdict_fields
 from happysim.front.reporting.reporter import Shown
 from happysim.front.reporting.results import PropertyResult, ResultStatus, error_behind
 from happysim.spec.property import Property
@@ -22,11 +22,12 @@ def add_result(
     file: Path,
     mark: Expectation | None,
     printed: Shown | None,
+    run: Fields | None,
 ) -> None:
     """Add the `result` of one property to the JSON `document`.
 
     `mark` is the property's skip or xfail mark, and `printed` the run that was drawn for it, if
-    any.
+    any. `run` is the JSON form of the verdict's run.
     """
     verdict = result.verdict
     is_error = error_behind(verdict) is not None
@@ -42,7 +43,7 @@ def add_result(
         if is_error
         else verdict_fields(verdict, [*report.notes_on(result.prop), *unsaved]),
         counts={**counts, **depth, "seconds": round(report.seconds, 3)},
-        run=run_of_verdict(verdict),
+        run=run,
         trace=printed.trace if printed else None,
         details={
             **_details(result.prop, mark),

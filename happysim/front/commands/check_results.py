@@ -7,6 +7,7 @@ import sys
 import time
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 
 from happysim.content.plain_text import plain
@@ -19,6 +20,7 @@ from happysim.front.reporting import search_listener
 from happysim.front.reporting.coverage_text import coverage_text, never_ran
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.failure_group import Failure, FailureGroup, suite_listing
+from happysim.front.reporting.json_output import run_of_verdict
 from happysim.front.reporting.progress import ProgressLog
 from happysim.front.reporting.property_locations import place_of
 from happysim.front.reporting.reporter import Reporter, Shown, not_checked, warned
@@ -95,7 +97,7 @@ class CheckResults:
 
     def on_interrupt(self) -> None:
         """Record that the user has pressed Ctrl-C, so that no more searches start."""
-        self.reporter.is_interrupted = True
+        self.reporter.interrupt()
 
     def on_error(self, search: ScenarioSearch, error: Exception) -> None:
         """Record the `error` that ended `search`, to be printed after the verdicts."""
@@ -106,6 +108,8 @@ class CheckResults:
 
         If a budget stopped the search, also say which part of the state keeps growing.
         """
+        if report.stopped == "interrupt":
+            self.reporter.hurry()
         lasted = time.perf_counter() - self.began
         if report.stopped == "turn" and lasted < search_listener.PATIENCE:
             return
@@ -305,7 +309,8 @@ class CheckResults:
             runs = (shown for shown, _ in self.shown.values())
             shown = next((each for each in runs if each.verdict is result.verdict), None)
             home, mark = self.homes[result.prop], self.expected.get(result.prop)
-            add_result(self.options.document, result, report, home, mark, shown)
+            run = self.reporter.attempt(partial(run_of_verdict, result.verdict))
+            add_result(self.options.document, result, report, home, mark, shown, run)
 
 
 @dataclass
@@ -317,6 +322,7 @@ class _Turn:
     scenario_copy: Scenario
 
     def violated(self, prop: Property, verdict: Broken) -> None:
+        self.search.keep(prop, verdict)
         self.results.note(self.search, prop, verdict)
         self.results.show_or_announce(self.search, goes_on=True)
         if self.results.is_interrupted:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Hashable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -16,7 +16,8 @@ from happysim.spec.policy import Policy
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
-from happysim.spec.verdict import Verdict
+from happysim.spec.stop_reason import INTERRUPTED
+from happysim.spec.verdict import Unknown, Verdict
 
 
 class Observer(Protocol):
@@ -63,6 +64,9 @@ class ScenarioSearch:
     policy: Policy | None
     report: Report | None = None
     has_failed: bool = False
+    _last_report: Report | None = None
+    # By `key_of`: the violations of all turns. A turn starts over, and may not get as far.
+    _violations: dict[tuple[int, int], tuple[Property, Verdict]] = field(default_factory=dict)
 
     @property
     def where(self) -> str:
@@ -102,24 +106,51 @@ class ScenarioSearch:
             text += f", then {policy_text(own)}, whose faults the first cannot inject"
         return text
 
+    def keep(self, prop: Property, verdict: Verdict) -> None:
+        """Keep `verdict` on `prop` if it is a violation, so that no later report lacks it."""
+        if verdict.broken:
+            self._violations[self.key_of(prop)] = prop, verdict
+
     def advance(self, seconds: float | None) -> Report | None:
-        """Search for `seconds`, or to the end if None. Return None after an error or Ctrl-C."""
+        """Search for `seconds`, or to the end if None.
+
+        Return None after an error, and after Ctrl-C if nothing is known yet.
+        """
         if self.observer.is_interrupted:
-            return None
+            return self._known_at_interrupt()
         scenario_copy = replace(self.scenario, errors={})
         try:
             with self.observer.progress_of(self) as progress:
                 listener = self.observer.listener_of(self, scenario_copy, progress)
                 report = self._explore(seconds, listener, scenario_copy)
+                report = self._last_report = self._with_violations(report)
             self.observer.on_report(self, report, scenario_copy)
         except KeyboardInterrupt:  # Outside the search itself, as while the scenario is built.
             self.observer.on_interrupt()
-            return None
+            return self._known_at_interrupt()
         except Exception as error:  # The other scenarios are still checked.
             self.has_failed = True
             self.observer.on_error(self, error)
             return None
         return report
+
+    def _with_violations(self, report: Report) -> Report:
+        """Keep the violations of `report`, and return it with those that it has not found again."""
+        for prop, verdict in report.verdicts.items():
+            self.keep(prop, verdict)
+        by_key = {self.key_of(prop): (prop, each) for prop, each in report.verdicts.items()}
+        return replace(report, verdicts=dict((by_key | self._violations).values()))
+
+    def _known_at_interrupt(self) -> Report | None:
+        report = self._last_report
+        if report is None and self._violations:
+            unknown: dict[Property, Verdict] = {
+                prop: Unknown(prop, reason=INTERRUPTED) for prop in self.properties
+            }
+            report = Report(self.scenario, unknown, 0, 0, 0, 0.0, complete=False, stopped="turn")
+        if report is None or report.stopped != "turn":
+            return report
+        return self._with_violations(report).stopped_by("interrupt")
 
     def _explore(
         self, turn: float | None, progress: SearchListener, scenario_copy: Scenario

@@ -10,6 +10,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from itertools import accumulate
 from pathlib import Path
 from typing import NamedTuple, TypeVar
@@ -124,7 +125,8 @@ class FailureGroup:
             if not _is_beside(found, drawn):
                 continue
             is_known = _run_key(found) == _run_key(drawn)
-            same = found if is_known else violation_on(drawn, found.of)
+            evaluate = partial(violation_on, drawn, found.of)
+            same = found if is_known else self.reporter.attempt(evaluate)
             if same is not None and len(same.schedule) <= len(found.schedule):
                 same = replace(same, shortest=found.shortest)
                 return self._line(same, f"on the same run as {name_of(drawn)}")
@@ -134,7 +136,8 @@ class FailureGroup:
         return self.reporter.line(verdict, f"{name_of(verdict)}: {headline_of(verdict)} {where}")
 
     def _shrunk(self, failure: Failure) -> Broken:
-        if self.announces and failure.verdict.schedule and not failure.verdict.shortest:
+        shrinks = not (failure.verdict.shortest or self.reporter.is_interrupted)
+        if self.announces and failure.verdict.schedule and shrinks:
             self.reporter.announce(failure.verdict, "shrinking the counterexample")
         return self.reporter.shrunk(failure.verdict, failure.seconds)
 

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+import time
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from happysim.front.reporting.counterexamples import drawing, saved_trace
 from happysim.front.reporting.rows import Row, count_of
@@ -14,12 +17,17 @@ from happysim.front.reporting.totals import Outcome, totals
 from happysim.front.reporting.verdict_lines import note_lines, verdict_lines
 from happysim.model.choice import Choice
 from happysim.model.note import Note, NoteKind
-from happysim.sandbox.watchdog import suspended_watchdog
+from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible, suspended_watchdog
 from happysim.search.shrinking.deadline import heartbeat
 from happysim.spec.verdict import Broken, Holds
 from happysim.trace.minimize import shrink_and_prove
 
 _INTERRUPTED = Note(NoteKind.STOPPED, "interrupted; this is the shortest counterexample so far")
+# The seconds after Ctrl-C at which shrinking ends, and at which saving and drawing end. The time of
+# each is linear in the length of a run, and a CI server kills a process soon after SIGTERM.
+_SHRINKING_SECONDS, _GRACE_SECONDS = 2.0, 5.0
+_UNSAVED = "not saved: interrupted; check the property again to get its trace"
+_T = TypeVar("_T")
 
 
 class Shown(NamedTuple):
@@ -46,7 +54,7 @@ class Reporter:
     """Presents results on a `screen`, and saves traces in `folder` unless that is None.
 
     With `is_full`, every failure gets a diagram, and every diagram has all its steps.
-    `is_interrupted` is set by Ctrl-C during shrinking. Nothing is shrunk after that.
+    `is_interrupted` is set by Ctrl-C outside a search. Nothing is shrunk after that.
     """
 
     screen: Screen
@@ -55,6 +63,39 @@ class Reporter:
     is_full: bool = False
     is_interrupted: bool = False
     has_written: bool = False
+    _hurries_since: float | None = None
+
+    def hurry(self) -> None:
+        """Limit all further work on counterexamples to a few seconds, because of Ctrl-C."""
+        if self._hurries_since is None:
+            self._hurries_since = time.perf_counter()
+
+    def interrupt(self) -> None:
+        """Record Ctrl-C outside a search."""
+        self.is_interrupted = True
+        self.hurry()
+
+    @contextmanager
+    def _limited(self, seconds: float) -> Iterator[None]:
+        """Raise `OutOfBudget` in the block once `seconds` have passed since `hurry`."""
+        with suspended_watchdog():  # A search with its own budget may still be running.
+            if self._hurries_since is None:
+                yield
+                return
+            if (left := self._hurries_since + seconds - time.perf_counter()) <= 0:
+                raise OutOfBudget
+            with Watchdog(left, None), interruptible():
+                yield
+
+    def attempt(self, work: Callable[[], _T]) -> _T | None:
+        """Return `work()`, or None if it does not end soon after Ctrl-C, or gets a second one."""
+        is_last_try = self._hurries_since is not None
+        try:
+            with self._limited(_GRACE_SECONDS):
+                return work()
+        except KeyboardInterrupt:
+            self.interrupt()
+        return None if is_last_try else self.attempt(work)
 
     def write(self, lines: Iterable[str]) -> None:
         """Print `lines`, with an empty line between them and the earlier output."""
@@ -80,13 +121,13 @@ class Reporter:
         try:
             if not self.is_interrupted:
                 with (
-                    suspended_watchdog(),  # A search with its own budget may still be running.
+                    self._limited(_SHRINKING_SECONDS),
                     self.screen.progress(f"shrinking {verdict.of.name}") as progress,
                     heartbeat(lambda: progress.update(describe)),
                 ):
                     return shrink_and_prove(verdict, best.append, seconds)
         except KeyboardInterrupt:
-            self.is_interrupted = True
+            self.interrupt()
         # Shrinking moves faults, so the original run's continuation does not fit a shorter one.
         course = None if best[1:] else verdict.course
         return replace(
@@ -101,9 +142,16 @@ class Reporter:
         """
         screen = self.screen
         # Saved first, because drawing runs the user's code once more.
-        path, saved = (None, "") if self.folder is None else saved_trace(verdict, self.folder)
+        path, saved = self._saved(verdict)
         fold = fold and verdict.broken and not self.is_full
-        lines = [drawing(verdict, is_whole=self.is_full, fold=fold, **screen.look)]
+        draw = partial(drawing, verdict, is_whole=self.is_full, fold=fold, **screen.look)
+        if verdict.holds:
+            lines = [draw()]
+        elif drawn := self.attempt(draw):
+            lines = [drawn]
+        else:
+            lines = [*screen.wrapped(f"{verdict.of.name}: {verdict}", 0, "red")]
+            lines += screen.wrapped("not drawn: interrupted")
         for note in dict.fromkeys(verdict.notes if verdict.broken else ()):
             lines += screen.wrapped(f"note: {note}")
         lines += [screen.styled(f"property: {place}")] if place else []
@@ -113,9 +161,15 @@ class Reporter:
 
     def line(self, verdict: Broken, text: str) -> Shown:
         """Save the trace of `verdict`, for which `text` stands instead of a diagram."""
-        path, saved = (None, "") if self.folder is None else saved_trace(verdict, self.folder)
+        path, saved = self._saved(verdict)
         text = "\n".join(self.screen.wrapped(text, 0, "red"))
         return Shown(verdict, text, path, "" if path else saved, is_drawn=False)
+
+    def _saved(self, verdict: Broken | Holds) -> tuple[Path | None, str]:
+        if self.folder is None:
+            return None, ""
+        save = partial(saved_trace, verdict, self.folder)
+        return save() if verdict.holds else self.attempt(save) or (None, _UNSAVED)
 
     def verdicts(self, rows: Sequence[Row]) -> None:
         """Print a line for each of `rows`, and their notes."""

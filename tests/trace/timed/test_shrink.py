@@ -6,11 +6,27 @@ from dataclasses import replace
 
 import pytest
 
-from happysim import Broken, Jump, Partition, Property, at, check, simulated, swarm
+from happysim import (
+    Broken,
+    Host,
+    Jump,
+    Node,
+    Partition,
+    Property,
+    World,
+    always,
+    at,
+    check,
+    on,
+    simulated,
+    swarm,
+)
 from happysim.model.choice import Kind
 from happysim.search.schedule import initial_world
 from happysim.sim.replay.fault_events import FAULT_KINDS
 from happysim.sim.scripted import replay_in_time
+from happysim.trace.timed import shrink
+from happysim.trace.timed.candidates import Candidates
 from happysim.trace.timed.shrink import shrink_in_time
 from properties.raft.bugs.safety import same_term_double_vote
 from properties.support.sizes import sized
@@ -117,3 +133,33 @@ def test_a_run_that_cannot_be_repeated_gets_a_note() -> None:
     assert same.schedule == harmless.schedule
     assert "was not shrunk, because its failure did not recur" in same.notes[-1]
     assert not any("not shrunk" in each for each in shrink_in_time(harmless, seconds=0).notes)
+
+
+class Metronome(Node):
+    beats: int = 0
+
+    def on_start(self, host: Host) -> None:
+        host.set_timer("beat", seconds=(0.1, 0.2))
+
+    @on.timer("beat")
+    def beat(self, host: Host) -> None:
+        self.beats += 1
+        self.on_start(host)
+
+
+def test_the_work_on_a_long_run_is_a_multiple_of_its_length(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    efforts, failure = [], Candidates.failure
+
+    def counted(self: Candidates, *arguments: object) -> object:
+        efforts.append(self.effort)
+        return failure(self, *arguments)
+
+    monkeypatch.setattr(shrink, "_EFFORT_MIN", 0)
+    monkeypatch.setattr(Candidates, "failure", counted)
+    prop = always(lambda: World.of(Metronome("a")))(lambda world: world["a"].beats < 400)
+    broken = found(prop, by=simulated(until=100))
+    check_happens(shrink_in_time(broken))
+    assert len(efforts) > 2
+    assert max(efforts) < 3 * len(broken.schedule)

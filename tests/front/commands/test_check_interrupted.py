@@ -1,0 +1,111 @@
+"""After Ctrl-C, `happysim check` counts every violation that it has found, and ends soon."""
+
+import json
+import threading
+
+import pytest
+
+from happysim import explore
+from happysim.front import time_slicing
+from happysim.front.commands import check_results
+from happysim.front.reporting import failure_group, reporter, search_listener
+from happysim.search.check import _empty_report
+from tests.front.test_cli import interrupted
+
+SUITE = """
+from happysim.suites.suite import Case, Suite
+
+def below(limit):
+    return lambda scenario: always(scenario)(lambda world: world["a"].n < limit)
+
+checks = {"tiny": below(2), "small": below(3), "fine": below(4)}
+suite = Suite("s", [Case("one", counting, checks, uniform(runs=3)), Case("two", counting, checks)])
+"""
+ONE = "check", "p.py::suite.tiny[one]", "p.py::suite.small[one]", "p.py::suite.fine[one]"
+
+
+def in_order(*functions):
+    """Return a function that calls the next of `functions` each time, and then always the last."""
+    left = iter(functions)
+
+    def call(*arguments, **options):
+        return next(left, functions[-1])(*arguments, **options)
+
+    return call
+
+
+def in_turns(monkeypatch, *turns):
+    """Replace the successive calls of `explore` by `turns`, and then by Ctrl-C."""
+    monkeypatch.setattr(time_slicing, "explore", in_order(*turns, interrupted))
+
+
+def announces(scenario, *properties, progress, **options):
+    report = explore(scenario, *properties, **options)
+    progress.found(properties[0], lambda: report[properties[0]])
+    progress(report)
+    raise KeyboardInterrupt
+
+
+def stopped_by(cause):
+    return lambda *judged, **options: explore(*judged, **options).stopped_by(cause)
+
+
+def finds_nothing(scenario, *properties, **options):
+    return _empty_report(scenario, properties, 0.0)
+
+
+def forever(*_, **__):
+    while True:
+        threading.Event().wait(0.01)
+
+
+def test_a_violation_counts_although_its_search_has_no_report(project, monkeypatch):
+    monkeypatch.setattr(search_listener, "PATIENCE", 0.0)
+    in_turns(monkeypatch, announces)
+    project.count("p.py", SUITE)
+    said = project.run("check", "p.py")
+    assert "suite.tiny[one]: Broken (in 2 steps" in said.out
+    assert "0 passed, 1 failed, 2 inconclusive; interrupted" in said.out
+    assert said.code == 1
+
+
+@pytest.mark.parametrize("second", [finds_nothing, interrupted])
+def test_a_violation_counts_although_the_next_turn_has_not_found_it_yet(
+    project, monkeypatch, second
+):
+    in_turns(monkeypatch, stopped_by("seconds"), explore, second)
+    project.count("p.py", SUITE)
+    said = project.run("check", "p.py::suite.tiny", "--by", "bfs")
+    assert "0 passed, 2 failed, 0 inconclusive; interrupted" in said.out
+
+
+@pytest.mark.parametrize("name", ["drawing", "saved_trace"])
+def test_ctrl_c_while_a_counterexample_is_presented_does_not_lose_it(project, monkeypatch, name):
+    monkeypatch.setattr(reporter, name, in_order(interrupted, getattr(reporter, name)))
+    project.count("p.py", SUITE)
+    said = project.run(*ONE)
+    assert "saved: .happysim/" in said.out
+    assert "0 passed, 2 failed, 0 inconclusive; 1 sampled, no violation; interrupted" in said.flat
+
+
+@pytest.mark.parametrize("where", ["search", "shrinking"])
+def test_after_ctrl_c_no_work_on_a_long_run_delays_the_summary(project, monkeypatch, where):
+    in_turns(monkeypatch, stopped_by("interrupt") if where == "search" else explore)
+    monkeypatch.setattr(reporter, "shrink_and_prove", forever if where == "search" else interrupted)
+    for module, name in (
+        (reporter, "drawing"),
+        (reporter, "saved_trace"),
+        (failure_group, "violation_on"),
+        (check_results, "run_of_verdict"),
+    ):
+        monkeypatch.setattr(module, name, forever)
+    monkeypatch.setattr(reporter, "_SHRINKING_SECONDS", 0.01)
+    monkeypatch.setattr(reporter, "_GRACE_SECONDS", 0.02)
+    project.count("p.py", SUITE)
+    said = project.run(*ONE, "--json")
+    assert said.code == 1
+    text = " ".join(said.err.split())
+    assert "suite.tiny[one]: Broken (in 2 steps)" in text
+    assert "not saved: interrupted" in text
+    assert "0 passed, 2 failed" in text
+    assert json.loads(said.out)["interrupted"]
