@@ -22,6 +22,7 @@ from happysim.spec.declarations.discovery import Unnamed, unnamed_in
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
 from happysim.spec.suite import Suite, invariant_of, members_in
+from happysim.trace.file.siblings import allow_siblings
 
 
 class CollectError(HappysimError):
@@ -65,9 +66,11 @@ def import_file(path: Path, root: Path) -> ModuleType:
     except ValueError:
         parts = ()
     try:
-        if parts and all(part.isidentifier() for part in parts):
-            if str(root) not in sys.path:
-                sys.path.insert(0, str(root))
+        is_below = bool(parts) and all(part.isidentifier() for part in parts)
+        if is_below and str(root) not in sys.path:
+            sys.path.insert(0, str(root))
+        allow_siblings(path)
+        if is_below:
             module = importlib.import_module(".".join(parts))
             if Path(module.__file__ or "").resolve() == path:
                 return module

@@ -1,8 +1,8 @@
 """Finds the property and the initial state that a trace names.
 
-A trace is untrusted. Only the property's module is imported, if it lies below a given folder and
-its source defines properties (`source_check.py`), along with property files that define a class
-among its arguments. Only that property's scenario is run.
+A trace is untrusted. Only the property's module is imported, if it lies below a given folder or
+one of PYTHONPATH and its source defines properties (`source_check.py`), along with property files
+that define a class among its arguments. Only that property's scenario is run.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Imports a module that a trace names, only if it lies below a given folder."""
+"""Imports a module that a trace names, only if it lies below a given folder or on PYTHONPATH."""
 
 from __future__ import annotations
 
@@ -11,21 +11,35 @@ from types import ModuleType
 
 from happysim.trace.file.format import TraceError
 from happysim.trace.file.project_settings import RENAME_ADVICE
+from happysim.trace.file.siblings import allow_siblings
 from happysim.trace.file.source_check import SourceCheck, file_of
 
 
 def import_below(root: Path, module_name: str, where: str, name: str = "") -> ModuleType:
     """Import `module_name`, if it is already imported or is a property file below `root`.
 
-    Raises `TraceError`, which starts with the location `where`, for other modules. `name` is the
-    property that it should define.
+    The folders of PYTHONPATH count like `root`, because the user has named them. Raises
+    `TraceError`, which starts with the location `where`, for other modules. `name` is the property
+    that it should define.
     """
+    path = None
     if module_name not in sys.modules:
-        _check_location(module_name, _import_root(root, module_name), where, name)
+        folders = _import_root(root, module_name), *_python_path()
+        home = next((each for each in folders if file_of(each, module_name)), root)
+        _check_location(module_name, home, where, name)
+        path = file_of(home, module_name)
     try:
+        if path is not None:
+            allow_siblings(path)
         return importlib.import_module(module_name)
     except (Exception, SystemExit) as error:
         raise TraceError(f"{where}: {module_name} cannot be imported: {error}") from error
+
+
+def _python_path() -> list[Path]:
+    """Return the folders of PYTHONPATH, unless this interpreter ignores them."""
+    named = filter(None, os.environ.get("PYTHONPATH", "").split(os.pathsep))
+    return [Path(each) for each in map(os.path.abspath, named) if each in sys.path]
 
 
 def _import_root(root: Path, module_name: str) -> Path:
@@ -53,8 +67,8 @@ def _check_location(module_name: str, root: Path, where: str, name: str) -> None
     if file_of(root, module_name) is None:
         raise TraceError(
             f"{where}: there is no module {module_name:.80} in {root}; "
-            "replay the trace from the root of its project, or write the module's new "
-            f"name into the trace, or {RENAME_ADVICE}"
+            "replay the trace from the root of its project, or add the module's folder to "
+            f"PYTHONPATH, or write the module's new name into the trace, or {RENAME_ADVICE}"
         )
     is_inside = "." in module_name
     if is_inside:

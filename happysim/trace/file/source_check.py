@@ -62,6 +62,15 @@ class SourceCheck:
                 return True
         return False
 
+    def own_imports(self, module_name: str) -> list[str]:
+        """Return the top-level modules in `root` that `module_name` imports, directly or not."""
+        found = [module_name]
+        for each in found:
+            imports = self._imports(each, relative=False)
+            names = dict.fromkeys(name for name, _ in imports if name not in found)
+            found += [name for name in names if name and file_of(self.root, name) is not None]
+        return [*dict.fromkeys(each.partition(".")[0] for each in found[1:])]
+
     def _defines(self, module_name: str, name: str, seen: set[str]) -> bool:
         tree = self._tree(module_name)
         if tree is None or module_name in seen:
@@ -87,8 +96,11 @@ class SourceCheck:
             self._trees[module_name] = tree
         return self._trees[module_name]
 
-    def _imports(self, module_name: str) -> Iterator[tuple[str, str]]:
-        """Yield each module that `module_name` imports, with the name that the import binds."""
+    def _imports(self, module_name: str, relative: bool = True) -> Iterator[tuple[str, str]]:
+        """Yield each module that `module_name` imports, with the name that the import binds.
+
+        Without `relative`, only absolute imports count.
+        """
         tree = self._tree(module_name)
         path = file_of(self.root, module_name)
         is_package = path is not None and path.name == "__init__.py"
@@ -96,7 +108,7 @@ class SourceCheck:
         for node in ast.walk(tree) if tree is not None else ():
             if isinstance(node, ast.Import):
                 yield from ((each.name, each.asname or each.name) for each in node.names)
-            elif isinstance(node, ast.ImportFrom):
+            elif isinstance(node, ast.ImportFrom) and (relative or not node.level):
                 above = package[: len(package) - node.level + 1] if node.level else []
                 home = ".".join([*above, *([node.module] if node.module else [])])
                 for each in node.names:
