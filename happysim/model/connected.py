@@ -53,6 +53,7 @@ class Connected(Node):
     connection: ClassVar[Connection]
     happysim_adopts: ClassVar[bool] = True
     happysim_hidden: ClassVar[frozenset[str]] = frozenset({"_timers", "_clock_ns", "_draws"})
+    happysim_copies: ClassVar[dict[str, str]] = {"saved": "impl"}
 
     def __post_init__(self) -> None:
         if not hasattr(self, "connection"):
@@ -247,7 +248,7 @@ def connect(  # noqa: PLR0913 - each keyword is one fact about the object
             function that returns such a pair, or None to drop the item. A destination is an id, a
             list of ids, `PEERS` or `ALL`.
         timeouts: The methods to call when a timer fires, which can be at any step. Wrap one in
-            `Timeout` to give it a condition or a period.
+            `Timeout` to give it a condition, a period or a name.
         tick: The method to call periodically, if the object counts ticks or reads a clock.
         seconds: The time between two ticks, by which the object's clock advances.
         durable: The part that survives a crash. A restart passes a copy to `construct` as `saved`,

@@ -39,11 +39,14 @@ class Timeout:
         call: The name of the method to call when it fires, or a function of the object.
         when: A function of the object. The timer runs only while that returns a true value.
         seconds: Its period, or a `(low, high)` range. A search can fire it at any step.
+        name: Its name in diagrams and traces, an identifier. By default that of the method or
+            function; lambdas are `timeout`, `timeout_2` and so on.
     """
 
     call: Member
     when: Callable[[Any], object] | None = None
     seconds: Delay = (1.0, 2.0)
+    name: str | None = None
 
 
 @dataclass(frozen=True, eq=False)
@@ -184,15 +187,23 @@ def timers_of(timeouts: Any, tick: Any, seconds: Any) -> dict[str, tuple[Timeout
         _check_member("timeouts", timeout.call or "")
         if not (timeout.when is None or callable(timeout.when)):
             raise _bad("timeouts", timeout, "its `when` must be a function of the object")
-        name = timeout.call if isinstance(timeout.call, str) else _name_of(timeout.call)
+        name = _name_of(timeout)
+        if timeout.name and name in found:
+            raise _bad("timeouts", timeout, f"another timer is named {name}; choose another name")
         name += f"_{len(found) + 1}" * (name in found)
         longest = seconds_pair(timeout.seconds, "connect: Timeout")[1]
         found[name] = timeout, longest if tick is None else 0.0
     return found
 
 
-def _name_of(function: Any) -> str:
-    name = getattr(function, "__name__", "")
+def _name_of(timeout: Timeout) -> str:
+    if timeout.name is not None:
+        if not (isinstance(timeout.name, str) and timeout.name.isidentifier()):
+            raise _bad("timeouts", timeout, 'its `name` must be an identifier, such as "election"')
+        return timeout.name
+    if isinstance(timeout.call, str):
+        return timeout.call
+    name = getattr(timeout.call, "__name__", "")
     return name if name.isidentifier() else "timeout"
 
 

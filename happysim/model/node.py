@@ -104,6 +104,8 @@ class Node:
     # Fields left out of texts, because the names of a program's states vary with the Python
     # version.
     happysim_hidden: ClassVar[frozenset[str]] = frozenset()
+    # Each field that copies a part of an adopted object, with the field that holds that object.
+    happysim_copies: ClassVar[dict[str, str]] = {}
     # Whether its steps are so expensive that a random run computes only the one that it takes.
     happysim_is_costly: ClassVar[bool] = False
     # Whether its nodes are known to hold adopted objects.

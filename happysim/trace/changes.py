@@ -41,8 +41,10 @@ class Change(NamedTuple):
         return f"{self.node}.{self.field}: {self.before_text} -> {self.after_text}"
 
 
-def changes(before: World, after: World) -> tuple[Change, ...]:
+def changes(before: World, after: World, *, repeats: bool = True) -> tuple[Change, ...]:
     """Return the fields that differ between `before` and `after`, by node and in field order.
+
+    Without `repeats`, the saved part of a connected object is left out if that object has changed.
 
     Raises `ScenarioError` if the worlds have different nodes.
     """
@@ -62,13 +64,27 @@ def changes(before: World, after: World) -> tuple[Change, ...]:
             _texts(before, slot, after), _texts(after, slot, before), fillvalue=("unsynced", "[]")
         )
         old, new = fields_of(before, slot), fields_of(after, slot)
+        skipped = () if repeats else _repeated(after, slot, old, new)
         for (field, was), (_, now) in pairs:
+            if field in skipped:
+                continue
             if was != now and is_adopted(old.get(field)) and is_adopted(new.get(field)):
                 found += [Change(name, *e) for e in differences(field, old[field], new[field])]
             # A script's calls and answers already show whether it is waiting.
             elif was != now and not (field == "waiting" and _is_script(before, slot)):
                 found.append(Change(name, field, was, now))
     return tuple(found)
+
+
+def _repeated(world: World, slot: int, old: dict[str, Frozen], new: dict[str, Frozen]) -> list[str]:
+    """Return the fields of process `slot` that copy an object which differs in `old` and `new`."""
+    process = world.tables.processes[slot]
+    copies = process.kind.happysim_copies if isinstance(process, NodeProcess) else {}
+    return [
+        field
+        for field, original in copies.items()
+        if is_adopted(new.get(original)) and old.get(original) != new[original]
+    ]
 
 
 def _texts(world: World, slot: int, other: World) -> list[tuple[str, str]]:

@@ -281,12 +281,19 @@ def _drift_of_step(
     if is_as_recorded(step, after, new):
         return ""
     at = f"{trace.source}, line {step.line}: replay diverged after `{step.choice}`"
-    changed = {f"{each.node}.{each.field}": each.after_text for each in changes(before, after)}
-    now = {name: text for name, text in changed.items() if name not in new}
-    for name, recorded, found in _differences(dict(step.changed), now):
+    changed, listed = (
+        {f"{e.node}.{e.field}": e.after_text for e in changes(before, after, repeats=repeats)}
+        for repeats in (True, False)
+    )
+    # A trace may list the changes of a saved part, but need not.
+    saved = dict(step.changed)
+    unlisted = changed.keys() - listed.keys() - saved.keys()
+    now = {name: text for name, text in changed.items() if name not in new and name not in unlisted}
+    for name, recorded, found in _differences(saved, now):
         return f"{at}: {_field(name, recorded, found)}{advice_on(recorded, found)}"
     sent = ", ".join(f"{what} to {to}" for to, what in _sent(before, after)) or "nothing"
-    return f"{at}: the messages in flight or the fault budgets differ; the step now sends {sent}"
+    what = "the saved part, " * bool(unlisted) + "the messages in flight or the fault budgets"
+    return f"{at}: {what} differ; the step now sends {sent}"
 
 
 def _sent(before: World, after: World) -> Iterator[tuple[str, str]]:

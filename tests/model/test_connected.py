@@ -33,6 +33,10 @@ from happysim import (
     simulate,
 )
 from happysim.sans_io import ALL, PEERS, Connected, Timeout, connect
+from happysim.search.schedule import follow
+from happysim.trace.changes import table
+from happysim.trace.file.record import record
+from happysim.trace.render.diagram import diagram
 
 
 @dataclass
@@ -302,6 +306,31 @@ def test_a_timeout_runs_only_while_its_condition_holds():
     assert world.follow("fire a timeout")["a"].timers == ()
 
 
+def test_a_timeout_can_be_named():
+    timeouts = [Timeout(lambda it: it.read(), name="poll"), Timeout("count", name="election")]
+    world = World.of(watch(timeouts=timeouts)("a"))
+    assert sorted(world["a"].timers) == ["election", "poll"]
+    assert world.follow("fire a election")["a"].impl.ticks == 1
+
+
+def test_a_change_is_not_listed_again_under_saved():
+    kind = counter(lambda name, send, saved: Counter(saved or Disk(), send), durable="disk")
+    world = World.of(*map(kind, "ab"))
+    run = follow(world, ["fire a add"])
+    for text in diagram(run), repr(record(run, prop="m:p", scenario="m:s").steps):
+        assert "impl.disk.count" in text
+        assert "saved" not in text
+    assert "a.saved.count" in table(run)
+
+
+def test_a_crash_that_loses_a_write_shows_what_is_saved():
+    kind = counter(
+        lambda name, send, saved: Counter(saved or Disk(), send), durable="disk", sync="disk.flush"
+    )
+    world = World.of(*map(kind, "ab"), faults=Faults(crashes=1, unsynced_loss=True))
+    assert "saved.count" in diagram(follow(world, ["fire a add", "crash a losing 1"]))
+
+
 def test_a_simulation_fires_ticks_and_timeouts_at_their_periods():
     kind = watch(tick="count", seconds=0.5, timeouts=Timeout("read", seconds=3))
     impl = simulate(World.of(kind("a")), until=10).world["a"].impl
@@ -403,6 +432,8 @@ MISTAKES = {
     "need durable=": lambda: watch(sync="count"),
     "positive number of seconds": lambda: watch(tick="count", seconds=0),
     "is not a delay": lambda: watch(timeouts=Timeout("count", seconds=-1)),
+    "`name` must be an identifier": lambda: watch(timeouts=Timeout("count", name="a b")),
+    "another timer is named tick": lambda: watch(tick="count", timeouts=Timeout("a", name="tick")),
     "function of a server's index": lambda: watch(ids=[1, 2]),
     "another hashable id": lambda: _fire(watch(ids=lambda at: 0)),
     "no attribute `tick`; it has count, id": lambda: _fire(watch(tick="tick")),

@@ -79,7 +79,8 @@ def record(  # noqa: PLR0913 - each is a keyword, and a line of the header
 
 
 def _changed(before: World, after: World) -> tuple[tuple[str, str], ...]:
-    return tuple((f"{each.node}.{each.field}", each.after_text) for each in changes(before, after))
+    found = changes(before, after, repeats=False)
+    return tuple((f"{each.node}.{each.field}", each.after_text) for each in found)
 
 
 def home_of(prop: Property) -> str:

@@ -28,7 +28,7 @@ class FieldEdit(NamedTuple):
 
 def field_edits(before: World, after: World) -> Iterator[FieldEdit]:
     """Yield the edits between two states: nodes in order, and fields as declared."""
-    for node, field, was, now in changes(before, after):
+    for node, field, was, now in changes(before, after, repeats=False):
         old, new = (fields_of(each, each.tables.slot_of[node]) for each in (before, after))
         if field in old and field in new:
             found = edits(field, old[field], new[field])
