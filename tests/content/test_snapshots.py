@@ -1,5 +1,6 @@
 """A snapshot holds all of an object, and its copy behaves as the object does."""
 
+import asyncio
 import collections
 import datetime
 import decimal
@@ -7,6 +8,8 @@ import enum
 import functools
 import io
 import itertools
+import logging
+import pathlib
 import pickle
 import queue
 import random
@@ -14,6 +17,7 @@ import re
 import struct
 import threading
 import types
+import typing
 import uuid
 import weakref
 
@@ -24,6 +28,7 @@ from hypothesis import strategies as st
 from happysim import DeterminismError, FreezeError
 from happysim.content.snapshots import restoring, tree_builder
 from happysim.content.snapshots.snapshot import Snapshot
+from happysim.content.snapshots.text import Texts
 from properties.support.sizes import sized
 
 
@@ -225,3 +230,36 @@ def test_a_global_that_changes_is_an_error(monkeypatch):
 def test_an_external_resource_is_rejected_with_its_path():
     with pytest.raises(FreezeError, match=r"Box\.inner\.workers holds a Thread.*from a timer"):
         Snapshot.of(Box(inner=Box(workers=[threading.Thread()])))
+
+
+@pytest.mark.parametrize(
+    ("make", "added"),
+    [
+        (queue.PriorityQueue, "is_shutdown"),
+        (asyncio.Queue, "_is_shutdown"),
+        (lambda: logging.LoggerAdapter(logging.getLogger("a")), "merge_extra"),
+    ],
+)
+def test_an_attribute_of_a_newer_python_is_in_the_text_only_if_it_is_set(make, added):
+    old, new, used = make(), make(), make()
+    vars(old).pop(added, None)
+    vars(new)[added], vars(used)[added] = False, True
+    one, two, three = (Texts(Snapshot.of(each).tree) for each in (old, new, used))
+    assert (one.whole, one.by_path) == (two.whole, two.by_path)
+    assert f"{added}=True" in three.whole
+    assert getattr(Snapshot.of(new).copy(), added) is False
+
+
+def test_the_text_of_a_generic_alias_is_the_same_on_every_python():
+    class Log(typing.Generic[typing.AnyStr]):
+        pass
+
+    assert "_paramspec_tvars" not in Texts(Snapshot.of(Log[str]()).tree).whole
+
+
+def test_a_path_is_its_text_whatever_it_has_cached():
+    fresh, used = pathlib.PurePosixPath("a/b"), pathlib.PurePosixPath("a") / "b"
+    hash(used)
+    assert Snapshot.of([fresh]) == Snapshot.of([used])
+    assert repr(Snapshot.of([used])) == "[PurePosixPath('a/b')]"
+    assert Snapshot.of([used]).copy() == [fresh]

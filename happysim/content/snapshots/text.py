@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from functools import lru_cache
 from typing import Any
 
 from happysim.content.snapshots import tree
@@ -12,6 +13,14 @@ _PRIVATE = re.compile(r"^_[A-Z]\w*?(?=__\w)")
 # A repeated object is written out again if its text is at most this long, and otherwise by its
 # path.
 _REPEATED_MAX = 40
+# The attributes of standard classes that only some versions of Python have, with their default.
+# That value is not written, so that a state has the same text on every version.
+_VERSIONED = {
+    "queue.Queue": ("is_shutdown", (tree.BOOL, 0)),
+    "asyncio.queues.Queue": ("_is_shutdown", (tree.BOOL, 0)),
+    "logging.LoggerAdapter": ("merge_extra", (tree.BOOL, 0)),
+    "typing._GenericAlias": ("_paramspec_tvars", (tree.BOOL, 1)),
+}
 
 
 class Texts:
@@ -43,6 +52,8 @@ class Texts:
             self._again.append(f"<self{path}>")
         if tag == tree.INSTANCE:
             write = self._attribute if is_opened else self._text
+            if omitted := _omitted(rest[0].value):
+                rest[1:] = [it for each in pairs(rest[1:]) if each not in omitted for it in each]
             names = _short(rest[1::2])
             held = zip(names, rest[2::2], strict=True)
             inner = [f"{name}={write(each, f'{path}.{name}')}" for name, each in held]
@@ -53,6 +64,13 @@ class Texts:
         if tag in tree.NUMBERED and len(text) <= _REPEATED_MAX:
             self._again[number] = f"&{text}"
         return text
+
+
+@lru_cache(maxsize=4096)
+def _omitted(kind: type) -> tuple[tuple[str, Tree], ...]:
+    """Return the pairs of a name and a value that the text of an instance of `kind` leaves out."""
+    bases = (f"{base.__module__}.{base.__name__}" for base in kind.__mro__)
+    return tuple(_VERSIONED[each] for each in bases if each in _VERSIONED)
 
 
 def _short(names: list[Any]) -> list[str]:

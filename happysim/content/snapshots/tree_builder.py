@@ -19,6 +19,7 @@ from collections import OrderedDict, defaultdict, deque
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import nullcontext, suppress
 from functools import lru_cache
+from pathlib import PosixPath, PurePosixPath, PureWindowsPath, WindowsPath
 from typing import Any
 
 from happysim.content.codec import native_part
@@ -63,6 +64,8 @@ _REJECTED = {
 }
 _FILES = (io.FileIO, io.BufferedReader, io.BufferedWriter, io.BufferedRandom, io.TextIOWrapper)
 _COLLECTIONS = (deque, defaultdict, OrderedDict, bytearray)
+# Their attributes are caches, which depend on earlier calls, the hash seed and the Python version.
+_PATHS = PosixPath, PurePosixPath, PureWindowsPath, WindowsPath
 _SHARED = (
     type,
     types.ModuleType,
@@ -314,8 +317,8 @@ def _reduce(value: Any) -> Any:
     if kind is itertools.count and sys.version_info >= (3, 14):  # It can no longer be pickled.
         with suppress(ValueError):  # It counts with a number type that is not built in.
             return kind, literal_eval(f"({repr(value)[6:-1]},)")
-    if kind is struct.Struct:
-        return kind, (value.format,)
+    if kind is struct.Struct or kind in _PATHS:
+        return kind, (value.format if kind is struct.Struct else str(value),)
     if isinstance(value, BaseException):
         # Its `__init__` may take other arguments than it passes to its base.
         arguments = OSError.__reduce__(value)[1] if isinstance(value, OSError) else value.args
@@ -371,6 +374,8 @@ def _rule(kind: type) -> _Rule:
         return TreeBuilder.method_in_c
     if issubclass(kind, enum.Enum):
         return TreeBuilder.member
+    if kind in _PATHS:
+        return TreeBuilder.reduced
     base = base_in_c(kind)
     if base is tuple and not kind.__dictoffset__:
         return TreeBuilder.of_tuple
