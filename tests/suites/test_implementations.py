@@ -220,8 +220,9 @@ def scenarios(suite: Suite) -> list[str]:
 def test_the_options_select_the_scenarios() -> None:
     usual = scenarios(raft_log())
     assert usual == [
-        *("3_nodes_elections", "3_nodes", "3_nodes_crashes", "5_nodes_elections"),
-        *("5_nodes_crashes", "transient_faults", "permanent_crashes", "random_faults"),
+        *("3_nodes_first_elections", "3_nodes_elections", "3_nodes", "3_nodes_crashes"),
+        *("3_nodes_interrupted", "5_nodes_elections", "5_nodes_crashes"),
+        *("transient_faults", "permanent_crashes", "random_faults"),
     ]
     assert scenarios(raft_log(progress_under_cuts=True)) == [
         *usual[:-1],
@@ -230,7 +231,8 @@ def test_the_options_select_the_scenarios() -> None:
     ]
     assert scenarios(raft_log(timed=True)) == ["random_faults"]
     assert "never_stuck" in raft_log(timed=True).invariants
-    assert scenarios(election(nodes=4))[:2] == ["4_nodes", "4_nodes_crashes"]
+    of_four = ["4_nodes_first_elections", "4_nodes", "4_nodes_crashes", "transient_faults"]
+    assert scenarios(election(nodes=4))[:4] == of_four
 
 
 def test_requests_are_duplicated_only_for_a_store_that_detects_duplicates() -> None:

@@ -14,11 +14,13 @@ from happysim.model.choice import Faults, unlimited
 from happysim.model.connection import Member
 from happysim.model.network import Delivery, is_delivery
 from happysim.model.node import Node
+from happysim.search.strategies.portfolio import portfolio
 from happysim.sim.faults.network import Degrade, Partition
 from happysim.sim.nemesis import randomly
 from happysim.spec.liveness.fairness import eventual_synchrony
 from happysim.spec.property_decorators import eventually
 from happysim.suites.implementations.clients import Client, Interface, Responses
+from happysim.suites.implementations.interrupted_rounds import InterruptedRounds
 from happysim.suites.implementations.servers import Factory, Submit, make_servers, submitting
 from happysim.suites.names import server_names
 from happysim.suites.protocols.checks import checks_of
@@ -32,6 +34,11 @@ _CRASHES = Faults(crashes=2, unsynced_loss=True, duplicates=1)
 _ALL_KINDS = Faults(crashes=1, unsynced_loss=True, duplicates=1, partitions=1, drops=unlimited)
 # The runs of a quick scenario: guided ones of up to three servers, and simulated ones.
 _RUNS, _SIMULATED_RUNS = 2000, 4
+# The quick runs of interrupted rounds, and their steps for each server.
+_INTERRUPTED_RUNS, _INTERRUPTED_STEPS = 150, 20
+# The states of a quick search: about eight steps of three servers without faults. The portfolio
+# visits so few breadth first, without any runs.
+_STATES = 30_000
 # In timeouts: how long a simulation injects faults, and how long progress may then take.
 _FAULTY, _CALM = 30, 300
 
@@ -60,6 +67,8 @@ class Table:
         racing: Returns the clients of a search for safety violations, given the number of servers
             and whether there are faults. Each makes a few calls.
         retrying: Returns the clients that never give up, given the number of servers.
+        proposing: Returns clients with several requests for each server, none of which waits for
+            another, given the number of servers.
         takes_duplicates: Whether it is harmless if the network duplicates a client's request.
     """
 
@@ -67,6 +76,7 @@ class Table:
     goals: Mapping[str, Goal | str]
     racing: Callable[[int, bool], Sequence[Client]] = lambda size, is_faulty: ()
     retrying: Callable[[int], Sequence[Client]] = lambda size: ()
+    proposing: Callable[[int], Sequence[Client]] = lambda size: ()
     takes_duplicates: bool = True
 
 
@@ -160,7 +170,7 @@ class Implementation:
         return self.env.budget(preferred if is_harmless else replace(preferred, duplicates=0))
 
     def _searches(self, table: Table, checks: Mapping[str, Check]) -> Iterator[Case]:
-        """Yield guided searches. A message can wait forever, which covers partitions and cuts."""
+        """Yield untimed searches. A message can wait forever, which covers partitions and cuts."""
 
         def case(name: str, size: int, clients: Sequence[Client], faults: Faults) -> Case:
             make = partial(self._world, size, clients, False, self.network, faults)
@@ -178,6 +188,31 @@ class Implementation:
             if size == self.env.size:
                 yield case("", size, table.racing(size, False), Faults())
             yield case(name, size, clients, faults)
+            if size == self.env.size:
+                yield self._first_elections(electing)
+                yield from self._interrupted(table.proposing(size), checks, faults)
+
+    def _first_elections(self, checks: Mapping[str, Check]) -> Case:
+        """Return a breadth-first search, because guided runs can miss a bug of a few steps.
+
+        It has neither clients nor faults, which would cost it depth.
+        """
+        size, states = self.env.size, self.env.runs(_STATES)
+        make = partial(self._world, size, (), False, self.network, Faults())
+        name = f"{size}_nodes_first_elections"
+        return Case(
+            name, make, checks, portfolio(workers=1), max_worlds=states, unknown_passes=True
+        )
+
+    def _interrupted(
+        self, clients: Sequence[Client], checks: Mapping[str, Check], faults: Faults
+    ) -> Iterator[Case]:
+        """Yield the runs in which rounds of one server overlap, if there are `clients` for them."""
+        size, runs = self.env.size, self.env.runs(_INTERRUPTED_RUNS)
+        if clients:
+            make = partial(self._world, size, clients, False, self.network, faults)
+            by = InterruptedRounds(1, runs, _INTERRUPTED_STEPS * size, tuple(server_names(size)))
+            yield Case(f"{size}_nodes_interrupted", make, checks, by)
 
     def _simulated(self, table: Table, checks: Mapping[str, Check]) -> Case:
         """Return long runs in virtual time, with crashes, partitions and one-way cuts."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import partial
 from typing import Any, Unpack
@@ -284,17 +284,19 @@ def _check_results(tested: Implementation, submit: object, results: object) -> N
         )
 
 
-def _at_every_server(workload: Callable[[str], Workload]) -> tuple[Any, Any]:
-    """Return `racing` and `retrying` of a `Table`, for clients that ignore their responses."""
+def _at_every_server(workload: Callable[[str], Workload]) -> tuple[Any, Any, Any]:
+    """Return the three kinds of clients of a `Table`, all of which ignore their responses."""
+
+    def one_call_each(homes: Iterable[int]) -> list[Client]:
+        return [Client(f"c{n}", at, workload, 1, times_out=False) for n, at in enumerate(homes, 1)]
 
     def retrying(size: int) -> list[Client]:
         return [Client(f"c{at + 1}", at, workload, stays=True) for at in range(size)]
 
     def racing(size: int, is_faulty: bool) -> list[Client]:
-        homes = [*range(min(size, 3)), *((0, 1) if is_faulty or size == 1 else ())]
-        return [Client(f"c{n}", at, workload, 1, times_out=False) for n, at in enumerate(homes, 1)]
+        return one_call_each([*range(min(size, 3)), *((0, 1) if is_faulty or size == 1 else ())])
 
-    return racing, retrying
+    return racing, retrying, lambda size: one_call_each([*range(size)] * 2)
 
 
 def _three(*workloads: Callable[[str], Workload]) -> list[Client]:
