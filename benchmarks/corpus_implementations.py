@@ -17,8 +17,9 @@ from typing import NamedTuple
 HERE = Path(__file__).resolve().parent
 BROKEN, CLEAN = "broken", "no violation"
 ELECTIONS = "suite.single_leader_per_term[3_nodes_elections]"
+FIRST_ELECTIONS = "suite.single_leader_per_term[3_nodes_first_elections]"
 LOGS = "suite.logs_agree[3_nodes_crashes]"
-ONE_PROPOSER = "one_proposer.agreement[3_nodes_given_faults]"
+AGREEMENT = "suite.agreement[3_nodes_interrupted]"
 MSGPACK = "msgpack==1.2.4"
 
 
@@ -36,10 +37,10 @@ class Check(NamedTuple):
 CHECKS = [
     Check("pysyncobj", "0.3.11", ELECTIONS, BROKEN),
     Check("pysyncobj", "0.3.17", LOGS, CLEAN),
-    Check("composable-paxos", "1.0.0", ONE_PROPOSER, BROKEN),
-    Check("essential-paxos", "2.0", ONE_PROPOSER, BROKEN, "--seed 2"),
-    Check("oxidedb", "0.1.0", ELECTIONS, BROKEN, "--by uniform --runs 300 --steps 30", MSGPACK),
-    Check("raftos", "0.2.6", ELECTIONS, BROKEN, "--by guided --runs 3000", MSGPACK),
+    Check("composable-paxos", "1.0.0", AGREEMENT, BROKEN),
+    Check("essential-paxos", "2.0", AGREEMENT, BROKEN),
+    Check("oxidedb", "0.1.0", FIRST_ELECTIONS, BROKEN, beside=MSGPACK),
+    Check("raftos", "0.2.6", FIRST_ELECTIONS, BROKEN, beside=MSGPACK),
     Check("raft-python", "0.1.3", LOGS, CLEAN, "--runs 200"),
     Check("simpleleader", "0.0.4", "suite.never_stuck", CLEAN, "--runs 4"),
 ]

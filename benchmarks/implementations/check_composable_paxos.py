@@ -3,7 +3,7 @@
 from composable_paxos import Nack, PaxosInstance, Promise, Resolution
 from python2 import ProposalID
 
-from happysim import Faults, suites
+from happysim import suites
 from happysim.sans_io import ALL, Timeout, connect
 
 
@@ -24,19 +24,12 @@ def route(message):
         return message.proposer_uid if isinstance(message, Promise | Nack) else ALL, message
 
 
-def suite_of(proposers, **options):
-    server = connect(
-        Instance,
-        receive="receive",
-        returns=True,
-        route=route,
-        timeouts=Timeout(
-            "prepare", when=lambda it: it.network_uid in proposers and not it.final_value
-        ),
-        durable=lambda it: (it.promised_id, it.accepted_id, it.accepted_value),
-    )
-    return suites.consensus(server, submit="propose_value", decided="impl.final_value", **options)
-
-
-suite = suite_of(["n1", "n2", "n3", "n4", "n5"])
-one_proposer = suite_of(["n1"], nodes=3, faults=Faults(crashes=1, crashable=["n1"]))
+Server = connect(
+    Instance,
+    receive="receive",
+    returns=True,
+    route=route,
+    timeouts=Timeout("prepare", when=lambda it: not it.final_value),
+    durable=lambda it: (it.promised_id, it.accepted_id, it.accepted_value),
+)
+suite = suites.consensus(Server, submit="propose_value", decided="impl.final_value")

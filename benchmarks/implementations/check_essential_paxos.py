@@ -3,7 +3,7 @@
 from paxos.practical import Messenger, Node
 from python2 import ProposalID
 
-from happysim import Faults, suites
+from happysim import suites
 from happysim.sans_io import ALL, Timeout, connect
 
 
@@ -31,16 +31,11 @@ class Instance(Node, Messenger):
         self.send(ALL, ("recv_accepted", *accepted))
 
 
-def suite_of(proposers, **options):
-    server = connect(
-        Instance,
-        receive=lambda it, sender, message: getattr(it, message[0])(sender, *message[1:]),
-        after="persisted",
-        timeouts=Timeout("prepare", when=lambda it: it.node_uid in proposers and not it.complete),
-        durable=lambda it: (it.promised_id, it.accepted_id, it.accepted_value),
-    )
-    return suites.consensus(server, submit="set_proposal", decided="impl.final_value", **options)
-
-
-suite = suite_of(["n1", "n2", "n3", "n4", "n5"])
-one_proposer = suite_of(["n1"], nodes=3, faults=Faults(crashes=1, crashable=["n1"]))
+Server = connect(
+    Instance,
+    receive=lambda it, sender, message: getattr(it, message[0])(sender, *message[1:]),
+    after="persisted",
+    timeouts=Timeout("prepare", when=lambda it: not it.complete),
+    durable=lambda it: (it.promised_id, it.accepted_id, it.accepted_value),
+)
+suite = suites.consensus(Server, submit="set_proposal", decided="impl.final_value")
