@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import traceback
 from pathlib import Path
 from types import FrameType
@@ -74,8 +75,9 @@ def _is_of_solver(frame: FrameType) -> bool:
 
 def _name_of(frame: FrameType) -> str:
     name = frame.f_code.co_qualname.replace("<locals>.", "")
-    node = getattr(frame.f_locals.get("self"), "name", None)
-    return f"{name} of {node}" if isinstance(node, str) else name
+    # No code of the object may run: it may be half built, and the handler would get its exception.
+    node = inspect.getattr_static(frame.f_locals.get("self"), "name", None)
+    return f"{name} of {node}" if type(node) is str else name
 
 
 def _place(frame: FrameType) -> str:

@@ -1,0 +1,38 @@
+"""The watchdog inspects the stack from a signal handler, so it must not run the user's code."""
+
+import sys
+
+import pytest
+
+from happysim import Node
+from happysim.sandbox.current_handler import running_in
+
+calls = []
+
+
+class Dynamic:
+    def __getattr__(self, key):
+        calls.append(key)
+        raise KeyError(key)
+
+
+class Computed:
+    @property
+    def name(self):
+        calls.append("name")
+        return "computed"
+
+
+def handle(self):
+    home = sys._getframe(1)
+    return running_in(sys._getframe(), home).text
+
+
+@pytest.mark.parametrize("kind", [Dynamic, Computed])
+def test_naming_a_call_runs_no_code_of_its_object(kind):
+    assert handle(kind()).startswith("handle (test_current_handler.py")
+    assert not calls
+
+
+def test_a_call_is_named_after_its_node():
+    assert handle(Node("n1")).startswith("handle of n1 (")
