@@ -73,11 +73,17 @@ def _is_of_solver(frame: FrameType) -> bool:
     return str(frame.f_globals.get("__name__")).partition(".")[0] == "z3"
 
 
+def node_name_in(frame: FrameType) -> str:
+    """Return the `name` of the object whose method runs in `frame`. Empty if there is none."""
+    # No code of the object may run: it may be half built, and the handler would get its exception.
+    name = inspect.getattr_static(frame.f_locals.get("self"), "name", None)
+    return name if type(name) is str else ""
+
+
 def _name_of(frame: FrameType) -> str:
     name = frame.f_code.co_qualname.replace("<locals>.", "")
-    # No code of the object may run: it may be half built, and the handler would get its exception.
-    node = inspect.getattr_static(frame.f_locals.get("self"), "name", None)
-    return f"{name} of {node}" if type(node) is str else name
+    node = node_name_in(frame)
+    return f"{name} of {node}" if node else name
 
 
 def _place(frame: FrameType) -> str:

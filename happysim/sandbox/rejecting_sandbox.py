@@ -11,6 +11,7 @@ from types import CodeType, FrameType, FunctionType
 from typing import Any, TypeVar, cast
 
 from happysim.errors import DeterminismError, HappysimError
+from happysim.sandbox.current_handler import node_name_in
 from happysim.sandbox.debugger import DebuggerQuit
 from happysim.sandbox.finalizers import ON_COLLECTION
 from happysim.sandbox.intercept import KINDS, InterceptedCall, Sandbox, here
@@ -146,7 +147,7 @@ def _title(callers: list[FrameType]) -> str:
     if not callers:
         return "a handler"
     title = callers[-1].f_code.co_qualname
-    name = getattr(callers[-1].f_locals.get("self"), "name", "")
+    name = node_name_in(callers[-1])
     return f"{title} on {name}" if name else title
 
 

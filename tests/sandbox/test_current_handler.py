@@ -1,4 +1,4 @@
-"""The watchdog inspects the stack from a signal handler, so it must not run the user's code."""
+"""Naming a running call, for the watchdog or an error, must not run the user's code."""
 
 import sys
 
@@ -6,6 +6,7 @@ import pytest
 
 from happysim import Node
 from happysim.sandbox.current_handler import running_in
+from happysim.sandbox.rejecting_sandbox import _title
 
 calls = []
 
@@ -31,6 +32,12 @@ def handle(self):
 @pytest.mark.parametrize("kind", [Dynamic, Computed])
 def test_naming_a_call_runs_no_code_of_its_object(kind):
     assert handle(kind()).startswith("handle (test_current_handler.py")
+    assert not calls
+
+
+@pytest.mark.parametrize("self", [Dynamic(), Computed()], ids=["dynamic", "computed"])
+def test_nor_does_naming_the_caller_of_a_rejected_function(self):
+    assert " on " not in _title([sys._getframe()])
     assert not calls
 
 
