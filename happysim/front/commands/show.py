@@ -71,8 +71,13 @@ def _show_trace(options: argparse.Namespace, console: Console, trace: Trace) -> 
     ending = "reached" if replayed.prop.sort is Sort.REACHABLE else "broken"
     if options.exports == "python":
         script = import_module("happysim.front.reproduction.script")  # asyncio is slow to load.
+        homes = [trace.prop.partition(":")[0]]
         text = script.python_script(
-            replayed.run, replayed.prop.scenario, title=summary_of(replayed), ending=ending
+            replayed.run,
+            replayed.prop.scenario,
+            title=summary_of(replayed),
+            ending=ending,
+            homes=homes,
         )
         print(text, file=options.stdout)
     elif options.exports is not None:

@@ -14,6 +14,7 @@ import logging
 import math
 import re
 import sys
+import types
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, is_dataclass
@@ -56,6 +57,10 @@ class Expressions:
         self._helpers, self._known, self._taken = helpers, known, {*helpers, *vars(builtins)}
         self.imports: dict[str, str] = {}
         self.modules: list[ModuleType] = []
+        # The module that each imported name comes from.
+        self.homes: dict[str, str] = {}
+        # The globals of libraries that a patch may replace, while it is being copied.
+        self._patched: set[Any] | None = None
         self._definitions: dict[str, ast.stmt] = {}
         # By address, with the value, so that the address is not reused.
         self._named: dict[int, tuple[str, Any]] = {}
@@ -70,9 +75,9 @@ class Expressions:
         self._taken.add(name)
         return name
 
-    def definitions(self) -> list[str]:
-        """Return the source of the copied definitions, each after those that it needs at once."""
-        found: dict[str, str] = {}
+    def definitions(self) -> dict[str, ast.stmt]:
+        """Return the copied definitions by name, each after those that it needs at once."""
+        found: dict[str, ast.stmt] = {}
         visited: set[str] = set()
 
         def visit(name: str) -> None:
@@ -80,11 +85,32 @@ class Expressions:
                 visited.add(name)
                 for node in syntax.evaluated_at_once(self._definitions[name]):
                     visit(getattr(node, "id", ""))
-                found[name] = ast.unparse(ast.fix_missing_locations(self._definitions[name]))
+                found[name] = ast.fix_missing_locations(self._definitions[name])
 
         for name in self._definitions:
             visit(name)
-        return list(found.values())
+        return found
+
+    def statement(self, tree: ast.stmt, module: ModuleType) -> ast.Module:
+        """Return a copy of the top-level statement `tree` of `module`, which may patch a library.
+
+        A statement that binds names is put in a function, so that it hides none of the script's.
+        """
+        code: Any = ast.Module([tree], [])
+        if syntax.bound_by([tree]):
+            name = self.fresh("patch")
+            code = ast.parse(f"def {name}(): pass")
+            code.body[0].body = [tree]
+        nodes = [*ast.walk(tree)]
+        self._patched = {it.value for it in nodes if isinstance(it, ast.Constant)}
+        self._patched |= {it.attr for it in nodes if isinstance(it, ast.Attribute)}
+        try:
+            copy: ast.Module = syntax.replaced(code, partial(self._resolved, {}, vars(module)))
+        finally:
+            self._patched = None
+        if syntax.bound_by([tree]):
+            copy.body += ast.parse(f"{name}()").body
+        return ast.fix_missing_locations(copy)
 
     def argument(self, value: Any) -> str:
         """Return an expression for `value`, which uses the script's own results if it can."""
@@ -131,6 +157,7 @@ class Expressions:
         """Import `value` if it is a global of a library, such as a sentinel. Else return ""."""
         for module in filter(None, (sys.modules.get(type(value).__module__), *self.modules)):
             names = [name for name, each in vars(module).items() if each is value and is_name(name)]
+            names = [name for name in names if name not in (self._patched or ())]
             if names and module is not builtins and not syntax.needs_happysim(module, set()):
                 return self._imported(module, names[0])
         return ""
@@ -200,9 +227,7 @@ class Expressions:
         if any(value is each for each in _CALLBACKS):
             return str(value.__name__)
         if isinstance(value, ModuleType):
-            if syntax.needs_happysim(value, set()):
-                raise cannot_express(f"a call uses the module {value.__name__}; {_MOVE}")
-            return self._imported(value, "")
+            return self._module(value)
         owner = getattr(value, "__self__", None)
         if owner is not None and not isinstance(owner, ModuleType):
             return dotted(self.of(owner), value.__name__)
@@ -217,6 +242,14 @@ class Expressions:
                     return dotted(self.of(outer), *path[1:])
         return self._class(value) if isinstance(value, type) else self._function(value)
 
+    def _module(self, value: ModuleType) -> str:
+        if syntax.needs_happysim(value, set()):
+            raise cannot_express(f"a call uses the module {value.__name__}; {_MOVE}")
+        if self._patched is not None and value.__spec__ is None:  # It is a stub.
+            made = self._call(self._imported(types, "ModuleType"), [value.__name__], {})
+            return self._assigned(value, value.__name__, made)
+        return self._imported(value, "")
+
     def _imported(self, module: ModuleType, member: str) -> str:
         """Import `module`, or its `member` if that is not empty, and return the name."""
         home, _, name = f"{module.__name__}.{member}".strip(".").rpartition(".")
@@ -225,6 +258,7 @@ class Expressions:
             return name
         if line not in self.imports:
             self.imports[line] = self.fresh(name)
+            self.homes[self.imports[line]] = module.__name__
             self.modules.append(module)
         return self.imports[line]
 

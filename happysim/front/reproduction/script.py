@@ -4,18 +4,16 @@ from __future__ import annotations
 
 import ast
 import inspect
-import json
-import os
-import subprocess
-import sys
-from pathlib import Path
-from types import ModuleType
+from collections.abc import Sequence
+from itertools import product
 
 from happysim.content.plain_text import plain
 from happysim.front.reproduction import helpers
+from happysim.front.reproduction.patches import Patches, preamble
 from happysim.front.reproduction.recording import CLOCKS, DATES, Recorder
 from happysim.front.reproduction.statements import Statements
 from happysim.front.reproduction.syntax import cannot_express, names_in
+from happysim.front.reproduction.trial import Script
 from happysim.sandbox.virtual_system import WALL_START_NS
 from happysim.search.schedule import Run
 from happysim.spec.scenario import Scenario
@@ -24,41 +22,50 @@ from happysim.trace.render.tracebacks import outcome_of
 _HEADER = '"""Repeats one run with plain calls, and prints the changes of each step."""'
 # The script must not depend on the order of a set, so it is tried with several hash seeds.
 _HASH_SEEDS = ("1", "2", "3")
-_SECONDS_MAX = 120
-_RUNNER = """
-import io, json, sys, types
-source, out, sys.stdout, raised = sys.stdin.buffer.read(), sys.stdout, io.StringIO(), ["", ""]
-sys.modules["happysim"] = None
-main = sys.modules["__main__"] = types.ModuleType("__main__")
-try:
-    exec(compile(source, "script", "exec"), vars(main))
-except BaseException as error:
-    raised = [type(error).__name__, str(error)]
-out.write("\\n" + json.dumps([raised, main.states()]))
-"""
+# If it fails, these show whether that order is the reason.
+_MORE_HASH_SEEDS = (*_HASH_SEEDS, "4", "5", "6")
+_MOVE_SETUP = "move that to a module that does not import happysim, and import it first"
 
 
-def python_script(run: Run, scenario: Scenario, *, title: str, ending: str = "broken") -> str:
+def python_script(
+    run: Run, scenario: Scenario, *, title: str, ending: str = "broken", homes: Sequence[str] = ()
+) -> str:
     """Return a script that repeats the calls of `run` on its adopted objects, without happysim.
 
     `run` starts in an initial state of `scenario`. `ending` is "broken", or "reached" for a
-    witness. Raises `TraceError` if no script reaches the last state of `run`.
+    witness. `homes` names the modules that declare the property, whose patches of libraries are
+    copied. Raises `TraceError` if no script reaches the last state of `run`.
     """
     recorder = Recorder()
     recorder.record(run, scenario)
     definitions = _helper_definitions()
     recorded = ": ".join(filter(None, outcome_of(run, ending) or ()))
     outcome = f"The last state, recorded as {recorded}" if recorded else "The last state"
-    for reuses_results in (True, False):
-        written = Statements(run, recorder, definitions, reuses_results)
-        script = _assembled(written, definitions, title, outcome)
-        differences = (_difference(script, written, seed) for seed in _HASH_SEEDS)
+    patches = Patches([*homes, scenario.function.__module__])
+    # A statement that only looks like a patch may fail in a script, which may not need it.
+    choices = [patches, Patches(())] if patches.found else [patches]
+    problem = ""
+    for kept, reuses_results in product(choices, (True, False)):
+        written = Statements(run, recorder, definitions, kept, reuses_results)
+        script = _assembled(written, definitions, kept, title, outcome)
+        differences = (script.difference(seed) for seed in _HASH_SEEDS)
         if not (difference := next(filter(None, differences), "")):
-            return script
-    raise cannot_express(
-        f"without happysim, {plain(difference)}. The object may depend on the order of a set, on "
-        "an address, or on a change that a handler made to one of its parts directly; sort the "
-        "set, or make the change with adopt.call(object, function)"
+            return script.source
+        if kept is patches and not reuses_results:
+            problem = f"without happysim, {plain(difference)}. {_advice(script, patches)}"
+    raise cannot_express(problem)
+
+
+def _advice(script: Script, patches: Patches) -> str:
+    """Return what may explain that `script` ends differently, and what to do about it."""
+    if patches.left_out:
+        places = "; ".join(map(str, patches.left_out))
+        return f"It lacks a statement that cannot be copied ({places}); {_MOVE_SETUP}"
+    if not all(script.difference(seed) for seed in _MORE_HASH_SEEDS):
+        return "With another hash seed it ends as recorded; sort the set that the object iterates"
+    return (
+        f"If the library needs a set-up that the script lacks, {_MOVE_SETUP}. If a handler changes "
+        "a part of the object directly, use adopt.call(object, function)"
     )
 
 
@@ -87,16 +94,14 @@ def _without_annotations(function: ast.FunctionDef) -> ast.FunctionDef:
     return function
 
 
-def _assembled(written: Statements, definitions: dict[str, str], title: str, outcome: str) -> str:
+def _assembled(
+    written: Statements, definitions: dict[str, str], kept: Patches, title: str, outcome: str
+) -> Script:
     patches = [f"replay_clock({WALL_START_NS:_})"] * bool(written.intercepted & CLOCKS)
     patches += ["replay_dates()"] * bool(written.intercepted & DATES)
     if drawn := sorted(written.intercepted - CLOCKS):
         drawn += ["random._urandom"] * ("os.urandom" in drawn)
         patches.append(f"replay_draws({', '.join(map(repr, drawn))})")
-    imports = [
-        line if line.endswith(f" {name}") else f"{line} as {name}"
-        for line, name in sorted(written.expressions.imports.items())
-    ]
     body = [
         f"print({plain(title)!r})",
         f"watched = {list(written.variables.values())!r}",
@@ -104,7 +109,7 @@ def _assembled(written: Statements, definitions: dict[str, str], title: str, out
         f"\nend({plain(outcome)!r})",
     ]
     # The clock and the draws are replaced first, because a library may bind them on import.
-    parts = ["\n".join(patches), "\n".join(imports), *written.expressions.definitions()]
+    parts = ["\n".join(patches), *preamble(written.expressions, written.patches, kept.imported)]
     own = "\n\n\n".join(filter(None, [*parts, "\n".join(body)]))
     used, waiting = set[str](), [own]
     while waiting:
@@ -112,43 +117,5 @@ def _assembled(written: Statements, definitions: dict[str, str], title: str, out
         used |= names
         waiting += [definitions[name] for name in names]
     prelude = "\n".join(source for name, source in definitions.items() if name in used)
-    return f"{_HEADER}\n\n{prelude}\n\n\n{own}"
-
-
-def _difference(script: str, written: Statements, hash_seed: str) -> str:
-    """Run `script` without happysim, and return how its end differs from the run's, or ""."""
-    folders = [*map(_root_of, written.expressions.modules), *sys.path]
-    path = os.pathsep.join(filter(None, folders))
-    try:
-        done = subprocess.run(
-            [sys.executable, "-c", _RUNNER],
-            input=script.encode(),
-            capture_output=True,
-            check=False,
-            env={**os.environ, "PYTHONPATH": path, "PYTHONHASHSEED": hash_seed},
-            timeout=_SECONDS_MAX,
-        )
-    except subprocess.TimeoutExpired:
-        return f"the script does not end within {_SECONDS_MAX} seconds"
-    if done.returncode:
-        return f"the script fails: {done.stderr.decode(errors='replace').strip()[-200:]}"
-    (raised, message), states = json.loads(done.stdout.splitlines()[-1])
-    expected = "" if written.raised is None else type(written.raised).__name__
-    if raised != expected:
-        return (
-            f"the script raises {raised}: {message:.200}"
-            if raised
-            else f"no call raises {expected}"
-        )
-    for name, text in () if written.has_raised else written.expected.items():
-        if states.get(name) != text:
-            return f"{name} ends as {states.get(name, 'unset'):.80}, and not as {text:.80}"
-    return ""
-
-
-def _root_of(module: ModuleType) -> str:
-    """Return the folder from which `module` is imported, or "" if it is built in."""
-    file = Path(getattr(module, "__file__", None) or "")
-    depth = module.__name__.count(".") + (file.stem == "__init__")
-    is_own = file.name and module.__name__.partition(".")[0] not in sys.stdlib_module_names
-    return str(file.parents[depth]) if is_own and depth < len(file.parents) else ""
+    start = f"{_HEADER}\n\n{prelude}\n\n\n"
+    return Script(start + own, start.count("\n"), written)

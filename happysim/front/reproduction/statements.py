@@ -12,6 +12,7 @@ from happysim.content.plain_text import plain
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.front.reproduction import helpers
 from happysim.front.reproduction.expressions import Expressions, call_text
+from happysim.front.reproduction.patches import Patches
 from happysim.front.reproduction.recording import CLOCKS, Attribute, Call, Recorder, Use
 from happysim.front.reproduction.results import Results, Statement
 from happysim.front.reproduction.syntax import cannot_express, dotted
@@ -36,11 +37,16 @@ class Statements:
     `sources` has the helpers by name. With `reuses_results`, an argument is taken from an earlier
     result if possible. `variables` names the objects, `intercepted` has the clocks and random
     functions that they call, and `expected` is what `helpers.states` must give in the end, for the
-    attributes that ever change.
+    attributes that ever change. `patches` has the copy of each patch.
     """
 
     def __init__(
-        self, run: Run, recorder: Recorder, sources: dict[str, str], reuses_results: bool
+        self,
+        run: Run,
+        recorder: Recorder,
+        sources: dict[str, str],
+        patches: Patches,
+        reuses_results: bool,
     ) -> None:
         self._run, self._recorder, self._reuses_results = run, recorder, reuses_results
         self.expressions = Expressions(sources, self._known)
@@ -64,6 +70,7 @@ class Statements:
             )
             for node, path in places
         }
+        self.patches = patches.write(self.expressions)
         # The value of each variable after the statements so far.
         self._values: dict[str, Snapshot | None] = {}
         self._changed: set[str] = set()

@@ -45,7 +45,8 @@ def parsed(expression: str) -> ast.expr:
     return ast.parse(expression, mode="eval").body
 
 
-def _tree_of(file: str) -> ast.Module:
+def tree_of(file: str) -> ast.Module:
+    """Return the syntax tree of `file`, which is empty if it has no source."""
     return ast.parse("".join(linecache.getlines(file)))
 
 
@@ -60,7 +61,8 @@ def needs_happysim(module: ModuleType | None, seen: set[str]) -> bool:
     if name in seen or not file.endswith(".py") or owner_of_file(file) is Owner.PYTHON:
         return False
     seen.add(name)
-    imported = (name.rpartition(".")[0], *_imports_of(file, getattr(module, "__package__", "")))
+    package = getattr(module, "__package__", "")
+    imported = (name.rpartition(".")[0], *imports_in(tree_of(file), package))
     is_library = owner_of_file(file) is Owner.LIBRARY
     return any(
         each.partition(".")[0] == "happysim"
@@ -69,8 +71,9 @@ def needs_happysim(module: ModuleType | None, seen: set[str]) -> bool:
     )
 
 
-def _imports_of(file: str, package: str) -> Iterator[str]:
-    for node in evaluated_at_once(_tree_of(file)):
+def imports_in(tree: ast.AST, package: str) -> Iterator[str]:
+    """Yield the names that `tree`, which is code of `package`, imports outside its functions."""
+    for node in evaluated_at_once(tree):
         if isinstance(node, ast.Import):
             yield from (each.name for each in node.names)
         elif isinstance(node, ast.ImportFrom) and (package or not node.level):
@@ -92,11 +95,11 @@ def function_source(code: CodeType) -> Function | None:
     places = [(line, column) for line, _, column, end in code.co_positions() if column or end]
     found = [
         node
-        for node in ast.walk(_tree_of(code.co_filename))
+        for node in ast.walk(tree_of(code.co_filename))
         if isinstance(node, Function)
         and getattr(node, "name", "<lambda>") == code.co_name
         and _first_line(node) == code.co_firstlineno
-        and (not isinstance(node, ast.Lambda) or all(_holds(node.body, at) for at in places))
+        and (not isinstance(node, ast.Lambda) or all(holds(node.body, at) for at in places))
     ]
     return found[-1] if found else None
 
@@ -105,7 +108,8 @@ def _first_line(node: Function | ast.ClassDef) -> int:
     return int(min(each.lineno for each in (node, *getattr(node, "decorator_list", ()))))
 
 
-def _holds(node: ast.expr, place: Any) -> bool:
+def holds(node: ast.expr | ast.stmt, place: Any) -> bool:
+    """Return whether `place`, a line and a column, is inside `node`."""
     return bool((node.lineno, node.col_offset) <= place <= (node.end_lineno, node.end_col_offset))
 
 
@@ -115,7 +119,7 @@ def class_source(kind: type) -> ast.ClassDef | None:
         file, (_, line) = inspect.getsourcefile(kind), inspect.getsourcelines(kind)
     except (OSError, TypeError):
         return None
-    classes = (node for node in ast.walk(_tree_of(file or "")) if isinstance(node, ast.ClassDef))
+    classes = (node for node in ast.walk(tree_of(file or "")) if isinstance(node, ast.ClassDef))
     return next((it for it in classes if _first_line(it) == line), None)
 
 
@@ -156,9 +160,9 @@ class _Replacer(ast.NodeTransformer):
             self.generic_visit(node)
             for each in body:  # A statement reads the globals for names that no earlier one binds.
                 node.body.append(self.visit(each))
-                self._members = self._members | _bound_by([each])
+                self._members = self._members | bound_by([each])
         elif isinstance(node, _COMPREHENSIONS):
-            self._local = self._local | _bound_by([each.target for each in node.generators])
+            self._local = self._local | bound_by([each.target for each in node.generators])
             self.generic_visit(node)
         else:
             self.generic_visit(node)
@@ -175,7 +179,7 @@ class _Replacer(ast.NodeTransformer):
         for each in statements:
             for outside in (it for it in ast.walk(each) if isinstance(it, ast.Global)):
                 raise cannot_express(f"{node.name} assigns the global `{outside.names[0]}`")
-        self._local = self._local | _bound_by(statements) | {each.arg for each in parameters}
+        self._local = self._local | bound_by(statements) | {each.arg for each in parameters}
         self._members = set()
         node.body = [*map(self.visit, body)] if isinstance(body, list) else self.visit(body)
         self._local, self._members = outer
@@ -210,7 +214,7 @@ class NameCaptured(TraceError):
         super().__init__(str(cannot_express(problem)))
 
 
-def _bound_by(statements: list[Any]) -> set[str]:
+def bound_by(statements: list[Any]) -> set[str]:
     """Return the names that `statements` bind in their own scope."""
     found, waiting = set[str](), list(statements)
     while waiting:

@@ -1,5 +1,6 @@
 """`show --format python` writes a script that repeats a run without happysim."""
 
+import collections
 import subprocess
 import sys
 
@@ -122,8 +123,8 @@ Server = connect(Wired, receive=deliver, timeouts="stand", after="flush", durabl
 BLOCKED = "import runpy, sys; sys.modules['happysim'] = None; runpy.run_path('script.py')"
 
 
-def script_of(project, model):
-    project.write("library.py", LIBRARY)
+def script_of(project, model, library=LIBRARY):
+    project.write("library.py", library)
     project.write("model.py", model)
     said = project.run("show", str(project.trace("model.py::goal")), "--format", "python")
     project.write("script.py", said.out)
@@ -324,3 +325,95 @@ def test_a_check_shows_what_the_object_prints_only_under_the_steps(project):
     project.write("model.py", ELECTION + CONNECTED)
     said = project.run("check", "model.py")
     assert (said.out + said.err).count("votes for") == said.out.count("stdout: votes for") == 2
+
+
+OLD_LIBRARY = """
+import timers
+from collections import Iterable
+
+LIMITS = {"size": 5}
+
+class Clock:
+    def now(self):
+        raise RuntimeError("no event loop")
+
+    def sleep(self):
+        raise RuntimeError("no event loop")
+
+clock = Clock()
+
+class Bag:
+    size = 0
+
+    def grow(self):
+        self.size = clock.now() + timers.DELAY + LIMITS["size"]
+
+    def wait(self):
+        clock.now()
+        clock.sleep()
+"""
+PATCHING = """
+import collections.abc, sys, types
+
+collections.Iterable = collections.abc.Iterable
+stub = types.ModuleType("timers")
+stub.DELAY = 10
+sys.modules["timers"] = stub
+
+import library
+from library import LIMITS, Bag
+from happysim import *
+
+class Stopped(library.Clock):
+    def now(self):
+        return 100
+
+STOPPED = Stopped()
+PATCH
+for step in ["size"]:
+    LIMITS[step] = 1
+
+class Holder(Node):
+    bag: Bag = adopt(Bag())
+
+    @action
+    def use(self, host):
+        self.bag.METHOD()
+
+def one():
+    return World.of(Holder("a"))
+
+@always(one)
+def goal(world):
+    return not world["a"].bag.size
+"""
+
+
+@pytest.fixture
+def patched_script(project, monkeypatch):
+    """Return a function that exports a run of `PATCHING`, whose patches are undone afterwards."""
+    monkeypatch.setattr(collections, "Iterable", None, raising=False)
+    monkeypatch.setitem(sys.modules, "timers", None)
+
+    def export(patch, method):
+        model = PATCHING.replace("PATCH", patch).replace("METHOD", method)
+        return script_of(project, model, OLD_LIBRARY)
+
+    return export
+
+
+def test_the_script_patches_the_library_in_the_same_order(project, patched_script):
+    said = patched_script("library.clock = STOPPED", "grow")
+    assert said.code == 0, said.err
+    assert "a.size = 111" in last_state(project)
+
+
+def test_the_same_exception_from_another_frame_is_not_a_reproduction(patched_script):
+    said = patched_script("_ = setattr(library, 'clock', STOPPED)", "wait")
+    assert (said.code, said.out) == (2, "")
+    error = " ".join(said.err.split())
+    assert (
+        "at step 1 the script raises RuntimeError: no event loop (library.py, line 9, in" in error
+    )
+    assert "(library.py, line 23, in wait), the run's through (library.py, line 24," in error
+    assert "hash seed" not in error
