@@ -37,6 +37,8 @@ _ABSENT: Any = object()
 _LEAVES = (Snapshot,)
 _get_attribute = object.__getattribute__
 _AT_START = Outside()
+# Reports list the clock of an object as if it were an attribute with this path.
+CLOCK_PATH = ".(clock)"
 # Code compares these with `is`, which a proxy cannot answer. Fields can hold them as they are.
 _SINGLETONS = (enum.Enum, bool, type(None))
 
@@ -448,7 +450,7 @@ class Adopted(View):
     def happysim_parts(cls, frozen: Frozen) -> dict[str, str]:
         """Return the text of each attribute of the `frozen` object by its path, for reports."""
         held = cls.__thaw__(thaw(frozen))._happysim
-        clock = {".(clock)": repr(held.outside.now_ns / NS_PER_S)}
+        clock = {CLOCK_PATH: repr(held.outside.now_ns / NS_PER_S)}
         return Texts(held.snapshot.tree).by_path | clock
 
     def happysim_settled(self) -> Adopted:

@@ -9,7 +9,7 @@ from typing import Any
 from happysim.content.describe import describe, digest
 from happysim.content.freeze import Frozen, element_text, freeze_as_atom
 from happysim.content.snapshots.restoring import restored
-from happysim.content.snapshots.text import Texts
+from happysim.content.snapshots.text import DisplayedTexts, Texts
 from happysim.content.snapshots.tree import OPAQUE, Tree, constants_in
 from happysim.content.snapshots.tree_builder import ExternalResource, built
 from happysim.content.stable_set import set_ordering
@@ -124,6 +124,14 @@ def snapshots_in(frozen: Frozen) -> Iterator[Snapshot]:
     elif type(frozen) is tuple:
         for part in frozen:
             yield from snapshots_in(part)
+
+
+def displayed(text: str, frozen: Frozen) -> str:
+    """Return `text`, which describes `frozen`, with the `DisplayedTexts` of its snapshots."""
+    for each in sorted(set(snapshots_in(frozen)), key=lambda it: (-len(repr(it)), repr(it))):
+        if not each.is_opaque and len(whole := DisplayedTexts(each.tree).whole) <= _TEXT_MAX:
+            text = text.replace(repr(each), whole)
+    return text
 
 
 def classes_in(frozen: Frozen) -> tuple[type, ...]:

@@ -12,7 +12,7 @@ from happysim.content.snapshots.tree import Tree, pairs
 _PRIVATE = re.compile(r"^_[A-Z]\w*?(?=__\w)")
 # A repeated object is written out again if its text is at most this long, and otherwise by its
 # path.
-_REPEATED_MAX = 40
+_REPEATED_MAX, _DISPLAYED_MAX = 40, 400
 # The attributes of standard classes that only some versions of Python have, with their default.
 # That value is not written, so that a state has the same text on every version.
 _VERSIONED = {
@@ -32,7 +32,9 @@ class Texts:
 
     def __init__(self, root: Tree) -> None:
         self.by_path: dict[str, str] = {}
+        # By the number of an object: the text of a later reference to it, and its first path.
         self._again: list[str] = []
+        self._paths: list[str] = []
         self.whole = self._attribute(root, "")
 
     def _attribute(self, part: Tree, path: str) -> str:
@@ -50,20 +52,70 @@ class Texts:
         number = len(self._again)
         if tag in tree.NUMBERED:
             self._again.append(f"<self{path}>")
+            self._paths.append(path)
         if tag == tree.INSTANCE:
             write = self._attribute if is_opened else self._text
             if omitted := _omitted(rest[0].value):
                 rest[1:] = [it for each in pairs(rest[1:]) if each not in omitted for it in each]
-            names = _short(rest[1::2])
-            held = zip(names, rest[2::2], strict=True)
-            inner = [f"{name}={write(each, f'{path}.{name}')}" for name, each in held]
-            text = f"{rest[0]}({', '.join(inner)})"
+            held = zip(_short(rest[1::2]), rest[2::2], strict=True)
+            named = [(name, write(each, f"{path}.{name}")) for name, each in held]
+            text = self._instance(rest[0], named, path)
         else:
             inner = [self._text(each, f"{path}[{at}]") for at, each in enumerate(rest)]
-            text = _WRITERS[tag](rest, inner) if tag in _WRITERS else f"{tag}({', '.join(inner)})"
-        if tag in tree.NUMBERED and len(text) <= _REPEATED_MAX:
-            self._again[number] = f"&{text}"
+            text = self._other(tag, rest, inner)
+        if tag in tree.NUMBERED:
+            self._again[number] = self._repeated(text) or self._again[number]
         return text
+
+    def _instance(self, kind: Tree, named: list[tuple[str, str]], path: str) -> str:
+        return f"{kind}({', '.join(map('='.join, named))})"
+
+    def _other(self, tag: str, parts: list[Tree], texts: list[str]) -> str:
+        return _WRITERS[tag](parts, texts) if tag in _WRITERS else f"{tag}({', '.join(texts)})"
+
+    def _repeated(self, text: str) -> str:
+        """Return the text for a later reference to the object with `text`, or "" for its path."""
+        return f"&{text}" if len(text) <= _REPEATED_MAX else ""
+
+
+class DisplayedTexts(Texts):
+    """Renders `root` for people. Unlike the text of `Texts`, this is never saved or hashed.
+
+    It omits pydantic's bookkeeping and the internals of functions, and does not mark repeated
+    objects. If an attribute holds an object that occurs earlier, `aliases` maps its path to the
+    earlier one.
+    """
+
+    def __init__(self, root: Tree) -> None:
+        self.aliases: dict[str, str] = {}
+        super().__init__(root)
+
+    def _attribute(self, part: Tree, path: str) -> str:
+        if type(part) is tuple and part[0] == tree.AGAIN:
+            self.aliases[path] = self._paths[part[1]]
+        return super()._attribute(part, path)
+
+    def _instance(self, kind: Tree, named: list[tuple[str, str]], path: str) -> str:
+        hidden = [
+            (name, text)
+            for name, text in named
+            if name == "__pydantic_fields_set__"
+            or (name.startswith("__pydantic_") and text in ("None", "{}"))
+        ]
+        for name, _ in hidden:
+            self.by_path.pop(f"{path}.{name}", None)
+        return super()._instance(kind, [each for each in named if each not in hidden], path)
+
+    def _other(self, tag: str, parts: list[Tree], texts: list[str]) -> str:
+        if tag == tree.FUNCTION:
+            held = ", ".join(each for each in texts[2:] if each not in ("None", "()"))
+            return f"{texts[0]}[{held}]" if held else texts[0]
+        if tag == tree.REDUCED and parts[2][2:] == (parts[0],):  # The argument of `__new__`.
+            texts[2] = "()"
+        return super()._other(tag, parts, texts)
+
+    def _repeated(self, text: str) -> str:
+        return text if len(text) <= _DISPLAYED_MAX else ""
 
 
 @lru_cache(maxsize=4096)

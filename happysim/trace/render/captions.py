@@ -7,6 +7,7 @@ from collections.abc import Container, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
+from happysim.content.snapshots.snapshot import displayed
 from happysim.content.styled_text import Span, cells
 from happysim.model.choice import Choice, Kind
 from happysim.model.program_step import StepKind
@@ -26,6 +27,7 @@ from happysim.trace.render.program_captions import (
 from happysim.trace.render.program_steps import activities_of, down_programs, programs_in, steps_of
 from happysim.trace.render.server_edits import ServerEdits
 from happysim.trace.render.values_read import changes_read
+from happysim.worlds.tables.rows import NOWHERE
 from happysim.worlds.world import World
 
 # These happen to a message and not to its receiver.
@@ -110,7 +112,7 @@ def captions(run: Run, columns: Sequence[str], look: Look) -> Iterator[Caption]:
         yield Caption(
             number,
             choice,
-            _event(choice),
+            _event(choice, before),
             f"{drawn}, sent at {sent}" if late else drawn,
             () if after is None else (*_notes(choice, before, after, look),),
             states_of(before, columns),
@@ -223,11 +225,21 @@ class _Programs:
         return Caption(last, drawn, *texts, *states, False, is_whole=True, folded=last - first)
 
 
-def _event(choice: Choice) -> str:
+def _event(choice: Choice, before: World) -> str:
+    what = _what(choice, before)
     time = "" if choice.at is None else f"{choice.at / NS:.6f} "
     if choice.kind is Kind.DELIVER:
-        return time + choice.what + (" to itself" if choice.source == choice.node else "")
-    return f"{time}{choice.kind.value} {choice.what}".rstrip()
+        return time + what + (" to itself" if choice.source == choice.node else "")
+    return f"{time}{choice.kind.value} {what}".rstrip()
+
+
+def _what(choice: Choice, before: World) -> str:
+    """Return `choice.what`, with the objects in its message, if it has one, as people read them."""
+    slots, envelopes = before.tables.slot_of, before.tables.envelopes
+    number = envelopes.with_text(
+        slots.get(choice.source, -1), slots.get(choice.node, -1), choice.what
+    )
+    return choice.what if number == NOWHERE else displayed(choice.what, envelopes.values[number][2])
 
 
 def states_of(world: World, columns: Sequence[str]) -> tuple[int, ...]:

@@ -3,11 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import cache
 from typing import NamedTuple
 
-from happysim.content.value_diff import Edit, edits
+from happysim.content.freeze import Frozen
+from happysim.content.snapshots.snapshot import displayed, snapshots_in
+from happysim.content.snapshots.text import DisplayedTexts
+from happysim.content.value_diff import UNSET, Edit, edits
+from happysim.model.adopted import CLOCK_PATH
 from happysim.step.local_step import NodeState
-from happysim.trace.changes import changes, fields_of
+from happysim.trace.changes import changes, fields_of, is_adopted
 from happysim.worlds.tables.rows import DISK, STATUS, SYNCED
 from happysim.worlds.world import World
 
@@ -28,13 +33,45 @@ class FieldEdit(NamedTuple):
 
 def field_edits(before: World, after: World) -> Iterator[FieldEdit]:
     """Yield the edits between two states: nodes in order, and fields as declared."""
+    texts_of = cache(_texts_of)
     for node, field, was, now in changes(before, after, repeats=False):
         old, new = (fields_of(each, each.tables.slot_of[node]) for each in (before, after))
+        holder, dot, path = field.partition(".")
         if field in old and field in new:
-            found = edits(field, old[field], new[field])
+            found = _edits(field, old[field], new[field])
+        elif is_adopted(old.get(holder)) and is_adopted(new.get(holder)):
+            texts = texts_of(old[holder]), texts_of(new[holder])
+            found = _attribute_edits(Edit(field, was, now), dot + path, *texts)
         else:
             found = [] if field in _IMPLIED else [Edit(field, was, now)]
         yield from (FieldEdit(node, field, each) for each in found)
+
+
+def _edits(field: str, old: Frozen, new: Frozen) -> list[Edit]:
+    found = []
+    for each in edits(field, old, new):
+        was, now = displayed(each.before, old), displayed(each.after, new)
+        if was != now or each.before == each.after:
+            found.append(each._replace(before=was, after=now))
+    return found
+
+
+def _texts_of(adopted: Frozen) -> DisplayedTexts:
+    return DisplayedTexts(next(snapshots_in(adopted)).tree)
+
+
+def _attribute_edits(
+    saved: Edit, path: str, old: DisplayedTexts, new: DisplayedTexts
+) -> list[Edit]:
+    """Return the edit to draw for `saved`, which a trace has for the attribute `path`, if any.
+
+    The change of an object that several attributes hold is drawn for the first of them.
+    """
+    if path == CLOCK_PATH:
+        return [saved]
+    was, now = (each.by_path.get(path, UNSET) for each in (old, new))
+    is_repeated = path in old.aliases and old.aliases[path] == new.aliases.get(path)
+    return [] if was == now or is_repeated else [Edit(saved.path, was, now)]
 
 
 def timers_of(world: World, name: str) -> list[str]:
