@@ -2,8 +2,17 @@
 
 from __future__ import annotations
 
+import traceback
 from collections.abc import Iterable
+from types import FrameType
 from typing import NamedTuple
+
+from happysim.sandbox.ownership import Owner, Ownership
+
+# Python 3.11 is slow to look up a member of an enum.
+_USER = Owner.USER
+# At most this many exceptions of a chain, and of a group, are shown.
+_CAUSES_MAX = 5
 
 
 class Line(NamedTuple):
@@ -41,7 +50,7 @@ class Details(NamedTuple):
 
 
 class Place(str):
-    """The text of the location at which a program failed, with the `stacks` that explain it.
+    """The text of the location of a failure, with the `stacks` that explain it.
 
     The stacks name lines of Python and of libraries, so they are displayed, but never saved or
     compared.
@@ -96,13 +105,42 @@ class RaisedReason(str):
     raised: Raised
 
 
+def lines_of(outer_first: Iterable[tuple[FrameType, int]], owners: Ownership) -> tuple[Line, ...]:
+    """Convert (frame, line number) pairs to `Line` records, leaving out happysim's own frames."""
+    return tuple(
+        Line(frame.f_code.co_filename, number, frame.f_code.co_qualname, owner is _USER)
+        for frame, number in outer_first
+        if (owner := owners.of_frame(frame)) is not Owner.ENGINE
+    )
+
+
+def error_stack(title: str, error: BaseException, ownership: Ownership) -> Stack:
+    """Return the traceback of `error`, with its causes and the members of its group."""
+    seen: set[int] = set()
+
+    def stack(title: str, error: BaseException, depth: int) -> Stack:
+        seen.add(id(error))
+        members = error.exceptions if isinstance(error, BaseExceptionGroup) else ()
+        related = [("which contains", each) for each in members[:_CAUSES_MAX]]
+        if error.__cause__ is not None:
+            related.append(("caused by", error.__cause__))
+        elif error.__context__ is not None and not error.__suppress_context__:
+            related.append(("while handling", error.__context__))
+        causes = (stack(*each, depth - 1) for each in related if depth and id(each[1]) not in seen)
+        lines = lines_of(traceback.walk_tb(error.__traceback__), ownership)
+        text = "".join(traceback.format_exception_only(error)).strip()
+        return Stack(title, lines, text, tuple(causes))
+
+    return stack(title, error, _CAUSES_MAX)
+
+
 def raised_in(reason: str | None) -> Raised | None:
     """Return the exception that `reason` describes, or None if it is any other text."""
     return reason.raised if isinstance(reason, RaisedReason) else None
 
 
 def stacks_of(reason: str | None) -> tuple[Stack, ...]:
-    """Return the tracebacks and await chains behind `reason`, if a program failed."""
+    """Return the tracebacks and await chains behind `reason`, if it describes a `Raised`."""
     raised = raised_in(reason)
     return raised.where.stacks if raised and isinstance(raised.where, Place) else ()
 

@@ -11,15 +11,13 @@ from collections.abc import Iterable, Iterator
 from types import CoroutineType, FrameType
 from typing import Any
 
-from happysim.model.raised import Line, Place, Stack
+from happysim.model.raised import Place, Stack, error_stack
 from happysim.programs.library import library_of
 from happysim.sandbox.ownership import Owner, Ownership
 from happysim.sandbox.rejecting_sandbox import is_free, is_free_module
 
 # Python 3.11 is slow to look up a member of an enum.
 _USER, _LIBRARY = Owner.USER, Owner.LIBRARY
-# At most this many exceptions of a chain, and of a group, are shown.
-_CAUSES_MAX = 5
 # The module that calls into a program.
 _RUNNER = "happysim.programs.states.instance"
 _BELOW_DRIVERS = sys.stdlib_module_names | {"happysim"}
@@ -137,15 +135,6 @@ def place_of_error(error: BaseException, ownership: Ownership) -> str:
     return "" if frame is None else place(frame, lines[frame])
 
 
-def lines_of(outer_first: Iterable[tuple[FrameType, int]], owners: Ownership) -> tuple[Line, ...]:
-    """Convert (frame, line number) pairs to `Line` records, leaving out happysim's own frames."""
-    return tuple(
-        Line(frame.f_code.co_filename, number, frame.f_code.co_qualname, owner is _USER)
-        for frame, number in outer_first
-        if (owner := owners.of_frame(frame)) is not Owner.ENGINE
-    )
-
-
 def name_of(task: object) -> str:
     """Return the name that the program gave `task`, or an empty text."""
     if not isinstance(task, asyncio.Task):
@@ -155,26 +144,6 @@ def name_of(task: object) -> str:
     loop: Any = task.get_loop()
     is_ours = name == loop.config.name or (loop.config.is_app and name == "request")
     return "" if is_ours or re.fullmatch(r"None|Task-\d+", name) else name
-
-
-def error_stack(title: str, error: BaseException, ownership: Ownership) -> Stack:
-    """Return the traceback of `error`, with its causes and the members of its group."""
-    seen: set[int] = set()
-
-    def stack(title: str, error: BaseException, depth: int) -> Stack:
-        seen.add(id(error))
-        members = error.exceptions if isinstance(error, BaseExceptionGroup) else ()
-        related = [("which contains", each) for each in members[:_CAUSES_MAX]]
-        if error.__cause__ is not None:
-            related.append(("caused by", error.__cause__))
-        elif error.__context__ is not None and not error.__suppress_context__:
-            related.append(("while handling", error.__context__))
-        causes = (stack(*each, depth - 1) for each in related if depth and id(each[1]) not in seen)
-        lines = lines_of(traceback.walk_tb(error.__traceback__), ownership)
-        text = "".join(traceback.format_exception_only(error)).strip()
-        return Stack(title, lines, text, tuple(causes))
-
-    return stack(title, error, _CAUSES_MAX)
 
 
 def logged_stack(message: str, error: BaseException, loop: Any, task: object = None) -> Stack:

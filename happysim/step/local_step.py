@@ -13,9 +13,10 @@ from happysim.content.freeze import Frozen
 from happysim.model.choice import DISK_BUDGETS
 from happysim.model.disk import BadRecord, DiskFault, Image
 from happysim.model.network import CausalClock, Stamp
-from happysim.model.raised import Raised
+from happysim.model.raised import Place, Raised, error_stack
 from happysim.model.script import Operation, Response
 from happysim.sandbox.internal_errors import raise_if_internal
+from happysim.sandbox.ownership import Ownership
 from happysim.sandbox.watchdog import end_if_out_of_memory
 
 # A node is FAILING if its handler did not catch `DiskFull`. Its only next step is a crash.
@@ -144,6 +145,7 @@ _RUNNERS = {
 }
 # Once there are programs, calls such as `open` pass through this module.
 _SHIM_MODULE = "happysim.programs.shims.install"
+_OWNERSHIP = Ownership()
 
 
 def raised_by(where: str, error: BaseException, handler: Any = None) -> Raised:
@@ -173,7 +175,14 @@ def described(where: str, error: BaseException, handler: Any = None) -> Raised:
         is_of_timer = any(kind == "timer" for kind, _ in getattr(handler, "_happysim_handles", ()))
         if is_of_timer and code.co_argcount == 3:
             advice = "; without seconds=, the second argument of set_timer is the delay, not data"
-    place = getattr(error, "happysim_place", f"{Path(file).name}, line {line}, in {name}")
+    place = getattr(error, "happysim_place", None)
+    if place is None:
+        place, stack = (
+            f"{Path(file).name}, line {line}, in {name}",
+            error_stack("traceback", error, _OWNERSHIP),
+        )
+        # A single frame would only repeat the location.
+        place = Place.of(place, [stack]) if stack.lines[1:] or stack.causes else place
     is_deadlock = getattr(error, "happysim_is_deadlock", False)
     text = "".join(traceback.format_exception_only(error)).strip()
     message = getattr(error, "happysim_waits", text + advice)

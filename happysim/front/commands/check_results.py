@@ -46,6 +46,8 @@ from happysim.spec.verdict import Broken, Holds, Verdict
 _LONG = 5.0
 # The budgets that can stop a search before it is complete.
 _BUDGETS = ("seconds", "memory", "worlds")
+# A run to an exception with at most this many steps is drawn without waiting for a shorter one.
+_AT_ONCE = 10
 # See `ScenarioSearch.key_of`.
 _Key = tuple[int, int]
 
@@ -54,7 +56,8 @@ _Key = tuple[int, int]
 class CheckResults:
     """Observes all searches, and prints each counterexample as soon as it is found.
 
-    Those of a suite wait until its searches have ended, so that the shortest can be drawn.
+    Those of a suite wait until its searches have ended, so that the shortest can be drawn. A short
+    run to an exception does not wait.
     """
 
     options: argparse.Namespace
@@ -182,14 +185,28 @@ class CheckResults:
         others = (each for each in self.searches if each is not search and each.is_pending)
         if not (search.is_of_suite and (goes_on or any(e.group == search.group for e in others))):
             self._show_failures(search)
-        elif search.group in self.waiting and search.group not in self.announced:
+        elif search.group not in self.groups and (key := self._early_exception(search)):
+            self._show_failures(search, key)
+            self.announced.add(search.group)
+            _log("\nthe suite goes on, because other runs may violate its invariants; Ctrl-C stops")
+        elif self.waiting.get(search.group) and search.group not in self.announced:
             self.announced.add(search.group)
             first = next(iter(self.waiting[search.group].values()))
             self.reporter.announce(first.verdict, "the rest of the suite may find a shorter run")
 
-    def _show_failures(self, search: ScenarioSearch) -> None:
-        """Shrink, print and save the waiting failures of the suite or scenario of `search`."""
-        if not (failures := self.waiting.pop(search.group, None)):
+    def _early_exception(self, search: ScenarioSearch) -> _Key | None:
+        """Return the key of a short run to an exception that waits in the suite of `search`."""
+        waiting = self.waiting.get(search.group, {})
+        raised = (key for key, each in waiting.items() if each.verdict.of.sort is Sort.NO_RAISE)
+        return next((it for it in raised if len(waiting[it].verdict.schedule) <= _AT_ONCE), None)
+
+    def _show_failures(self, search: ScenarioSearch, only: _Key | None = None) -> None:
+        """Shrink, print and save the waiting failures of the suite or scenario of `search`.
+
+        If `only` is given, the others go on waiting.
+        """
+        waiting = self.waiting.get(search.group, {})
+        if not (failures := {key: waiting.pop(key) for key in ([only] if only else [*waiting])}):
             return
         if search.group not in self.groups:
             count = sum(len(e.properties) for e in self.searches if e.group == search.group)

@@ -12,6 +12,7 @@ from happysim.front.reporting.rows import Row
 from happysim.front.reporting.totals import Outcome
 from happysim.front.reporting.verdict_lines import name_width_of, named_lines
 from happysim.spec.partial_samples import partial_sample_of
+from happysim.spec.property import NO_RAISE, Sort
 from happysim.spec.report import Report
 from happysim.spec.suite import invariant_of, left_out_of
 from happysim.spec.verdict import Holds
@@ -19,7 +20,15 @@ from happysim.spec.verdict import Holds
 _SAMPLED, _STOPPED = Outcome.SAMPLED.value, "stopped"
 # What a member's result can be, from the worst to the best, with its color.
 _FAILED, _UNDECIDED, _HOLDS = "Broken", "Unknown", "Holds"
-_COLORS = {_FAILED: "red", _UNDECIDED: "yellow", _HOLDS: "green", _SAMPLED: "green"}
+# The member has failed only because of an exception, which counts as a violation of `NO_RAISE`.
+_RAISED = "no violation found, but a handler raised"
+_COLORS = {
+    _FAILED: "red",
+    _RAISED: "yellow",
+    _UNDECIDED: "yellow",
+    _HOLDS: "green",
+    _SAMPLED: "green",
+}
 
 
 class _Explored(NamedTuple):
@@ -44,6 +53,27 @@ class _Suite:
     outcomes: dict[str, Counter[str]] = field(default_factory=lambda: defaultdict(Counter))
     scenarios: dict[str, _Explored] = field(default_factory=dict)
     left_out: dict[str, str] = field(default_factory=dict)
+    # The scenarios in which an exception has failed a member.
+    raising: set[str] = field(default_factory=set)
+
+    def by_invariant(self, is_cut: bool) -> list[tuple[str, str, str]]:
+        """Return the name, the results and the color of each invariant.
+
+        If `is_cut`, those that are neither violated nor undecided share a row.
+        """
+        rows, others = [], []
+        raised = {NO_RAISE: Counter({_FAILED: len(self.raising)})} if self.raising else {}
+        for invariant, counts in (raised | self.outcomes).items():
+            if is_cut and not (counts[_FAILED] or counts[_UNDECIDED]):
+                others.append(counts)
+            else:
+                rows.append((invariant, *_counted(counts)))
+        if any(each[_RAISED] for each in others):
+            rows.append((f"{len(others)} more", *_counted(Counter({_RAISED: len(self.raising)}))))
+        elif others:
+            rows.append((f"{len(others)} more", "no violation; -v lists them", "green"))
+        left_out = self.left_out.items()
+        return rows + [(name, f"left out; needs {needs}", "yellow") for name, needs in left_out]
 
     def by_kind(self) -> list[tuple[str, str, _Explored]]:
         """Return a row for each method of search: its name, "N scenarios", and its counts."""
@@ -73,9 +103,11 @@ class SuiteSummary:
         name = invariant_of(result.prop.name)
         variable, _, invariant = name.rpartition(".")
         suite = self.suites[f"{row.home}::{variable}"]
-        suite.outcomes[invariant][_outcome(result, report)] += 1
+        outcome = _outcome(result, report)
+        suite.outcomes[invariant][outcome] += 1
         suite.left_out.update(left_out_of(result.prop.scenario))
         scenario = result.prop.name.removeprefix(name).strip("[]") or str(report.scenario)
+        suite.raising.update([scenario] if outcome == _RAISED else [])
         if suite.scenarios.get(scenario, _Explored(_STOPPED)).how == _STOPPED:
             suite.scenarios[scenario] = _explored(result, report)
 
@@ -83,19 +115,9 @@ class SuiteSummary:
         """Print the summary of each suite through `reporter`."""
         screen = reporter.screen
         for title, suite in self.suites.items():
-            is_cut = not self.is_verbose and any(e[_FAILED] for e in suite.outcomes.values())
-            invariants = []
-            for invariant, counts in suite.outcomes.items():
-                if is_cut and not (counts[_FAILED] or counts[_UNDECIDED]):
-                    continue
-                parts = [f"{word} in {counts[word]}" for word in _COLORS if counts[word]]
-                parts[0] += " scenario" + "s" * (not parts[0].endswith(" 1"))
-                color = next(color for word, color in _COLORS.items() if counts[word])
-                invariants.append((invariant, "; ".join(parts), color))
-            if others := len(suite.outcomes) - len(invariants):
-                invariants.append((f"{others} more", "no violation; -v lists them", "green"))
-            for invariant, needs in suite.left_out.items():
-                invariants.append((invariant, f"left out; needs {needs}", "yellow"))
+            has_failed = bool(suite.raising) or any(e[_FAILED] for e in suite.outcomes.values())
+            is_cut = has_failed and not self.is_verbose
+            invariants = suite.by_invariant(is_cut)
             is_brief = self.is_brief or is_cut
             each = [(name, explored.how, explored) for name, explored in suite.scenarios.items()]
             scenarios = [
@@ -110,9 +132,17 @@ class SuiteSummary:
             reporter.write(lines)
 
 
+def _counted(counts: Counter[str]) -> tuple[str, str]:
+    """Return the text and the color for `counts`, the number of scenarios with each result."""
+    parts = [f"{word} in {counts[word]}" for word in _COLORS if counts[word]]
+    parts[0] += " scenario" + "s" * (not parts[0].endswith(" 1"))
+    return "; ".join(parts), next(color for word, color in _COLORS.items() if counts[word])
+
+
 def _outcome(result: PropertyResult, report: Report) -> str:
     if result.status is ResultStatus.FAILED:
-        return _FAILED
+        is_of_another = result.verdict.of.sort is not result.prop.sort
+        return _RAISED if is_of_another and result.verdict.of.sort is Sort.NO_RAISE else _FAILED
     if is_clean_sample(result, report):
         return _SAMPLED
     is_decided = result.status is ResultStatus.PASSED and not result.verdict.unknown

@@ -1,4 +1,4 @@
-"""The text below a program's counterexample: tracebacks, await chains and logged errors."""
+"""The text below a counterexample: tracebacks, await chains and logged errors."""
 
 from __future__ import annotations
 
@@ -35,10 +35,7 @@ def outcome_of(run: Run, ending: str = "broken") -> tuple[str, str] | None:
 
 
 def cause_lines(run: Run, reason: str) -> list[str]:
-    """Return the stacks, logged errors and queries that explain `reason`, the failure of `run`.
-
-    The result is empty unless the run has programs.
-    """
+    """Return the stacks, logged errors and queries that explain `reason`, the failure of `run`."""
     stacks = stacks_of(reason)
     logged = (each for each in logged_in(run.world) if each not in stacks)
     return [*(() if stacks else last_queries(run)), *stack_lines([*stacks, *logged])]

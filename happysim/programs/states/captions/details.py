@@ -9,8 +9,8 @@ from functools import partial
 from types import AsyncGeneratorType, CoroutineType, FrameType, GeneratorType
 from typing import Any
 
-from happysim.model.raised import Details, Line, Place, Stack
-from happysim.programs.frames import lines_of, name_of, package_of
+from happysim.model.raised import Details, Line, Place, Stack, lines_of
+from happysim.programs.frames import name_of, package_of
 from happysim.programs.states.captions.task_text import called_in, shown_frame, task_text
 from happysim.programs.threads.fingerprint import paused
 from happysim.programs.threads.locks import Locks
