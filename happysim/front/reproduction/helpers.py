@@ -4,6 +4,7 @@
 import datetime
 import enum
 import importlib
+import pathlib
 import random
 import time
 from collections import deque
@@ -23,7 +24,7 @@ def text(value: Any, inside: tuple[Any, ...] = ()) -> str:
     kind, inside = type(value), (*inside, value)
     if any(value is each for each in inside[:-1]):
         return "..."
-    if isinstance(value, enum.Enum | datetime.date):
+    if isinstance(value, enum.Enum | datetime.date | pathlib.PurePath):
         return str(value)
     if isinstance(value, Mapping):
         pairs = (f"{text(key, inside)}: {text(each, inside)}" for key, each in value.items())

@@ -9,6 +9,7 @@ import linecache
 import sys
 from collections.abc import Callable, Iterator
 from copy import deepcopy
+from functools import lru_cache
 from importlib.util import resolve_name
 from types import CodeType, ModuleType
 from typing import Any
@@ -47,7 +48,11 @@ def parsed(expression: str) -> ast.expr:
 
 def tree_of(file: str) -> ast.Module:
     """Return the syntax tree of `file`, which is empty if it has no source."""
-    return ast.parse("".join(linecache.getlines(file)))
+    return ast.parse(_source_of(file))
+
+
+def _source_of(file: str) -> str:
+    return "".join(linecache.getlines(file))
 
 
 def needs_happysim(module: ModuleType | None, seen: set[str]) -> bool:
@@ -62,13 +67,18 @@ def needs_happysim(module: ModuleType | None, seen: set[str]) -> bool:
         return False
     seen.add(name)
     package = getattr(module, "__package__", "")
-    imported = (name.rpartition(".")[0], *imports_in(tree_of(file), package))
+    imported = (name.rpartition(".")[0], *_imports_of(_source_of(file), package))
     is_library = owner_of_file(file) is Owner.LIBRARY
     return any(
         each.partition(".")[0] == "happysim"
         or (not is_library and each in sys.modules and needs_happysim(sys.modules[each], seen))
         for each in imported
     )
+
+
+@lru_cache(maxsize=1024)  # Each name in copied code asks about all the files of its library.
+def _imports_of(source: str, package: str) -> tuple[str, ...]:
+    return tuple(imports_in(ast.parse(source), package))
 
 
 def imports_in(tree: ast.AST, package: str) -> Iterator[str]:

@@ -12,11 +12,14 @@ from pathlib import Path
 from types import ModuleType
 from typing import NamedTuple
 
+from happysim.content.value_diff import common_length
 from happysim.front.reproduction import recording, syntax
 from happysim.front.reproduction.statements import Statements
 from happysim.sandbox.ownership import Owner, owner_of_file
 
 _SECONDS_MAX = 120
+# The characters that are shown before the first difference between two values.
+_CONTEXT = 30
 _SCRIPT = "script"
 _RUNNER = """
 import io, json, sys, traceback, types
@@ -75,8 +78,10 @@ class Script(NamedTuple):
         if written.raised is not None:
             return f"no call raises {type(written.raised).__name__}"
         for name, text in () if written.has_raised else written.expected.items():
-            if states.get(name) != text:
-                return f"{name} ends as {states.get(name, 'unset'):.80}, and not as {text:.80}"
+            if (found := states.get(name, "unset")) != text:
+                start = max(common_length(found, text) - _CONTEXT, 0)
+                found, wanted = ("..." * bool(start) + each[start:] for each in (found, text))
+                return f"{name} ends as {found:.80}, and not as {wanted:.80}"
         return ""
 
     def _other_exception(self, kind: str, message: str, frames: list[_Frame]) -> str:

@@ -330,6 +330,7 @@ def test_a_check_shows_what_the_object_prints_only_under_the_steps(project):
 OLD_LIBRARY = """
 import timers
 from collections import Iterable
+from pathlib import Path
 
 LIMITS = {"size": 5}
 
@@ -347,6 +348,7 @@ class Bag:
 
     def grow(self):
         self.size = clock.now() + timers.DELAY + LIMITS["size"]
+        self.files = {Path("wal"): self.size}
 
     def wait(self):
         clock.now()
@@ -405,7 +407,7 @@ def patched_script(project, monkeypatch):
 def test_the_script_patches_the_library_in_the_same_order(project, patched_script):
     said = patched_script("library.clock = STOPPED", "grow")
     assert said.code == 0, said.err
-    assert "a.size = 111" in last_state(project)
+    assert "a.size = 111\n  a.files = {wal: 111}\n" in last_state(project)
 
 
 def test_the_same_exception_from_another_frame_is_not_a_reproduction(patched_script):
@@ -413,7 +415,7 @@ def test_the_same_exception_from_another_frame_is_not_a_reproduction(patched_scr
     assert (said.code, said.out) == (2, "")
     error = " ".join(said.err.split())
     assert (
-        "at step 1 the script raises RuntimeError: no event loop (library.py, line 9, in" in error
+        "at step 1 the script raises RuntimeError: no event loop (library.py, line 10, in" in error
     )
-    assert "(library.py, line 23, in wait), the run's through (library.py, line 24," in error
+    assert "(library.py, line 25, in wait), the run's through (library.py, line 26," in error
     assert "hash seed" not in error
