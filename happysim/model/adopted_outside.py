@@ -11,15 +11,27 @@ from typing import Any, ClassVar, NamedTuple
 
 from happysim.content.describe import digest
 from happysim.content.snapshots.snapshot import Snapshot
+from happysim.errors import DeterminismError
 from happysim.model.host import Host
 from happysim.model.latency import NS_PER_S
 from happysim.model.note import unexplored
 from happysim.sandbox.intercept import InterceptedCall, Sandbox, here, sandboxed
 from happysim.sandbox.output import Output, mute_streams
-from happysim.sandbox.rejecting_sandbox import is_free
+from happysim.sandbox.rejecting_sandbox import how_to_allow, is_free
 from happysim.sandbox.virtual_system import FIRST_PID, OUTCOMES_MAX, WALL_START_NS, VirtualSystem
 
 CLOCK_ASSUMED = "the clocks of adopted objects moved only when a handler advanced them"
+CONNECTED_CLOCK_ASSUMED = (
+    "each connected object read its own clock, which only its ticks and timeouts advance by more "
+    "than a microsecond, so the clocks can drift apart without a bound"
+)
+# A violation can be due to these, as when a lease outlasts an election.
+CLOCKS_ASSUMED = (CLOCK_ASSUMED, CONNECTED_CLOCK_ASSUMED)
+LOOP_ADVICE = (
+    "no event loop runs for the object, and only `loop.time()` works. In a subclass, override the "
+    "method that starts the timer or the task, and name the code to run in timeouts= or tick= of "
+    "happysim.sans_io.connect"
+)
 RANDOMNESS_ASSUMED = unexplored(
     "only one outcome was tried for some random draws of adopted objects"
 )
@@ -50,8 +62,11 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
 
     monotonic_start_ns = WALL_START_NS
     has_read_clock = False
+    # Whether `connect` makes the call, and an error to raise even if the object has caught it.
+    is_connected = False
+    rejected: Exception | None = None
     # By kind of rejected call. The object has no host, so the advice for handlers would not help.
-    advice: ClassVar[dict[str, str]] = {
+    _ADVICE: ClassVar[dict[str, str]] = {
         "time": "an adopted object can read the clocks of `time` and `datetime`",
         "chance": "an adopted object can use `random`, `secrets` and `uuid.uuid4`",
         "files": "give the adopted object a storage in memory, and name that as durable= of "
@@ -71,6 +86,7 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
         self.drawn: list[int] = []
         self._seed, self._outer = seed, here.sandbox
         self._replayed = None if repeated is None else iter(repeated)
+        self.is_replayed = repeated is not None
         mute_streams(())
 
     @property
@@ -108,8 +124,19 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
         return None
 
     def permit(self, reach: InterceptedCall) -> None:
-        if self._outer is not None:
-            self._outer.permit(reach)
+        try:
+            if self._outer is not None:
+                self._outer.permit(reach)
+        except DeterminismError:
+            if (loop := _new_event_loop()) is not None:
+                loop._closed = True  # Or else its `__del__` fails on the missing sockets.
+            raise
+
+    def advice(self, reach: InterceptedCall) -> str:
+        """Return the advice for the rejected call `reach`."""
+        if reach.kind == "network" and _new_event_loop() is not None:
+            return LOOP_ADVICE
+        return self._ADVICE[reach.kind] + ("" if self.is_connected else how_to_allow(reach))
 
     def answer(
         self, reach: InterceptedCall, real: Callable[..., Any], *args: Any, **kwargs: Any
@@ -128,12 +155,12 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
         return found
 
     def elapsed_ns(self, caller: FrameType) -> int:
-        self._assume(CLOCK_ASSUMED)
+        self._assume(CONNECTED_CLOCK_ASSUMED if self.is_connected else CLOCK_ASSUMED)
         self.has_read_clock = True
         return self.now_ns
 
     def sleep(self, seconds: float) -> bool:
-        self._assume(CLOCK_ASSUMED)
+        self._assume(CONNECTED_CLOCK_ASSUMED if self.is_connected else CLOCK_ASSUMED)
         self.now_ns += round(seconds * NS_PER_S)
         return True
 
@@ -174,3 +201,14 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
     def _assume(self, text: str) -> None:
         if self._host is not None:
             self._host._site.assumed.add(text)
+
+
+def _new_event_loop() -> Any:
+    """Return the asyncio event loop that the calling code is constructing, or None."""
+    frame: FrameType | None = sys._getframe(1)
+    while frame is not None:
+        is_asyncio = str(frame.f_globals.get("__name__")).startswith("asyncio.")
+        if is_asyncio and frame.f_code.co_name == "_make_self_pipe":
+            return frame.f_locals["self"]
+        frame = frame.f_back
+    return None

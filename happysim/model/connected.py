@@ -15,11 +15,13 @@ from happysim.model.adopted import Adopted, adopt, constructed
 from happysim.model.adopted_outside import Outside
 from happysim.model.adopted_sharing import on_stack
 from happysim.model.connected_calls import Effects, Sent
+from happysim.model.connected_clock import MOMENT_NS, has_kept_reading
 from happysim.model.connection import (
     PEERS,
     Connection,
     Everyone,
     Member,
+    Problems,
     Timeout,
     parameters_of,
     timers_of,
@@ -48,11 +50,15 @@ class Connected(Node):
     # A restart neither turns the clock back nor repeats a random id. The clock is None until the
     # object reads it, because a clock that runs makes every state a new one.
     _clock_ns: int | None = ghost(None)
+    # Once the object has kept a reading, every call that reads the clock moves it a moment on.
+    _keeps_readings: bool = ghost(False)
     _draws: int = ghost(0)
 
     connection: ClassVar[Connection]
     happysim_adopts: ClassVar[bool] = True
-    happysim_hidden: ClassVar[frozenset[str]] = frozenset({"_timers", "_clock_ns", "_draws"})
+    happysim_hidden: ClassVar[frozenset[str]] = frozenset(
+        {"_timers", "_clock_ns", "_keeps_readings", "_draws"}
+    )
     happysim_copies: ClassVar[dict[str, str]] = {"saved": "impl"}
 
     def __post_init__(self) -> None:
@@ -138,6 +144,11 @@ class Connected(Node):
 
     def _perform(self, host: Host, effects: Effects, is_first: bool = False) -> None:
         held = self.impl._happysim
+        if effects.has_read_clock:
+            if not (is_first or self._keeps_readings):
+                self._keeps_readings = host._is_real or has_kept_reading(held, effects)
+            if is_first or self._keeps_readings:
+                held.outside = held.outside._replace(now_ns=held.outside.now_ns + MOMENT_NS)
         if held.has_read_clock or self._clock_ns is not None or held.outside.now_ns:
             self._clock_ns = held.outside.now_ns
         self._draws = held.outside.draws
@@ -205,7 +216,7 @@ def _ids(connection: Connection, servers: tuple[str, ...]) -> tuple[dict[str, An
 def connect(  # noqa: PLR0913 - each keyword is one fact about the object
     construct: Callable[..., Any],
     *,
-    receive: Member,
+    receive: Member | None = None,
     outbox: Member | None = None,
     returns: bool | Callable[[Any], Any] = False,
     route: Member | Everyone | None = None,
@@ -239,6 +250,7 @@ def connect(  # noqa: PLR0913 - each keyword is one fact about the object
             (a list of the other ids), `servers` (a list of all ids), `saved` (see `durable`), and
             the callbacks `send(to, message)`, `broadcast(message)` and `sync()`.
         receive: Delivers a message. It takes the message, or the sender's id and the message.
+            A server without peers needs neither this nor a way to send.
         outbox: The outgoing items, which are removed after each call: a list, a deque, a queue, a
             dict of those by destination, or a method that returns them.
         returns: True if each call returns its outgoing items: None, one, or a list or generator.
@@ -264,22 +276,25 @@ def connect(  # noqa: PLR0913 - each keyword is one fact about the object
         name: The name of the class, for reports.
 
     Raises:
-        ProtocolError: If an argument is invalid, or no way to send messages is given.
+        ProtocolError: If arguments are invalid. Those that are missing, or that do not fit the
+            object, are reported when that is constructed.
     """
+    problems = Problems()
     connection = Connection(
         construct,
-        parameters_of(construct),
+        parameters_of(construct, problems),
         receive,
         outbox,
         returns,
         route,
-        timers_of(timeouts, tick, seconds),
+        timers_of(timeouts, tick, seconds, problems),
         tuple(durable) if isinstance(durable, list | tuple) else durable,  # type: ignore[arg-type]
         sync,
         ids,
         start,
         after,
     )
+    connection.check(problems)
     members = {f"fire_{timer}": _handler_of(timer) for timer in connection.timers}
     functions = connection.functions()
     for each in functions:

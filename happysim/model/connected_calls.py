@@ -13,12 +13,23 @@ from collections import deque
 from collections.abc import Callable, ItemsView, Iterator, Mapping
 from functools import partial
 from types import CoroutineType
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import FreezeError, HappysimError, ProtocolError
-from happysim.model.connection import PEERS, Connection, Everyone, Member, attribute, invoke
+from happysim.model.adopted_outside import AdoptedSandbox
+from happysim.model.connected_loop import ClockLoop, set_running_loop
+from happysim.model.connection import (
+    PASS_RECEIVE,
+    PEERS,
+    Connection,
+    Everyone,
+    Member,
+    attribute,
+    invoke,
+)
 from happysim.model.foreign import Foreign
+from happysim.sandbox.intercept import here
 
 _BATCHES = (list, deque, Iterator, ItemsView)
 # A tuple that holds one of these is a message or a pair, and not a batch of them.
@@ -49,14 +60,22 @@ class Effects:
         self.saved: Snapshot | None = None
         self.timers: tuple[str, ...] = ()
         self.result: Any = None
+        self.has_read_clock = False
 
     def __enter__(self) -> Effects:
         # One call can rebuild another object, by repeating that object's calls.
         self._outer, RUNNING.effects = RUNNING.effects, self
+        self._sandbox = cast(AdoptedSandbox, here.sandbox)
+        self._sandbox.is_connected = True
+        self._outer_loop = set_running_loop(ClockLoop())
         return self
 
-    def __exit__(self, *error: object) -> None:
+    def __exit__(self, *error: Any) -> None:
         RUNNING.effects = self._outer
+        set_running_loop(self._outer_loop)
+        self.has_read_clock = self._sandbox.has_read_clock
+        if self._sandbox.rejected is not None:
+            raise self._sandbox.rejected
 
     def construct(self, arguments: list[Any], keywords: dict[str, Any]) -> None:
         """Create the object."""
@@ -218,7 +237,7 @@ def constructed(kind: Any, values: dict[str, Any], saved: Snapshot | None) -> An
     with RUNNING.create(connection) as effects:
         effects.construct(arguments, keywords)
         made = effects.made
-        connection.check_object(made)
+        connection.check_object(made, bool(values["peers"]))
         if isinstance(connection.durable, tuple) and kept and not connection.takes("saved"):
             effects.restore(connection.durable, kept)
         if connection.sync is not None:
@@ -248,6 +267,8 @@ def called(made: Any, kind: Any, member: Member, *arguments: Any) -> Effects:
 def delivered(made: Any, kind: Any, sender: Any, message: Any) -> Effects:
     """Like `called`, for the delivery of `message` from `sender`."""
     connection: Connection = kind.connection
+    if connection.receive is None:
+        raise ProtocolError(f"connect: the object got a message from {sender!r}; {PASS_RECEIVE}")
     return called(made, kind, connection.receive, *connection.delivery(made, sender, message))
 
 

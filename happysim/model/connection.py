@@ -11,7 +11,7 @@ from operator import attrgetter
 from types import FunctionType, MethodType
 from typing import Any
 
-from happysim.errors import ProtocolError
+from happysim.errors import HappysimError, ProtocolError
 from happysim.model.host import Delay, seconds_pair
 
 # The dotted name of a method or an attribute, or a function whose first parameter is the object.
@@ -19,6 +19,30 @@ Member = str | Callable[..., Any]
 _PARAMETERS = ("name", "peers", "servers", "saved", "send", "broadcast", "sync")
 _NAMES_OF_MESSAGES = ("m", "msg", "message", "packet", "payload", "data", "request", "rpc")
 _POSITIONAL = (inspect.Parameter.POSITIONAL_ONLY, inspect.Parameter.POSITIONAL_OR_KEYWORD)
+PASS_RECEIVE = "pass receive=, the method that takes a message"
+
+
+class Problems:
+    """Collects the errors of its `with` blocks, so that one error can list them all."""
+
+    def __init__(self) -> None:
+        self.errors: list[HappysimError] = []
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> bool:
+        if isinstance(error, HappysimError) and all(str(e) != str(error) for e in self.errors):
+            self.errors.append(error)
+        return isinstance(error, HappysimError)
+
+    def raise_any(self) -> None:
+        """Raise the only error, or one of the class of the first that lists them all."""
+        if len(self.errors) > 1:
+            texts = (str(each).replace("\n", "\n  ") for each in self.errors)
+            raise type(self.errors[0])("\n- ".join([f"{len(self.errors)} problems:", *texts]))
+        for only in self.errors:
+            raise only
 
 
 class Everyone(enum.Enum):
@@ -51,7 +75,7 @@ class Timeout:
 
 @dataclass(frozen=True, eq=False)
 class Connection:
-    """The arguments of `connect`, after their checks.
+    """The arguments of `connect`.
 
     `parameters` has the parameters of `construct`, each with the name of the value that it gets.
     `timers` has the timeouts and the tick by name, each with the seconds that pass when it fires.
@@ -59,7 +83,7 @@ class Connection:
 
     construct: Callable[..., Any]
     parameters: tuple[tuple[inspect.Parameter, str], ...]
-    receive: Member
+    receive: Member | None
     outbox: Member | None
     returns: bool | Callable[[Any], Any]
     route: Member | Everyone | None
@@ -70,21 +94,21 @@ class Connection:
     start: Member | None
     after: Member | None
 
-    def __post_init__(self) -> None:
-        for option in ("receive", "outbox", "start", "after"):
-            _check_member(option, getattr(self, option))
-        if not isinstance(self.route, Everyone):
-            _check_member("route", self.route)
-        if not (type(self.returns) is bool or callable(self.returns)):
-            raise _bad("returns", self.returns, "pass True, or a function of a call's result")
-        if not (self.ids is None or callable(self.ids)):
-            raise _bad("ids", self.ids, "pass a function of a server's index, such as `int`")
-        if not (self.outbox or self.returns or self.takes("send") or self.takes("broadcast")):
-            raise ProtocolError(
-                "connect: say how the object sends messages; pass outbox= or returns=True, or "
-                "give the constructor a parameter `send`"
-            )
-        self._check_storage()
+    def check(self, problems: Problems) -> None:
+        """Raise `ProtocolError` for the invalid arguments, and for the earlier `problems`."""
+        for option in ("receive", "outbox", "start", "after", "route"):
+            with problems:
+                if not (option == "route" and isinstance(self.route, Everyone)):
+                    _check_member(option, getattr(self, option))
+        with problems:
+            if not (type(self.returns) is bool or callable(self.returns)):
+                raise _bad("returns", self.returns, "pass True, or a function of a call's result")
+        with problems:
+            if not (self.ids is None or callable(self.ids)):
+                raise _bad("ids", self.ids, "pass a function of a server's index, such as `int`")
+        with problems:
+            self._check_storage()
+        problems.raise_any()
 
     def _check_storage(self) -> None:
         durable = self.durable
@@ -120,24 +144,47 @@ class Connection:
         timed = [it for each, _ in self.timers.values() for it in (each.call, each.when)]
         return tuple(filter(callable, (*vars(self).values(), *timed)))
 
-    def check_object(self, made: Any) -> None:
-        """Raise `ProtocolError` unless the new object `made` has the methods that were named."""
+    def check_object(self, made: Any, has_peers: bool) -> None:
+        """Raise `ProtocolError` for all that the new object `made` lacks, or needs for peers."""
+        problems = Problems()
+        with problems:
+            if self.receive is not None:
+                self.delivery(made, None, None)
+            elif has_peers:
+                raise ProtocolError(f"connect: the server has peers; {PASS_RECEIVE}")
+        with problems:
+            sends = self.outbox or self.returns or self.takes("send") or self.takes("broadcast")
+            if has_peers and not sends:
+                raise ProtocolError(
+                    "connect: say how the object sends messages to its peers; pass outbox= or "
+                    "returns=True, or give the constructor a parameter `send`. For a single server "
+                    "in a suite, pass that nodes=1"
+                )
         calls = [("start", self.start), ("after", self.after)]
         for name, (timeout, _) in self.timers.items():
             calls += [("tick" if name == "tick" else "timeouts", timeout.call)]
             calls += [("when", timeout.when)]
         for option, member in calls:
-            if member is not None and _required(option, made, member):
-                raise _bad(
-                    option,
-                    member,
-                    f"it takes the arguments {', '.join(_required(option, made, member))}; pass a "
-                    "function of the object alone, which supplies them",
-                )
-        self.delivery(made, None, None)
+            with problems:
+                if member is not None and (names := _required(option, made, member)):
+                    raise _bad(
+                        option,
+                        member,
+                        f"it takes the arguments {', '.join(names)}; pass a function of the object "
+                        "alone, which supplies them",
+                    )
+        durable = self.durable if isinstance(self.durable, tuple) else (self.durable,)
+        paths = [("outbox", self.outbox), ("sync", self.sync), *(("durable", e) for e in durable)]
+        # The method `start` may still create these. Without a problem, their first use checks them.
+        for option, path in paths if problems.errors or self.start is None else ():
+            with problems:
+                if isinstance(path, str):
+                    attribute(option, made, path)
+        problems.raise_any()
 
     def delivery(self, made: Any, sender: Any, message: Any) -> tuple[Any, ...]:
         """Return the arguments that `receive` takes after the object `made`."""
+        assert self.receive is not None
         names = _required("receive", made, self.receive)
         if len(names) == 1:
             return (message,)
@@ -151,48 +198,56 @@ class Connection:
         )
 
 
-def parameters_of(construct: Any) -> tuple[tuple[inspect.Parameter, str], ...]:
+def parameters_of(construct: Any, problems: Problems) -> tuple[tuple[inspect.Parameter, str], ...]:
     """Return each parameter of `construct` that gets a value, with the name of that value."""
     remedy = "write connect(lambda name, peers: YourClass(...), ...)"
     try:
         declared = inspect.signature(construct).parameters.values()
     except (TypeError, ValueError):
         raise ProtocolError(f"connect({construct!r:.60}): not a constructor; {remedy}") from None
-    found = []
+    found, unknown = [], []
     for at, each in enumerate(declared):
         if each.kind in (each.VAR_POSITIONAL, each.VAR_KEYWORD):
             continue
         if each.name in _PARAMETERS or at == 0:
             found.append((each, each.name if each.name in _PARAMETERS else "name"))
         elif each.default is each.empty:
+            unknown.append(f"`{each.name}`")
+    with problems:
+        if unknown:
             raise ProtocolError(
-                f"connect: no value for the constructor's parameter `{each.name}`; {remedy}, with "
-                f"any of the parameters {', '.join(_PARAMETERS)}"
+                f"connect: no value for the constructor's parameter{'s' * (len(unknown) > 1)} "
+                f"{', '.join(unknown)}; {remedy}, with any of the parameters "
+                f"{', '.join(_PARAMETERS)}"
             )
     return tuple(found)
 
 
-def timers_of(timeouts: Any, tick: Any, seconds: Any) -> dict[str, tuple[Timeout, float]]:
-    """Return `Connection.timers` for these arguments of `connect`."""
+def timers_of(
+    timeouts: Any, tick: Any, seconds: Any, problems: Problems
+) -> dict[str, tuple[Timeout, float]]:
+    """Return `Connection.timers` for these arguments of `connect`. Errors go to `problems`."""
     found = {}
-    if not (isinstance(seconds, int | float) and 0 < seconds < float("inf")):
-        raise _bad("seconds", seconds, "give the positive number of seconds between two ticks")
-    if tick is not None:
-        _check_member("tick", tick)
-        # Servers that tick in lockstep would split the vote forever.
-        found["tick"] = Timeout(tick, None, (0.8 * seconds, 1.2 * seconds)), float(seconds)
-    is_many = isinstance(timeouts, list | tuple)
-    for each in timeouts if is_many else [timeouts]:
+    with problems:
+        if not (isinstance(seconds, int | float) and 0 < seconds < float("inf")):
+            raise _bad("seconds", seconds, "give the positive number of seconds between two ticks")
+        if tick is not None:
+            _check_member("tick", tick)
+            # Servers that tick in lockstep would split the vote forever.
+            found["tick"] = Timeout(tick, None, (0.8 * seconds, 1.2 * seconds)), float(seconds)
+    for each in timeouts if isinstance(timeouts, list | tuple) else [timeouts]:
         timeout = each if isinstance(each, Timeout) else Timeout(each)
-        _check_member("timeouts", timeout.call or "")
-        if not (timeout.when is None or callable(timeout.when)):
-            raise _bad("timeouts", timeout, "its `when` must be a function of the object")
-        name = _name_of(timeout)
-        if timeout.name and name in found:
-            raise _bad("timeouts", timeout, f"another timer is named {name}; choose another name")
-        name += f"_{len(found) + 1}" * (name in found)
-        longest = seconds_pair(timeout.seconds, "connect: Timeout")[1]
-        found[name] = timeout, longest if tick is None else 0.0
+        with problems:
+            _check_member("timeouts", timeout.call or "")
+            if not (timeout.when is None or callable(timeout.when)):
+                raise _bad("timeouts", timeout, "its `when` must be a function of the object")
+            name = _name_of(timeout)
+            if timeout.name and name in found:
+                remedy = f"another timer is named {name}; choose another name"
+                raise _bad("timeouts", timeout, remedy)
+            name += f"_{len(found) + 1}" * (name in found)
+            longest = seconds_pair(timeout.seconds, "connect: Timeout")[1]
+            found[name] = timeout, longest if tick is None else 0.0
     return found
 
 
@@ -212,7 +267,7 @@ def _is_path(value: Any) -> bool:
 
 
 def _check_member(option: str, value: Any) -> None:
-    if not ((value is None and option != "receive") or _is_path(value) or callable(value)):
+    if not (value is None or _is_path(value) or callable(value)):
         raise _bad(option, value, "pass the name of a method or an attribute, or a function")
 
 

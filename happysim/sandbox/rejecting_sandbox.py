@@ -87,15 +87,23 @@ class RejectingSandbox(Sandbox):
         if callers is None:
             return
         where = self.where or _title(callers)
-        advice = getattr(here.sandbox, "advice", _ADVICE)
-        instead = self.instead or (
-            f"{advice[reach.kind]}. If its behaviour does not depend on the result, write "
-            f'World.of(..., allows=["{reach.kind}"])'
-        )
+        instead = self.instead or getattr(here.sandbox, "advice", _advice)(reach)
         self.aborted_by = DeterminismError(
             f"{where} calls {reach.name}(){_lines(callers)}, which is not allowed: {instead}"
         )
         raise self.aborted_by
+
+
+def _advice(reach: InterceptedCall) -> str:
+    return _ADVICE[reach.kind] + how_to_allow(reach)
+
+
+def how_to_allow(reach: InterceptedCall) -> str:
+    """Return the sentence that follows the advice for `reach`, on how to allow that call."""
+    return (
+        ". If its behaviour does not depend on the result, write "
+        f'World.of(..., allows=["{reach.kind}"])'
+    )
 
 
 def property_sandbox() -> RejectingSandbox:

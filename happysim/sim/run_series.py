@@ -12,9 +12,10 @@ from typing import Any, Protocol
 from happysim.cluster.forked_workers import results
 from happysim.cluster.runs import results_on
 from happysim.errors import NotReproduced
+from happysim.model.adopted_outside import CLOCKS_ASSUMED
 from happysim.model.choice import budget_text
 from happysim.model.external_control import children_stopped
-from happysim.model.note import info, vacuous
+from happysim.model.note import NoteKind, as_notes, info, vacuous
 from happysim.model.raised import is_deadlock
 from happysim.sandbox.hidden_state import HiddenState
 from happysim.sandbox.watchdog import interruptible
@@ -309,7 +310,9 @@ class RunSeries:
         reason = dict(broken).get(prop, reason)  # errors are recorded by text, per process
         of = replace(prop, scenario=self._scenario(knobs).loosened(), case_of=prop)
         drawn = f": {knobs.description}" if knobs.description else ""
-        notes = (info(f"run {number}, seed {knobs.seed}{drawn}"),)
+        assumed = {text for each in world.tables.processes for text in each.site.assumed}
+        clocks = as_notes([each for each in CLOCKS_ASSUMED if each in assumed], NoteKind.WARNING)
+        notes = (info(f"run {number}, seed {knobs.seed}{drawn}"), *clocks)
         schedule = simulation.schedule
         if prop.sort is Sort.QUIESCENT or is_deadlock(reason):
             lost = losses(of.scenario.worlds[start], schedule, simulation.now)

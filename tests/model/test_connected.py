@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import gc
 import io
 import json
 import logging
@@ -13,6 +14,7 @@ import time
 import uuid
 from collections import deque
 from dataclasses import dataclass
+from datetime import datetime
 
 import pytest
 
@@ -31,7 +33,10 @@ from happysim import (
     check,
     explore,
     simulate,
+    simulated,
 )
+from happysim.front.debugging.step_notes import output_of_adopted
+from happysim.front.reporting.results import with_approximations
 from happysim.sans_io import ALL, PEERS, Connected, Timeout, connect
 from happysim.search.schedule import follow
 from happysim.trace.changes import table
@@ -288,13 +293,119 @@ def test_a_tick_advances_the_clock_and_a_restart_neither_rewinds_it_nor_repeats_
     before = world.follow("fire a tick", "fire a tick", "fire a tick")
     after = before.follow("crash a", "restart a", "fire a tick")["a"].impl
     times = [*before["a"].impl.times, *after.times]
-    assert [each - times[0] for each in times] == [0, 2, 4, 6]
+    assert [each - times[0] for each in times] == pytest.approx([0, 2, 4, 6], abs=1e-4)
     assert after.id != before["a"].impl.id
 
 
 def test_a_clock_that_is_never_read_adds_no_states():
     world = World.of(watch(tick="nothing", timeouts="nothing")("a"))
     assert world.follow("fire a tick", "fire a nothing") == world
+
+
+class Stamper:
+    """Stamps its start and each message with `clock`, in the way that `keep` says."""
+
+    def __init__(self, clock, keep):
+        self.clock, self.keep, self.last, self.is_later = clock, keep, clock(), True
+
+    def hear(self, message):
+        return self.keep(self, self.clock())
+
+
+def _store(it, now):
+    it.is_later, it.last = it.is_later and now > it.last, now
+
+
+@pytest.mark.parametrize(
+    "clock",
+    [lambda: time.monotonic(), lambda: time.time_ns(), lambda: datetime.now()],  # noqa: PLW0108
+)
+def test_a_kept_reading_is_earlier_than_those_of_later_steps(clock):
+    def construct(name, send):
+        for number in range(3):
+            send("a", number)
+        return Stamper(clock, _store)
+
+    world = World.of(connect(construct, receive="hear")("a"))
+    assert delivered(world)["a"].impl.is_later
+
+
+def test_a_reading_that_is_only_sent_is_not_repeated():
+    class Sender(connect(Greeter, receive="hear", returns=True)):
+        @action
+        def stamp(self, host):
+            self.call(lambda it: ("a", time.time()))
+
+    first, second = delivered(World.of(Sender("a")).follow("act a", "act a"))["a"].impl.heard
+    assert first != second
+
+
+def test_a_call_that_is_repeated_for_its_clock_prints_once():
+    run = follow(World.of(watch(tick=lambda it: print(time.time()))("a")), ["fire a tick"])  # noqa: T201
+    assert len(output_of_adopted(run)[1]) == 1
+
+
+def test_readings_that_are_not_kept_leave_a_cycle_finite():
+    def forward(it, now):
+        print(now)  # noqa: T201
+        return PEERS, "token"
+
+    kind = connect(
+        lambda name: Stamper(time.time, forward),
+        receive="hear",
+        returns=True,
+        start=lambda it: (PEERS, "token"),
+    )
+    goal = always(lambda: World.of(*map(kind, "ab")))(lambda world: True)
+    assert check(goal, max_worlds=200).holds
+
+
+@pytest.mark.parametrize("by", [None, simulated(runs=1, until=5)])
+@pytest.mark.parametrize("method", ["read", "count"])
+def test_a_violation_warns_of_the_clock_only_if_that_was_read(method, by):
+    kind = watch(timeouts=method)
+    goal = always(lambda: World.of(kind("a")))(
+        lambda world: not (world["a"].impl.times or world["a"].impl.ticks)
+    )
+    report = explore(goal.scenario, goal, by=by)
+    notes = with_approximations(report[goal], report).notes
+    assert any("own clock" in each for each in notes) == (method == "read")
+
+
+@pytest.mark.parametrize("get", [asyncio.get_event_loop, asyncio.get_running_loop])
+def test_the_event_loop_shows_the_clock_of_the_object(get):
+    def construct(name):
+        made = Watch(name)
+        made.loop = get()
+        return made
+
+    kind = connect(construct, tick=lambda it: it.times.append(it.loop.time()), seconds=2)
+    first, second = World.of(kind("a")).follow("fire a", "fire a")["a"].impl.times
+    assert second - first == pytest.approx(2, abs=1e-4)
+    with pytest.raises(RuntimeError, match="no running event loop"):
+        asyncio.get_running_loop()
+
+
+def _schedule_quietly(it):
+    with contextlib.suppress(Exception):
+        asyncio.get_running_loop().call_later(1, print)
+
+
+@pytest.mark.filterwarnings("error", "ignore::ResourceWarning")
+@pytest.mark.parametrize("use", [_schedule_quietly, lambda it: asyncio.new_event_loop()])
+def test_another_use_of_an_event_loop_names_the_options_for_timers(use):
+    with pytest.raises(ProtocolError, match=r"test_connected\.py, line.*timeouts=") as raised:
+        _fire(watch(tick=use))
+    assert "allows=" not in str(raised.value)
+    del raised
+    gc.collect(1)
+
+
+def test_one_error_lists_all_that_is_wrong_or_missing():
+    with pytest.raises(ProtocolError, match=r"(?s)`nodes`, `log`.*seconds=0.*ids=3"):
+        connect(lambda me, nodes, log: 0, seconds=0, ids=3)
+    with pytest.raises(ProtocolError, match=r"(?s)receive=.*outbox=.*`tock`.*`term`"):
+        _fire(connect(Watch, tick="tock", durable=["term"]))
 
 
 def test_a_timeout_runs_only_while_its_condition_holds():
@@ -424,10 +535,13 @@ def _direct_call():
 
 
 MISTAKES = {
-    "say how the object sends": lambda: connect(Watch, receive="nothing"),
+    "say how the object sends": lambda: _fire(connect(Watch, receive="nothing")),
     "parameter `nodes`.*peers, servers": lambda: connect(lambda me, nodes: 0, receive="x"),
     "not a constructor": lambda: connect(Watch("a"), receive="x"),
-    "receive=None": lambda: watch(receive=None),
+    "pass receive=": lambda: _fire(watch(receive=None)),
+    "got a message.*receive=": lambda: delivered(
+        World.of(connect(lambda me, send: send(me, "hi") and Watch(me))("a"))
+    ),
     "give the constructor a parameter `saved`": lambda: watch(durable="ticks"),
     "need durable=": lambda: watch(sync="count"),
     "positive number of seconds": lambda: watch(tick="count", seconds=0),

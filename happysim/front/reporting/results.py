@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from typing import TypeVar
 
 from happysim.errors import HappysimError
+from happysim.model.adopted_outside import CLOCKS_ASSUMED
 from happysim.model.note import NoteKind
 from happysim.model.raised import is_deadlock
 from happysim.spec.partial_samples import partial_sample_of
@@ -66,9 +67,10 @@ def raised_in(report: Report) -> Broken | None:
 def with_approximations(verdict: _Verdict, report: Report) -> _Verdict:
     """Return `verdict`, if it is a violation, with the notes of `report` on approximations.
 
-    Behavior that happysim only approximates may have caused the violation.
+    Behavior that happysim only approximates may have caused the violation, and so may the clocks of
+    adopted objects.
     """
-    notes = [note for note in report.notes if note.kind is NoteKind.APPROXIMATION]
+    notes = [e for e in report.notes if e.kind is NoteKind.APPROXIMATION or e in CLOCKS_ASSUMED]
     return replace(verdict, notes=(*verdict.notes, *notes)) if notes and verdict.broken else verdict
 
 
