@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -35,6 +36,7 @@ from happysim.front.cli import main
 from happysim.protocols.election import RandomizedStrategy
 from happysim.protocols.paxos import Propose
 from happysim.protocols.raft import ReadRequest
+from happysim.sans_io import connect
 from happysim.suites import Suite
 from happysim.suites.implementations.clients import Client, Failure, Interface, reads_and_writes
 from properties.support.samples import divide_runs
@@ -211,6 +213,76 @@ def test_an_external_store_must_keep_its_value_over_a_crash(habit: str, tmp_path
     command = [sys.executable, tmp_path / "register.py", habit]
     suite = suites.linearizable_store(lambda name: external(name, command), request=ask, nodes=1)
     assert check(divide_runs(suite, 4)).broken == (habit == "forgets")
+
+
+@dataclass
+class Reply:
+    value: Any
+
+
+class Plain:
+    def __init__(self, value: Any) -> None:
+        self.value = value
+
+
+class Lone:
+    """A register and a lock that anyone gets, which answers with `reply(value)`."""
+
+    def __init__(self, reply: Callable[[Any], Any]) -> None:
+        self.reply, self.value, self.token, self.results = reply, None, 0, {}
+
+    def submit(self, operation: Any) -> None:
+        self.token += 1
+        if operation.kind == "write":
+            self.value = operation.value
+        found = self.token if operation.kind == "acquire" else self.value
+        self.results.setdefault(operation.id, self.reply(found))
+
+
+@pytest.mark.parametrize(
+    ("reply", "accessor"),
+    [
+        (Reply, "value"),
+        (Plain, "value"),
+        (lambda value: {"value": value}, "value"),
+        (lambda value: ("ok", [value]), lambda response: response[1][0]),
+    ],
+)
+@pytest.mark.parametrize("role", ["value", "token"])
+def test_a_lone_server_may_answer_with_any_object(role: str, reply: Any, accessor: Any) -> None:
+    make: Any = suites.linearizable_store if role == "value" else suites.fenced_lock
+    server = connect(lambda name: Lone(reply))
+    suite = make(server, submit="submit", results="impl.results", nodes=1, **{role: accessor})
+    verdict = check(divide_runs(suite, 400)[f"{suite.invariants[0]}[1_nodes]"])
+    assert not verdict.broken
+    assert not [each for each in verdict.notes if each.kind.name == "VACUOUS"]
+
+
+def test_one_error_has_all_that_fails_in_the_first_steps() -> None:
+    server = connect(
+        lambda name, peers: Log(name, peers, None, ""),
+        receive=lambda it, message: it.recieve(message),
+        outbox="outbox",
+        timeouts=[lambda it: it.append("c1-1"), lambda it: 1 // 0],
+    )
+    suite = suites.replicated_log(
+        server,
+        submit=lambda it, command: {}[command],
+        committed=lambda node: node.impl.comitted,
+        term="impl.trem",
+        leads=lambda node: False,
+    )
+    with pytest.raises(ScenarioError, match="5 problems") as raised:
+        check(suite)
+    said = str(raised.value)
+    for line in ("it.recieve(message),", "1 // 0", "{}[command]", "node.impl.comitted,", "'trem'"):
+        assert line in said
+    assert said.count("File") == said.count(f'File "{__file__}"') == 4
+
+
+def test_a_new_server_need_not_have_a_term() -> None:
+    suite = log(term=lambda node: node.impl.entries[-1], leads=lambda node: False)
+    assert suite["logs_agree[3_nodes]"].scenario.worlds
 
 
 def scenarios(suite: Suite) -> list[str]:

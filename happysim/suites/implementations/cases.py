@@ -11,6 +11,7 @@ from typing import Any, TypedDict
 from happysim.errors import ScenarioError
 from happysim.invariants.accessors import Accessor, Accessors
 from happysim.model.choice import Faults, unlimited
+from happysim.model.connected import Connected
 from happysim.model.connection import Member
 from happysim.model.network import Delivery, is_delivery
 from happysim.model.node import Node
@@ -20,6 +21,7 @@ from happysim.sim.nemesis import randomly
 from happysim.spec.liveness.fairness import eventual_synchrony
 from happysim.spec.property_decorators import eventually
 from happysim.suites.implementations.clients import Client, Interface, Responses
+from happysim.suites.implementations.first_steps import FirstSteps, Read
 from happysim.suites.implementations.interrupted_rounds import InterruptedRounds
 from happysim.suites.implementations.servers import Factory, Submit, make_servers, submitting
 from happysim.suites.names import server_names
@@ -70,6 +72,7 @@ class Table:
         proposing: Returns clients with several requests for each server, none of which waits for
             another, given the number of servers.
         takes_duplicates: Whether it is harmless if the network duplicates a client's request.
+        reads: Each tries one of the user's accessors on a new server.
     """
 
     safety: Mapping[str, Check | str]
@@ -78,6 +81,7 @@ class Table:
     retrying: Callable[[int], Sequence[Client]] = lambda size: ()
     proposing: Callable[[int], Sequence[Client]] = lambda size: ()
     takes_duplicates: bool = True
+    reads: Sequence[Read] = ()
 
 
 @dataclass
@@ -110,6 +114,7 @@ class Implementation:
         if self.network is not None and not is_delivery(self.network):
             raise ScenarioError(f"{self.title}: network={self.network!r:.60}; pass ordered()")
         self._extend: Callable[[Node], Node] = lambda node: node
+        self._first_steps: FirstSteps | None = None
 
     def reader(self, **given: Accessor | None) -> Accessors:
         """Return a reader of the servers, for those of the `given` accessors that are not None."""
@@ -140,7 +145,12 @@ class Implementation:
 
     def suite(self, table: Table) -> Suite:
         """Return the suite that checks `table`."""
-        self._servers(self.env.size)  # A bad factory is reported here, and not by each member.
+        # A bad factory is reported here, and not by each member.
+        if all(isinstance(each, Connected) for each in self._servers(self.env.size)):
+            size = self.env.size
+            first = [replace(e, home=0, times_out=False) for e in table.racing(size, False)[:1]]
+            make = partial(self._new_world, size, first, False, None, Faults())
+            self._first_steps = FirstSteps(self.title, make, server_names(1)[0], table.reads)
         rows: dict[str, Any] = {**table.safety, **table.goals}
         left_out = {name: each for name, each in rows.items() if isinstance(each, str)}
         safety = {name: rows[name] for name in table.safety if name not in left_out}
@@ -159,6 +169,14 @@ class Implementation:
         return [*map(self._extend, make_servers(self.title, self.factory, server_names(size)))]
 
     def _world(
+        self, size: int, clients: Sequence[Client], is_paced: bool, network: Any, faults: Faults
+    ) -> World:
+        # Not when the suite is made, because the glue may use names that are defined after that.
+        if self._first_steps is not None:
+            self._first_steps.check()
+        return self._new_world(size, clients, is_paced, network, faults)
+
+    def _new_world(
         self, size: int, clients: Sequence[Client], is_paced: bool, network: Any, faults: Faults
     ) -> World:
         scripts = [self.interface.script(each, server_names(size), is_paced) for each in clients]

@@ -15,6 +15,7 @@ from typing import Any, Literal, NamedTuple
 from happysim.errors import HappysimError, ScenarioError
 from happysim.invariants.accessors import Accessor, follow, shown
 from happysim.model.commands import NoResult, Rejected
+from happysim.model.foreign import Foreign
 from happysim.model.message import message
 from happysim.model.script import Script, TimedOut, call, sleep
 from happysim.protocols.requests import NotLeader
@@ -134,6 +135,8 @@ class Interface:
 
     def outcome(self, response: Any) -> Any:
         """Return `response` if it is a result, or else the `Failure` that it stands for."""
+        if type(response) is Foreign:
+            response = response.value
         if isinstance(response, TimedOut):
             return Failure.UNKNOWN
         if self._is("unknown", self.unknown, response):

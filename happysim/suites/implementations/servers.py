@@ -7,12 +7,14 @@ from functools import cache
 from inspect import signature
 from typing import Any
 
-from happysim.errors import HappysimError, ScenarioError
+from happysim.content.freeze import freeze
+from happysim.errors import FreezeError, HappysimError, ScenarioError
 from happysim.invariants.accessors import Accessors, shown
 from happysim.model.commands import Rejected
 from happysim.model.connected import Connected
 from happysim.model.connected_calls import Effects
 from happysim.model.connection import Member
+from happysim.model.foreign import Foreign
 from happysim.model.host import Host
 from happysim.model.message import message
 from happysim.model.node import Node, on
@@ -127,7 +129,17 @@ def _responding(kind: Any, submit: Member, results: Accessors) -> type:
                 )
             for key, call in self._calls:
                 if key in known:
-                    host.respond(known[key], to=call)
+                    host.respond(_as_response(known[key], results.invariant), to=call)
             self._calls = tuple([each for each in self._calls if each[0] not in known])
 
     return Responding
+
+
+def _as_response(result: Any, suite: str) -> Any:
+    """Return `result` if it is immutable, and otherwise a snapshot of it, which clients unwrap."""
+    try:
+        hash(result)
+        freeze(result)
+    except (TypeError, FreezeError):
+        return Foreign.of(result, f"{suite}: results=")
+    return result

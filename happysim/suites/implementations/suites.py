@@ -9,7 +9,7 @@ from typing import Any, Unpack
 
 from happysim.errors import ScenarioError
 from happysim.invariants import agreement, logs_agree, single_leader_per_term
-from happysim.invariants.accessors import Accessor, check_accessor, shown
+from happysim.invariants.accessors import Accessor, Accessors, check_accessor, shown
 from happysim.invariants.tokens import read_result
 from happysim.model.connection import Member
 from happysim.model.node import Node
@@ -18,6 +18,7 @@ from happysim.suites.implementations import clients, server_rules
 from happysim.suites.implementations.cases import Implementation, Options, Table
 from happysim.suites.implementations.client_rules import LockRules, StoreRules, witnessed
 from happysim.suites.implementations.clients import Client, Responses, Workload
+from happysim.suites.implementations.first_steps import Read, if_misspelled
 from happysim.suites.implementations.servers import Factory
 from happysim.suites.suite import Check, Suite
 
@@ -76,7 +77,8 @@ def replicated_log(
 
     Raises:
         ScenarioError: If an argument is invalid. An accessor that raises, or that gives a value of
-            the wrong kind, is reported when the suite is checked.
+            the wrong kind, is reported when the suite is checked. So is an exception in the first
+            steps of a connected object.
     """
     tested = Implementation("replicated_log", factory, options)
     tested.serve(request, submit)
@@ -89,7 +91,8 @@ def replicated_log(
         "leader_completeness": _needs(term=term, leads=leads, log=log) or complete,
     }
     goals = server_rules.log_goals(read)
-    return tested.suite(Table(safety, goals, *_at_every_server(clients.commands)))
+    reads: list[Read] = [commands, *_reads(read, leads=leads, term=term, log=log)]
+    return tested.suite(Table(safety, goals, *_at_every_server(clients.commands), reads=reads))
 
 
 def consensus(
@@ -119,10 +122,12 @@ def consensus(
     tested.serve(request, submit)
     read = tested.reader(decided=decided)
     validity, never_stuck = server_rules.consensus_rules(read)
-    agrees = partial(agreement, decided=partial(server_rules.decision, read))
+    decision = partial(server_rules.decision, read)
+    agrees = partial(agreement, decided=decision)
     safety: dict[str, Check] = {"agreement": agrees, "validity": _always(validity)}
     goals = {"never_stuck": never_stuck}
-    return tested.suite(Table(safety, goals, *_at_every_server(clients.proposals)))
+    everyone = _at_every_server(clients.proposals)
+    return tested.suite(Table(safety, goals, *everyone, reads=[decision]))
 
 
 def leader_election(
@@ -148,10 +153,12 @@ def leader_election(
         ScenarioError: As for `replicated_log`.
     """
     tested = Implementation("leader_election", factory, options)
-    never_stuck, agree = server_rules.election_goals(tested.reader(leads=leads, leader=leader))
+    read = tested.reader(leads=leads, term=term, leader=leader)
+    never_stuck, agree = server_rules.election_goals(read)
     safety = {"single_leader_per_term": _single_leader(term, leads)}
     goals = {"never_stuck": never_stuck, "followers_agree": _needs(leader=leader) or agree}
-    return tested.suite(Table(safety, goals))
+    reads = _reads(read, leads=leads, term=term, leader=leader)
+    return tested.suite(Table(safety, goals, reads=reads))
 
 
 def linearizable_store(  # noqa: PLR0913 - each is a keyword that a user sets alone
@@ -265,6 +272,12 @@ def fenced_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
 def _needs(**accessors: Accessor | None) -> str:
     """Return the keywords of the `accessors` that are missing, as in "term= and leads="."""
     return " and ".join(f"{role}=" for role, given in accessors.items() if given is None)
+
+
+def _reads(read: Accessors, **given: Accessor | None) -> list[Read]:
+    """Return `Table.reads` for the `given` roles. Only `leads` is read before there is a leader."""
+    reads = {role: partial(read.read, role) for role in given if given[role] is not None}
+    return [each if role == "leads" else if_misspelled(each) for role, each in reads.items()]
 
 
 def _always(invariant: Any) -> Check:

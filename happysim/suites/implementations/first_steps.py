@@ -1,0 +1,169 @@
+"""Tries the first steps of connected servers, so that a bug in the glue needs no search."""
+
+from __future__ import annotations
+
+import sys
+import traceback
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from types import TracebackType
+from typing import Any
+
+from happysim.errors import HandlerRaised, HappysimError, ScenarioError
+from happysim.model.choice import Choice, Kind
+from happysim.model.connected_calls import RUNNING, Effects
+from happysim.model.connection import Problems
+from happysim.sandbox.ownership import Owner, owner_of_file
+from happysim.worlds.world import World
+
+# Reads a server through one of the user's accessors, and raises `ScenarioError` if that fails.
+Read = Callable[[Any], object]
+# The outermost and the innermost frames that an error shows.
+_FRAMES = 3
+_OURS = Owner.ENGINE, Owner.PROTOCOL
+_SUBMIT = (
+    "\n  Clients try every server. If only a leader may be asked, let submit= return False on the "
+    "others."
+)
+
+
+class FirstSteps:
+    """The first steps of `server`, in the world from `make`, which has at most one client.
+
+    These are its construction, `reads`, each timer with the first message that it sends, and the
+    client's request. An exception this early is more often in the glue than in the protocol, so it
+    is reported with its traceback, as an error of `suite`.
+    """
+
+    def __init__(
+        self, suite: str, make: Callable[[], World], server: str, reads: Sequence[Read]
+    ) -> None:
+        self._suite, self._make, self._server, self._reads = suite, make, server, reads
+        self._origin = _origin()
+        # The error without its details, "" if there was none, and None before the first try.
+        self._summary: str | None = None
+
+    def check(self) -> None:
+        """Raise one error for all that fails. Each scenario calls this, so a repeat is brief."""
+        if self._summary:
+            raise ScenarioError(self._summary) from self._origin
+        if self._summary is None:
+            try:
+                self._try()
+            except HappysimError as error:
+                first, *rest = str(error).split("\n")
+                listed = (each.partition("; ")[0] for each in rest if each.startswith("- "))
+                self._summary = "\n".join([first, *listed])
+                raise error from error.__cause__ or self._origin
+            self._summary = ""
+
+    def _try(self) -> None:
+        problems, server = Problems(), self._server
+        with _exceptions() as raised, problems:
+            steps = _Steps(self._suite, raised)
+            world = self._make()
+            while starts := _of_kind(world, Kind.START):
+                world = steps.take(world, starts[0], "the constructor")
+            for read in self._reads:
+                with problems:
+                    _read_with_frames(read, world[server])
+            timers = {e.what: e for e in _of_kind(world, Kind.FIRE) if e.node == server}
+            for name, timer in timers.items():
+                with problems:
+                    steps.deliver(steps.take(world, timer, f"the timer {name}"), server, "receive=")
+            for invoke in _of_kind(world, Kind.INVOKE)[:1]:
+                steps.deliver(world.step(invoke), invoke.node, "a client's first request", _SUBMIT)
+        problems.raise_any()
+
+
+def _origin() -> Exception:
+    """Return a cause for errors, whose traceback is the user's line that makes the suite."""
+    frame = sys._getframe(1)
+    while frame.f_back and owner_of_file(frame.f_code.co_filename) in _OURS:
+        frame = frame.f_back
+    place = TracebackType(None, frame, frame.f_lasti, frame.f_lineno)
+    return ScenarioError("the suite was made here").with_traceback(place)
+
+
+def if_misspelled(read: Read) -> Read:
+    """Wrap `read` of a value that a new server need not have, to raise only for an unknown name."""
+
+    def tolerant(node: Any) -> None:
+        try:
+            read(node)
+        except ScenarioError as error:
+            cause = error.__cause__
+            is_unknown = isinstance(cause, AttributeError) and cause.obj is not None
+            if is_unknown or isinstance(cause, NameError):
+                raise
+
+    return tolerant
+
+
+class _Steps:
+    """Takes steps, and explains a failed one by the exceptions that the objects have `raised`."""
+
+    def __init__(self, suite: str, raised: list[Exception]) -> None:
+        self._suite, self._raised = suite, raised
+
+    def take(self, world: World, choice: Choice, what: str, advice: str = "") -> World:
+        try:
+            return world.step(choice)
+        except HandlerRaised as failed:
+            matches = (e for e in reversed(self._raised) if _text(e) in str(failed))
+            if (cause := next(matches, None)) is None:
+                raise ScenarioError(f"{self._suite}: {what} failed: {failed}") from None
+            raise ScenarioError(
+                f"{self._suite}: {what} on {choice.node} raised {_text(cause)}{_frames(cause)}"
+                f"{advice}"
+            ) from None
+
+    def deliver(self, world: World, source: str, what: str, advice: str = "") -> None:
+        for choice in [e for e in _of_kind(world, Kind.DELIVER) if e.source == source][:1]:
+            self.take(world, choice, what, advice)
+
+
+def _of_kind(world: World, kind: Kind) -> list[Choice]:
+    return [each for each in world.choices() if each.kind is kind]
+
+
+@contextmanager
+def _exceptions() -> Iterator[list[Exception]]:
+    """Collect the exceptions of connected objects, because a step keeps only the text of one."""
+    raised: list[Exception] = []
+
+    class Collecting(Effects):
+        def __exit__(self, *error: Any) -> None:
+            raised.extend(each for each in error if isinstance(each, Exception))
+            super().__exit__(*error)
+
+    outer, RUNNING.create = RUNNING.create, Collecting
+    try:
+        yield raised
+    finally:
+        RUNNING.create = outer
+
+
+def _read_with_frames(read: Read, node: Any) -> None:
+    try:
+        read(node)
+    except ScenarioError as error:
+        raise ScenarioError(f"{error}{_frames(error.__cause__)}") from None
+
+
+def _text(error: Exception) -> str:
+    first_line = str(error).partition("\n")[0]
+    return type(error).__name__ + f": {first_line}" * bool(first_line)
+
+
+def _frames(error: BaseException | None) -> str:
+    """Return the frames of `error` outside happysim, each on new lines."""
+    frames = traceback.extract_tb(error.__traceback__) if error else []
+    texts = [
+        f'\n  File "{each.filename}", line {each.lineno}, in {each.name}\n    {each.line}'.rstrip()
+        for each in frames
+        if owner_of_file(each.filename) not in _OURS
+    ]
+    if len(texts) > 2 * _FRAMES:
+        texts[_FRAMES:-_FRAMES] = ["\n  ..."]
+    return "".join(texts)
