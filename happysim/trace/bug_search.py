@@ -41,7 +41,7 @@ from happysim.trace.whole_scenario_search import (
 
 # The work of the edited schedules, of the guided runs from the trace's states, and of those from
 # the initial state. One unit is a cached step; see `PlanSearch`.
-PLAN_WORK, GUIDED_WORK, _SCENARIO_WORK = 64_000, 12_000, 6_000
+PLAN_WORK, GUIDED_WORK, _SCENARIO_WORK = 80_000, 12_000, 6_000
 # The part of the search near a schedule that precedes the search of the scenario.
 _FIRST = 0.15
 # A step of an adopted object, an external node or a program costs about this many of a node.
@@ -139,16 +139,17 @@ class BugSearch:
             return BugSearchResult()
         trace, prop, world = self.trace, self.prop, self.run.worlds[0]
         any_failure, part = self.effort is not Effort.MATCH, self._share * self._speed
-        states = limits_for(world.tables).nearby * self._share
         # Plans name the messages of nodes. Only a clock can rule out a step in a simulation.
         has_plans = not (trace.loose or world.tables.has_programs)
-        plans = PlanSearch(trace, prop, world, any_failure) if has_plans else None
+        plans = PlanSearch(trace, prop, world, any_failure, self._speed) if has_plans else None
         nearby = NearbySearch(trace, prop, world, any_failure, self._share / (4 if plans else 1))
         along = len(trace.steps) * (2 * self._share if plans else 1 + self._share)
+        states = limits_for(world.tables).nearby * self._share
 
         def near(fraction: float) -> tuple[Property, Run] | None:
-            found = plans.run(int(PLAN_WORK * part * fraction)) if plans else None
-            return found or nearby.run(int(along + states * fraction))
+            if plans:
+                return plans.run(int(PLAN_WORK * self._share * fraction))
+            return nearby.run(int(along + states * fraction))
 
         found = (plans and plans.follow()) or near(_FIRST)
         scenario, runs = ScenarioSearchResult(), 0
@@ -157,6 +158,9 @@ class BugSearch:
             found = _violation(scenario.found)
         if found is None and not (scenario.is_complete and not scenario.bounds):
             found = near(1.0)
+            if found is None and plans:
+                # Plans cannot follow a renamed node, or a handler that reads the clock more often.
+                found = nearby.run(int(along))
             if found is None and plans and any_failure:
                 guided = GuidedRunsAlong(trace, prop, world, plans.best)
                 found, runs = guided.run(int(GUIDED_WORK * part)), guided.runs

@@ -1,25 +1,44 @@
-"""Random edits of a run that has followed a saved schedule. Each gives a plan to follow next."""
+"""Systematic and random edits of a run that has followed a saved schedule. Each gives a plan."""
 
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Collection, Container, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from enum import Enum, auto
 from functools import partial
-from itertools import product
+from itertools import chain, product
+from operator import lt
 from typing import NamedTuple
 
 from happysim.content.prng import Random
 from happysim.errors import NoClock
 from happysim.model.choice import Choice, Kind
-from happysim.search.shrinking.plans import Step
-from happysim.trace.divergence.plan_follower import PlanFollower, Point
+from happysim.search.shrinking.plans import NO_CAUSE, Step
+from happysim.trace.divergence.plan_follower import Fit, PlanFollower, Point, Style
 from happysim.worlds.tables.rows import NOWHERE
 
 # The most deliveries after an inserted step, and after a repeated one.
 _BURST_STEPS, _ROUND_STEPS = 12, 30
+# A sweep edits at most this many steps, and moves one past at most this many others of its node.
+_PLACES_MAX, _RACE_GAP = 100, 4
+# Most edits of a sweep get no detours, which cost ten times as much as the run itself.
+_PLAIN, _DETOURS = Style(misses=0), Style(misses=2, is_wide=True, adds_events=False)
 _WORD = re.compile(r"\w+")
+
+_Pair = tuple[str, str]
+
+
+class Sweep(Enum):
+    """A kind of small edit, which is tried systematically at each step of a run."""
+
+    RACES = auto()
+    OUTCOMES = auto()
+    REPETITIONS = auto()
+    INSERTIONS = auto()
+    ROLES = auto()
 
 
 class Edit(NamedTuple):
@@ -28,6 +47,7 @@ class Edit(NamedTuple):
     start: Point
     at: Point
     plan: list[Step]
+    style: Style = _PLAIN
 
 
 class PlanEditor:
@@ -36,19 +56,28 @@ class PlanEditor:
     def __init__(self, follower: PlanFollower, random: Random) -> None:
         self._follower, self._random = follower, random
 
-    def sweep(self, points: Sequence[Point]) -> Iterator[Edit]:
-        """Yield the likeliest edits of the run `points`: each event again, alone or in full."""
-        plan, roots = _plan_of(points)
-        everyone = range(len(self._follower.tables.names))
-        for times, reach, cut in product((1, 2), ((), everyone), roots):
-            start = points[cut - 1] if cut else self._follower.first
-            rest = [each for each in plan[cut:] if each is not None]
-            yield Edit(start, self._repeated(start, rest[0], reach, times), rest)
+    def sweep(self, kind: Sweep, points: Sequence[Point], trouble: int) -> Iterator[Edit]:
+        """Yield the edits of one `kind` of the run `points`, from the index `trouble` backwards."""
+        plan = self._plan_of(points)
+        cuts = [at for at, each in enumerate(plan) if each]
+        cuts.sort(key=lambda at: (at > trouble, abs(at - trouble)))
+        del cuts[_PLACES_MAX:]
+        starts = [self._follower.first, *points]
+        places = [Edit(starts[at], starts[at], [*filter(None, plan[at:])]) for at in cuts]
+        events = [each for each in places if _is_event(each.plan[0])]
+        return {
+            Sweep.REPETITIONS: self._repetitions(events),
+            Sweep.RACES: _races(places, {each.step.id for each in points if each.fit}),
+            Sweep.ROLES: self._other_roles(events),
+            Sweep.INSERTIONS: self._insertions(places),
+            Sweep.OUTCOMES: self._other_outcomes(places),
+        }[kind]
 
     def edit(self, points: Sequence[Point], trouble: int) -> Edit:
         """Edit the run `points`, most often at or before the index `trouble`."""
         random = self._random
-        plan, roots = _plan_of(points)
+        plan = self._plan_of(points)
+        roots = [at for at, each in enumerate(plan) if each and _is_event(each)]
         kind = random.unit()
         if kind < 0.45 and roots:
             nearest = [at for at in roots if at <= trouble][-2:]
@@ -62,11 +91,14 @@ class PlanEditor:
             return Edit(start, self._extra_rounds(start, rest[0]), rest)
         if kind < 0.45 and roots:
             # The roles change for the whole run, for its rest, or for one round of messages.
-            (one, other), scope = self._counterparts(start, rest[0]), random.below(3)
+            pairs = random.choice(
+                [*filter(None, self._counterparts(start, rest[0]))] or [[("", "")]]
+            )
+            (one, other), scope = random.choice(pairs), random.below(3)
             if scope == 0:
                 start, rest = self._follower.first, [each for each in plan if each is not None]
             among = _with_effects(rest[0], rest) if scope == 1 else rest
-            rest = [self._swapped(each, one, other) if each in among else each for each in rest]
+            rest = self._swapped(rest, among, one, other)
             is_longer = scope and self._is_drawn(0.3)
             return Edit(start, self._extra_rounds(start, rest[0]) if is_longer else start, rest)
         if kind < 0.75 or not rest:
@@ -77,27 +109,97 @@ class PlanEditor:
         """Return a new step for each enabled timer, action and request."""
         return [e for node in range(len(at.world.cells)) for e in self._follower.events(at, node)]
 
+    def _plan_of(self, points: Sequence[Point]) -> list[Step | None]:
+        """Return the step of each of `points`, or None if it was taken later or added in vain.
+
+        A saved step that lacks its recorded effect may have taken the wrong message, so it loses
+        its cause.
+        """
+        last = {each.step.id: each for each in points if each.step.id >= 0 or each.match}
+        plan: list[Step | None] = []
+        for each in points:
+            step = each.step
+            if step.id >= 0 and lt(*self._follower.progress(each)):
+                step = step._replace(cause=NO_CAUSE)
+            plan.append(step if last.get(step.id) is each else None)
+        return plan
+
     def _is_drawn(self, probability: float) -> bool:
         return self._random.unit() < probability
 
     def _group(self, at: Point) -> set[int]:
         return {each for each in range(len(at.world.cells)) if self._is_drawn(0.65)}
 
+    # -- the sweep: each of `places` is the unedited run, cut before one of its steps --------------
+
+    def _repetitions(self, places: Sequence[Edit]) -> Iterator[Edit]:
+        """Double all events of one name. Then repeat each event, alone or with its messages.
+
+        A half fix that is off by one often needs every log, term or counter to be larger.
+        """
+        names = Counter(_name_of(each.plan[0]) for each in places)
+        for name in (each for each in names if names[each] > 1):
+            alike = [each for each in places if _name_of(each.plan[0]) == name]
+            start, _, plan, _ = max(alike, key=lambda each: len(each.plan))
+            blocks = ([*self._copies([e]), e] if _name_of(e) == name else [e] for e in plan)
+            yield Edit(start, start, [*chain.from_iterable(blocks)])
+        everyone = range(len(self._follower.tables.names))
+        for times, reach, (start, _, plan, _) in product((1, 2), ((), everyone), places):
+            yield Edit(start, self._repeated(start, plan[0], reach, times), plan)
+
+    def _other_roles(self, places: Sequence[Edit]) -> Iterator[Edit]:
+        """Exchange two nodes or arguments in the rest of the run, or in one round."""
+        first = self._follower.first
+        ordered = [*places[:1], *sorted(places[1:], key=lambda each: each.start is not first)]
+        for is_round, (start, _, plan, _) in product((False, True), ordered):
+            own = self._follower.tables.names[plan[0].node], *_WORD.findall(plan[0].choice.what)
+            among = _with_effects(plan[0], plan) if is_round else plan
+            for pair in chain(*self._counterparts(start, plan[0])):
+                if start is first or not {*pair}.isdisjoint(own):
+                    yield Edit(start, start, self._swapped(plan, among, *pair), _DETOURS)
+
+    def _insertions(self, places: Sequence[Edit]) -> Iterator[Edit]:
+        """Let a node take another event or message before its step, alone or with its effects."""
+        follower = self._follower
+        for start, _, plan, _ in places:
+            if (node := plan[0].node) == NOWHERE:
+                continue
+            options = [(each, NOWHERE) for each in follower.events(start, node)]
+            options += [(follower.delivery(each), each) for each in follower.deliverable(start)]
+            for step, message in options:
+                if step.node == node and (at := follower.take(start, step, message)) and at.match:
+                    yield Edit(start, at, plan)
+                    if sent := follower.caused_by(at):
+                        yield Edit(start, follower.spread(at, sent, bool, _BURST_STEPS), plan)
+
+    def _other_outcomes(self, places: Sequence[Edit]) -> Iterator[Edit]:
+        """Give a step another message of its link and class, or other choices; or delete it."""
+        follower = self._follower
+        for start, _, (step, *rest), _ in places:
+            match = follower.follow(start, [step], _PLAIN).match
+            alike = follower.alike(start, step)
+            for message in alike if step.label else [NOWHERE]:
+                for each in self._outcomes(start, step, message):
+                    at = follower.take(start, each, message, Fit.SIMILAR)
+                    if at and at.match and at.match != match:
+                        yield Edit(start, at, rest)
+            yield Edit(start, start, rest)
+
     # -- other orders and roles ------------------------------------------------------------------
 
     def _rearranged(self, plan: list[Step]) -> list[Step]:
         """Return `plan` with its first step repeated, delayed, overtaken or deleted."""
-        random, chain = self._random, _with_effects(plan[0], plan)
-        others, kind = [each for each in plan if each not in chain], random.unit()
+        random, effects = self._random, _with_effects(plan[0], plan)
+        others, kind = [each for each in plan if each not in effects], random.unit()
         if kind < 0.35:
-            block = chain if self._is_drawn(0.6) else plan[: 1 + random.below(6)]
+            block = effects if self._is_drawn(0.6) else plan[: 1 + random.below(6)]
             is_next = self._is_drawn(0.6)
             place = plan.index(block[-1]) + 1 if is_next else random.below(len(plan) + 1)
             return [*plan[:place], *self._copies(block), *plan[place:]]
         if kind < 0.6 and others:
             passed = 1 + random.below(len(others))
             end = plan.index(others[passed - 1]) + 1
-            return [*others[:passed], *(e for e in plan[:end] if e in chain), *plan[end:]]
+            return [*others[:passed], *(e for e in plan[:end] if e in effects), *plan[end:]]
         if kind < 0.85:
             causes = _with_causes(random.choice(plan), plan)
             return [*causes, *(each for each in plan if each not in causes)]
@@ -107,31 +209,33 @@ class PlanEditor:
         ids = {each.id: self._follower.matcher.new_id() for each in steps}
         return [e._replace(id=ids[e.id], cause=ids.get(e.cause, e.cause)) for e in steps]
 
-    def _counterparts(self, at: Point, step: Step) -> tuple[str, str]:
-        """Draw two words that may swap their roles: arguments of the action `step`, or names."""
+    def _counterparts(self, at: Point, step: Step) -> tuple[list[_Pair], list[_Pair]]:
+        """Return the words that may swap their roles: arguments of the action `step`, and names."""
         tables, words = self._follower.tables, _WORD.findall(step.choice.what)
-        pairs = [
+        arguments = [
             next(pair for pair in zip(words, others, strict=True) if pair[0] != pair[1])
             for each in self._follower.events(at, step.node)
             if (others := _WORD.findall(each.choice.what)) != words
             if len(others) == len(words) and others[:1] == words[:1]
         ]
-        if not pairs or self._is_drawn(0.5):
-            named = [*zip(tables.names, tables.fixed_kinds, strict=True)]
-            pairs = [(a, b) for a, one in named for b, other in named if a < b and one is other]
-        return self._random.choice(pairs or [("", "")])
+        named = [*zip(tables.names, tables.fixed_kinds, strict=True)]
+        return arguments, [
+            (a, b) for a, one in named for b, other in named if a < b and one is other
+        ]
 
-    def _swapped(self, step: Step, one: str, other: str) -> Step:
-        """Return `step` with the words `one` and `other` exchanged."""
-        tables, words = self._follower.tables, {one: other, other: one}
+    def _swapped(self, plan: list[Step], among: list[Step], one: str, other: str) -> list[Step]:
+        """Return `plan` with the words `one` and `other` exchanged in the steps `among`."""
+        tables, words, ids = self._follower.tables, {one: other, other: one}, {e.id for e in among}
         swap = partial(_WORD.sub, lambda match: words.get(match[0], match[0]))
-        node, source = (
-            slot if slot == NOWHERE else tables.slot_of.get(swap(tables.names[slot]), slot)
-            for slot in (step.node, step.source)
-        )
-        what, choosing = swap(step.choice.what), swap(step.choice.choosing)
-        choice = replace(step.choice, what=what, choosing=choosing)
-        return step._replace(choice=choice, node=node, source=source)
+        slots = {at: tables.slot_of.get(swap(name), at) for at, name in enumerate(tables.names)}
+
+        def swapped(step: Step) -> Step:
+            what, choosing = swap(step.choice.what), swap(step.choice.choosing)
+            node, source = (slots.get(each, each) for each in (step.node, step.source))
+            choice = replace(step.choice, what=what, choosing=choosing)
+            return step._replace(choice=choice, node=node, source=source)
+
+        return [swapped(each) if each.id in ids else each for each in plan]
 
     # -- new steps -------------------------------------------------------------------------------
 
@@ -170,7 +274,7 @@ class PlanEditor:
         if self._is_drawn(0.08):
             options = [*self._faults(at)] or options
         random.shuffle(options)
-        taken = (follower.take(at, self._with_random_picks(at, *e), e[1]) for e in options)
+        taken = (follower.take(at, random.choice(self._outcomes(at, *e)), e[1]) for e in options)
         if (after := next((each for each in taken if each and each.match), None)) is None:
             return at
         step = after.step
@@ -201,28 +305,41 @@ class PlanEditor:
         if network := [*tables.fault_budgets.network_faults(world.ledger)]:
             yield Step(new_id(), self._random.choice(network)[1], NOWHERE), NOWHERE
 
-    def _with_random_picks(self, at: Point, step: Step, message: int) -> Step:
-        """Return `step` with one of the outcomes of its handler's nondeterministic choices."""
+    def _outcomes(self, at: Point, step: Step, message: int) -> list[Step]:
+        """Return `step` with each outcome of its handler's nondeterministic choices."""
         after = self._follower.take(at, step, message)
         if after is None or after.match is None or not after.match.choice.choosing:
-            return step
+            return [step]
         taken, picks = replace(after.match.choice, choosing=""), []
         with suppress(NoClock):
             moves = self._follower.tables.moves(step.node, at.world.cells[step.node])[0]
             picks = [e.choice.choosing for e in moves if replace(e.choice, choosing="") == taken]
-        return step._replace(
-            choice=replace(step.choice, choosing=self._random.choice(picks or [""]))
-        )
+        return [step._replace(choice=replace(step.choice, choosing=e)) for e in picks or [""]]
 
 
-def _plan_of(points: Sequence[Point]) -> tuple[list[Step | None], list[int]]:
-    """Return the step of each of `points`, and the indexes of the timers, actions and requests.
+def _name_of(step: Step) -> tuple[Kind, str]:
+    return step.choice.kind, step.choice.what.partition("(")[0]
 
-    None stands for a step that was taken later, or that was added and had no effect.
+
+def _is_event(step: Step) -> bool:
+    return not step.label and not step.choice.is_fault
+
+
+def _races(places: Sequence[Edit], taken: Container[int]) -> Iterator[Edit]:
+    """Reverse two steps of one node, if the id of the first is among `taken`.
+
+    The first is delayed with its effects, or the second is advanced with its causes.
     """
-    last = {each.step.id: each for each in points if each.step.id >= 0 or each.match}
-    plan = [each.step if last.get(each.step.id) is each else None for each in points]
-    return plan, [at for at, e in enumerate(plan) if e and not e.label and not e.choice.is_fault]
+    for gap, (start, _, plan, _) in product(range(1, _RACE_GAP + 1), places):
+        own = [at for at, each in enumerate(plan) if each.node == plan[0].node]
+        if gap < len(own) and plan[0].id in taken:
+            head, rest = plan[: own[gap] + 1], plan[own[gap] + 1 :]
+            delayed, advanced = _with_effects(head[0], head), _with_causes(head[-1], head)
+            if head[-1] not in delayed:
+                yield Edit(start, start, [*(e for e in head if e not in delayed), *delayed, *rest])
+                if gap > 1:
+                    others = (each for each in head if each not in advanced)
+                    yield Edit(start, start, [*advanced, *others, *rest])
 
 
 def _goes_to(nodes: Container[int], step: Step) -> bool:

@@ -15,7 +15,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from difflib import SequenceMatcher
 from enum import IntEnum
-from functools import cache
+from functools import cache, lru_cache
 from typing import NamedTuple
 
 from happysim.errors import NoClock
@@ -36,7 +36,9 @@ _DETOUR_STEPS, _DETOUR_EVENTS = 24, 4
 _TICKS = 3
 # The most postponed steps that are tried again after each step.
 _POSTPONED_MAX = 8
+_TEXTS_MAX = 1024
 _DELIVERY = Choice(Kind.DELIVER)
+_FOREIGN = "Foreign("
 
 
 class Fit(IntEnum):
@@ -89,6 +91,8 @@ class Style(NamedTuple):
         prefers_newest: Whether a step takes the newest message of its link and class, whatever its
             cause and values.
         turn: Varies the order in which a detour's messages reach the nodes.
+        adds_events: Whether a detour may begin with a timer, action or request.
+        is_lenient: Whether a detour may lead to a similar step, if none leads to the saved one.
     """
 
     misses: int
@@ -97,6 +101,8 @@ class Style(NamedTuple):
     seeks_effects: bool = False
     prefers_newest: bool = False
     turn: int = 0
+    adds_events: bool = True
+    is_lenient: bool = True
 
 
 class PlanFollower:
@@ -123,22 +129,26 @@ class PlanFollower:
                 continue
             step = Step(len(self.saved), choice, slots.get(choice.node, NOWHERE))
             if choice.kind in OF_MESSAGES:
-                source, label = slots.get(choice.source, NOWHERE), message_class(choice.what)
+                source, label = slots.get(choice.source, NOWHERE), _class_of(choice.what)
                 step = step._replace(source=source, label=label)
             elif stale_name(line.choice, world):
                 self._stale.add(step.id)
             self.saved.append(step)
             # Timers are left out, because they say little about a node's progress.
             changed = [each for each in line.changed if not each[0].endswith(".timers")]
-            bits = {each[0]: self._bits.setdefault(each, 1 << len(self._bits)) for each in changed}
-            self._effects.append(sum(bits.values()))
-            self._fields.append(frozenset(name.rpartition(".")[2] for name in bits))
+            paths = [name.removeprefix(f"{choice.node}.") for name, _ in changed]
+            # A path into an adopted object stands for its field, whose whole value is not recorded.
+            self._fields.append(frozenset(each.partition(".")[0] for each in paths))
+            whole = [each for each, path in zip(changed, paths, strict=True) if "." not in path]
+            self._effects.append(
+                sum({self._bits.setdefault(e, 1 << len(self._bits)) for e in whole})
+            )
         self._named = {_name_of(each) for each in self.saved}
         self._routes = {(each.source, each.node, each.label) for each in self.saved}
-        self._shown = cache(self._shown_by)
+        self._shown, self._events = cache(self._shown_by), cache(self._events_in)
         self._changed = cache(self._changed_between)
         self._lost = cache(self._values_lost)
-        self._label = cache(lambda message: message_class(self._envelope(message).text))
+        self._label = cache(lambda message: _class_of(self._envelope(message).text))
         self._envelope = self.tables.envelopes.values.__getitem__
 
     def is_new(self, step: Step) -> bool:
@@ -164,14 +174,16 @@ class PlanFollower:
 
     def follow(self, at: Point, plan: Sequence[Step], style: Style) -> Point:
         """Continue the run `at` with the steps of `plan`, and return the longer run."""
-        left, misses, postponed = [*plan], 0, list[Step]()
+        left, postponed = [*plan], list[Step]()
+        misses = {Fit.SAME: 0, Fit.SIMILAR: 0 if style.is_lenient else style.misses}
         while left:
             step = left.pop(0)
             after = self._attempt(at, step, left, style.prefers_newest)
             is_known = after is not None and step.cause != NO_CAUSE and after.match is not None
-            if step.id >= 0 and not (is_known or _is_taken(after)) and misses < style.misses:
-                detour = self._detour_to(at, step, left, style)
-                after, misses = detour or after, misses + (detour is None)
+            for fit, count in misses.items():
+                if step.id >= 0 and count < style.misses and not (is_known or _fits(after, fit)):
+                    detour = self._detour_to(at, step, fit, left, style)
+                    after, misses[fit] = detour or after, count + (detour is None)
             if after is None:
                 postponed = [*postponed[1 - _POSTPONED_MAX :], step]
                 at = Point(at, step, Fit.MISSED, None, at.world, at.origins, at.effects)
@@ -207,7 +219,7 @@ class PlanFollower:
             is_direct, is_alike = source == step.source, label == step.label
             if not (is_direct or is_alike):
                 continue
-            if not (is_direct and (is_alike or is_caused)):
+            if is_direct + is_alike + is_caused < 2:
                 # A renamed message keeps its link, and one that is now relayed keeps its values.
                 is_renamed = is_direct and (label,) not in self._named
                 is_relayed = is_alike and not self._lost(step.choice.what, message)
@@ -217,15 +229,30 @@ class PlanFollower:
             is_same = is_direct and is_alike and not lost
             if is_same or is_caused or prefers_newest or not self._claim_on(message, later):
                 gained = 0 if lost else len(self._envelope(message).text)
-                rank = is_direct and is_alike, prefers_newest * age, is_caused, -lost, -gained
+                # A class that was split off has only saved values, and may lack some.
+                agrees = not lost or (not is_alike and self._is_part(step.choice.what, message))
+                is_close = is_direct and (is_alike or agrees)
+                rank = is_close, prefers_newest * age, is_caused, agrees, is_alike, -lost, -gained
                 ranked.append((rank, age, message, is_same))
         if not ranked:
-            return None
+            return self._redirected(at, step)
         *_, message, is_same = max(ranked)
         for ahead in self.matcher.ahead_of(message, at.world):
             at = self.take(at, self._claim_on(ahead, later) or self.delivery(ahead), ahead) or at
         after = self.take(at, step, message, Fit.SAME if is_same else Fit.SIMILAR)
         return after if is_same or (after and after.match) else None
+
+    def _redirected(self, at: Point, step: Step) -> Point | None:
+        """Deliver the message of `step` to another node, if its cause now sends it only there."""
+        if step.cause == NO_CAUSE:
+            return None
+        sent = [
+            e for e, by in at.origins.items() if by == step.cause and self._label(e) == step.label
+        ]
+        if len(sent) != 1 or (node := self._envelope(sent[0]).target) == step.node:
+            return None
+        after = self.take(at, step._replace(node=node), sent[0], Fit.SIMILAR)
+        return after if after and after.match else None
 
     def _renamed_event(self, at: Point, step: Step) -> Point | None:
         """Take the timer or action that has replaced that of `step`, or has gained arguments."""
@@ -233,14 +260,21 @@ class PlanFollower:
         if kind not in (Kind.FIRE, Kind.ACT):
             return None
         others = [
-            each.choice.what
+            self.take(
+                at, step._replace(choice=replace(step.choice, what=name)), NOWHERE, Fit.SIMILAR
+            )
             for each in self.events(at, step.node)
+            if (name := each.choice.what) != what
             if each.choice.kind is kind and not _values_in(what) - _values_in(each.choice.what)
             if _name_of(each) == _name_of(step) or (step.id in self._stale and self.is_new(each))
         ]
-        best = max(others, key=lambda e: SequenceMatcher(None, what, e).ratio(), default=what)
-        renamed = step._replace(choice=replace(step.choice, what=best))
-        return None if best == what else self.take(at, renamed, NOWHERE, Fit.SIMILAR)
+
+        def rank(point: Point) -> tuple[int, int, float]:
+            done = self.progress(point)[0] if step.id >= 0 else 0
+            awaited = sum(self._claim_on(e, self.saved) is not None for e in self.caused_by(point))
+            return done, awaited, SequenceMatcher(None, what, point.step.choice.what).ratio()
+
+        return max(filter(None, others), key=rank, default=None)
 
     def _claim_on(self, message: int, steps: Iterable[Step]) -> Step | None:
         """Return the first of `steps` that delivers exactly `message`, or None."""
@@ -251,18 +285,18 @@ class PlanFollower:
 
     # -- detours ---------------------------------------------------------------------------------
 
-    def _detour_to(self, at: Point, step: Step, later: list[Step], style: Style) -> Point | None:
-        """Return the run `at` with the steps that `step` now needs, and with `step`; or None."""
+    def _detour_to(
+        self, at: Point, step: Step, fit: Fit, later: list[Step], style: Style
+    ) -> Point | None:
+        """Return the run `at` with the steps that `step` needs to `fit`, and with it; or None."""
 
         def goal(point: Point) -> Point | None:
             after = self._attempt(point, step, later)
-            return after if _is_taken(after) else None
+            return after if _fits(after, fit) else None
 
         nodes = [each for each in (step.source, step.node) if each != NOWHERE]
-        found = self._detour(at, goal, nodes, style.turn, None)
-        return found or (
-            self._detour(at, goal, nodes, style.turn, later) if style.is_wide else None
-        )
+        found = self._detour(at, goal, nodes, style, None)
+        return found or (self._detour(at, goal, nodes, style, later) if style.is_wide else None)
 
     def _detour_to_effect(
         self, at: Point, step: Step, later: list[Step], style: Style
@@ -274,9 +308,9 @@ class PlanFollower:
         def goal(point: Point) -> Point | None:
             return point if effect & point.effects == effect else None
 
-        found = self._detour(at, goal, [step.node], style.turn, None)
+        found = self._detour(at, goal, [step.node], style, None)
         return found or (
-            self._detour(at, goal, [step.node], style.turn, later) if style.is_wide else None
+            self._detour(at, goal, [step.node], style, later) if style.is_wide else None
         )
 
     def _detour(
@@ -284,7 +318,7 @@ class PlanFollower:
         start: Point,
         goal: Callable[[Point], Point | None],
         nodes: Sequence[int],
-        turn: int,
+        style: Style,
         later: Sequence[Step] | None,
     ) -> Point | None:
         """Take steps from `start` until `goal` returns a run, and return that. `nodes` go first.
@@ -304,10 +338,10 @@ class PlanFollower:
             place = 0 if peer in nodes and turn % 2 == 0 else 1 + (peer + turn // 2) % len(slots)
             return not is_near, is_wanted == (turn % 4 < 2), -_sent_at(at, message), place
 
-        slots = range(len(start.world.cells))
+        slots, turn = range(len(start.world.cells)), style.turn
         near_first = [*nodes, *(each for each in slots if each not in nodes and later is None)]
         events = [e for slot in near_first for e in self.events(start, slot) if is_allowed(e)]
-        for event in (None, *events[:_DETOUR_EVENTS]):
+        for event in (None, *events[: _DETOUR_EVENTS * style.adds_events]):
             at, tried = start, set[int]()
             own = [] if event is None else [event] * _TICKS
             if event is not None:
@@ -412,11 +446,15 @@ class PlanFollower:
 
     def events(self, at: Point, node: int) -> list[Step]:
         """Return a new step for each timer, action and request that `node` has enabled."""
+        choices = self._events(node, at.world.state_number(node))
+        return [Step(self.matcher.new_id(), each, node) for each in choices]
+
+    def _events_in(self, node: int, state: int) -> list[Choice]:
         found = []
         with suppress(NoClock):
-            for event in self.tables.events(node, at.world.state_number(node)):
+            for event in self.tables.events(node, state):
                 what = str(event.what) if event.kind in ("fire", "act") else ""
-                found.append(Step(self.matcher.new_id(), Choice(Kind(event.kind), what=what), node))
+                found.append(Choice(Kind(event.kind), what=what))
         return found
 
     def deliverable(self, at: Point) -> Iterator[int]:
@@ -429,6 +467,12 @@ class PlanFollower:
                 for message in tables.network.heads(inbox):
                     if not tables.blocked(world.ledger, self._envelope(message).source, node):
                         yield message
+
+    def alike(self, at: Point, step: Step) -> list[int]:
+        """Return the messages of the link and class of `step` that can arrive, newest first."""
+        route = Step(NO_CAUSE, _DELIVERY, step.node, step.source, step.label)
+        found = [each for each in self.deliverable(at) if self._route_of(each) == route]
+        return sorted(found, key=lambda each: -_age(at, each))
 
     def _can_arrive(self, at: Point, message: int) -> bool:
         source, node = self._envelope(message)[:2]
@@ -456,14 +500,21 @@ class PlanFollower:
         texts = ({*self.tables.state_text(node, each)} for each in (before, after))
         return {field for field, _ in set.symmetric_difference(*texts)}
 
+    def _is_part(self, saved: str, message: int) -> bool:
+        """Return whether `message` has values, and the text `saved` has all of them."""
+        values = _values_in(self._envelope(message).text)
+        return bool(values) and values <= _values_in(saved)
+
     def _values_lost(self, saved: str, message: int) -> int:
         """Return how many of the values in the text `saved` are not in `message`."""
         text = self._envelope(message).text
         return 0 if text == saved else (_values_in(saved) - _values_in(text)).total()
 
 
-def _is_taken(point: Point | None) -> bool:
-    return point is not None and point.fit is Fit.SAME and point.match is not None
+def _fits(point: Point | None, fit: Fit) -> bool:
+    if point is None:
+        return False
+    return point.fit >= fit and (point.match is not None or fit is Fit.SIMILAR)
 
 
 def _name_of(step: Step) -> tuple[object, ...]:
@@ -484,6 +535,12 @@ def _sent_at(at: Point, message: int) -> int:
     return [*at.origins.values()].index(at.origins[message]) if message in at.origins else -1
 
 
+def _class_of(text: str) -> str:
+    """Return the class of the message `text`, or of the library's message that it wraps."""
+    return message_class(text.removeprefix(_FOREIGN))
+
+
+@lru_cache(_TEXTS_MAX)
 def _values_in(text: str) -> Counter[str]:
-    fields = text.removeprefix(message_class(text))
+    fields = text.removeprefix(_FOREIGN).removeprefix(_class_of(text))
     return Counter([*_BINDING.findall(fields), *_WORD.findall(fields)])

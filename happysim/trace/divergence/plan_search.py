@@ -1,8 +1,8 @@
-"""Randomized local search for a violation among edited copies of a saved schedule.
+"""Local search for a violation among edited copies of a saved schedule.
 
 First the schedule is followed in a few fixed styles (`plan_follower.py`). Then the runs that most
-resemble the recorded one are edited (`plan_edits.py`). The rest of the run is followed again, so
-that edits add up.
+resemble the recorded one are edited (`plan_edits.py`), by sweeps of small edits and at random. The
+rest of the run is followed again, so that edits add up.
 
 All draws are seeded and the budget counts work, so the result is deterministic.
 """
@@ -10,8 +10,8 @@ All draws are seeded and the budget counts work, so the result is deterministic.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
-from functools import cached_property
+from dataclasses import dataclass, field
+from enum import Enum, auto
 from heapq import heappop, heappush
 
 from happysim.content.prng import Random
@@ -22,7 +22,7 @@ from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.trace.divergence.nearby_search import confirmed
-from happysim.trace.divergence.plan_edits import Edit, PlanEditor
+from happysim.trace.divergence.plan_edits import Edit, PlanEditor, Sweep
 from happysim.trace.divergence.plan_follower import Fit, PlanFollower, Point, Style
 from happysim.trace.file.format import Trace
 from happysim.worlds.tables.rows import NOWHERE
@@ -33,7 +33,7 @@ from happysim.worlds.world import World
 _CALL, _CHECK, _LONG_CHECK = 16, 6, 300
 # These only add steps that the trace never names, so their runs count as following it.
 _FAITHFUL = (
-    Style(misses=4),
+    Style(misses=4, is_lenient=False),
     Style(misses=4, seeks_effects=True),
     Style(misses=4, is_eager=True),
 )
@@ -44,24 +44,42 @@ _WIDE = (
 )
 # The most steps after the end of a plan: if the property is checked in quiescent states, or not.
 _DRAIN_STEPS, _TAIL_STEPS = 100, 12
+# The sources of runs without detours get a head start of this many handler calls.
+_HEAD_START = 30
 # A run's priority falls by one point of its score for this many edits of it.
 _USES_PER_POINT = 12
+# Each edit that led to a run costs this many points, so that needless ones do not pile up.
+_EDIT_POINTS = 2
+# The share of edited runs that continue after their plan.
+_WITH_TAIL = 0.15
 # This many added steps cost a point.
 _STEPS_PER_POINT = 8
-# The share of edits that are made to a run that follows the trace as it is.
-_OF_ROOTS = 0.45
-# The search ends after this many runs in a row that end in a known state.
+# The first edits, and this share of the others, are made to the run that follows the trace.
+_FIRST_EDITS, _OF_ROOT = 30, 0.45
+# The search ends after this many random edits during which no run has ended in a new state.
 _QUIET_RUNS = 150
+
+
+class _Source(Enum):
+    """Where runs come from, besides the sweeps."""
+
+    STYLES = auto()
+    RANDOM = auto()
 
 
 @dataclass
 class _Candidate:
-    """A run that may be edited. `trouble` is the index of its first step that is off course."""
+    """A run that may be edited, and is itself the result of so many `edits`.
+
+    `trouble` is the index of its first step that is off course. `sweeps` has its untried edits.
+    """
 
     points: list[Point]
     score: int
     trouble: int
+    edits: int
     uses: int = 0
+    sweeps: dict[Sweep, Iterator[Edit]] = field(default_factory=dict)
 
 
 class PlanSearch:
@@ -69,10 +87,13 @@ class PlanSearch:
 
     With `any_failure`, a handler that raises counts too. `followed` is the most saved steps that
     one run took with their saved values, and `closest` is that run, with the saved deliveries that
-    are now ignored. `worlds` has the numbers of the states that were checked.
+    are now ignored. `worlds` has the numbers of the states that were checked. `speed` is that of
+    the scenario's handlers, relative to those of plain nodes.
     """
 
-    def __init__(self, trace: Trace, prop: Property, world: World, any_failure: bool) -> None:
+    def __init__(
+        self, trace: Trace, prop: Property, world: World, any_failure: bool, speed: float
+    ) -> None:
         self._trace, self._prop, self._first = trace, prop, world
         self._no_raise = prop if prop.sort is Sort.NO_RAISE else None
         if any_failure and self._no_raise is None:
@@ -81,14 +102,17 @@ class PlanSearch:
         self._random, self._memo = Random(0, "plans"), MemoizedProperty.of(prop)
         self._editor = PlanEditor(self._follower, self._random)
         self._check_work = _LONG_CHECK if any(recoveries_in(prop)) else _CHECK
+        self._call_work = int(_CALL / speed)
         self._calls_before, self._other_work = world.tables.misses, 0
-        self._styles = [*_FAITHFUL, *_WIDE]
+        self._styles = [*_WIDE]
         self._queue: list[tuple[int, int, _Candidate]] = []
-        self._roots: list[_Candidate] = []
+        self._spent: dict[Sweep | _Source, int] = dict.fromkeys([*Sweep, *_Source], 0)
+        self._spent |= dict.fromkeys([Sweep.ROLES, *_Source], _HEAD_START * self._call_work)
+        self._root: _Candidate | None = None
         self._best: _Candidate | None = None
         self._ends: set[tuple[int, ...]] = set()
         self.worlds: set[tuple[int, ...]] = set()
-        self._runs = self._quiet_runs = self.followed = 0
+        self._runs = self._edits = self._quiet_runs = self.followed = 0
         self.closest: list[Choice] = []
 
     @property
@@ -96,11 +120,7 @@ class PlanSearch:
         """The cost so far, in cached steps."""
         calls = self._first.tables.misses - self._calls_before
         checks = self._check_work * self._memo.evaluations
-        return self._follower.work + _CALL * calls + checks + self._other_work
-
-    @cached_property
-    def _sweep(self) -> Iterator[Edit]:
-        return self._editor.sweep(self._roots[0].points)
+        return self._follower.work + self._call_work * calls + checks + self._other_work
 
     @property
     def best(self) -> list[tuple[Choice, World]]:
@@ -111,81 +131,93 @@ class PlanSearch:
     def follow(self) -> tuple[Property, Run] | None:
         """Follow the trace, adding only steps that it never names. Return a violation, or None."""
         follower = self._follower
-        while self._styles[0] in _FAITHFUL:
-            end = follower.follow(follower.first, follower.saved, self._styles.pop(0))
+        for style in _FAITHFUL:
+            end = follower.follow(follower.first, follower.saved, style)
             same = {each.step.id for each in end.since() if each.fit is Fit.SAME}
             if (followed := sum(each >= 0 for each in same)) > self.followed:
                 taken = (each for each in end.since() if each.match or each.fit is Fit.SAME)
                 self.closest = [e.match.choice if e.match else e.step.choice for e in taken]
                 self.followed = followed
-            if found := self._add(follower.first, end, has_tail=True):
+            if found := self._add(follower.first, end, edits=0):
                 return found
+        self._root = self._best
         return None
 
     def run(self, work: int) -> tuple[Property, Run] | None:
         """After `follow`, try other runs until `work` is spent. Return a violation, or None."""
-        follower, found = self._follower, None
+        follower, found, spent = self._follower, None, self._spent
         while found is None and self.work < work and self._quiet_runs < _QUIET_RUNS:
-            if self._styles:
+            # Each source of runs gets the same work, so that costly runs do not starve cheap ones.
+            source, before = min(spent, key=spent.__getitem__), self.work
+            if source is _Source.STYLES and self._styles:
                 end = follower.follow(follower.first, follower.saved, self._styles.pop(0))
-                found = self._add(follower.first, end, has_tail=True)
-                continue
-            # The sweep of a long trace must leave work for the other edits.
-            edit, style = next(self._sweep, None) if self._is_drawn(0.5) else None, Style(misses=1)
-            if edit is None:
+                found = self._add(follower.first, end, edits=0)
+            else:
                 parent = self._parent()
-                edit, style = self._editor.edit(parent.points, parent.trouble), self._style()
-            start, end = edit.start, follower.follow(edit.at, edit.plan, style)
-            found = self._add(start, end, has_tail=self._is_drawn(0.15))
+                start, at, plan, style = self._edit(parent, source)
+                found = self._add(start, follower.follow(at, plan, style), parent.edits + 1)
+            spent[source] += self.work - before
         return found
+
+    def _edit(self, parent: _Candidate, source: Sweep | _Source) -> Edit:
+        """Return the next edit of `parent` in the sweep `source`, or else a random one."""
+        if isinstance(source, Sweep):
+            if source not in parent.sweeps:
+                parent.sweeps[source] = self._editor.sweep(source, parent.points, parent.trouble)
+            if edit := next(parent.sweeps[source], None):
+                return edit
+        self._quiet_runs += 1
+        return self._editor.edit(parent.points, parent.trouble)._replace(style=self._style())
 
     # -- checking and ranking runs ---------------------------------------------------------------
 
-    def _add(self, start: Point, end: Point, has_tail: bool) -> tuple[Property, Run] | None:
-        """Check the steps from `start` to `end`, and keep that run if its last state is new."""
+    def _add(self, start: Point, end: Point, edits: int) -> tuple[Property, Run] | None:
+        """Check the steps from `start` to `end`, and keep that run if its last state is new.
+
+        It is the result of so many `edits`.
+        """
         world = end.world
         states = (*map(world.state_number, range(len(world.cells))), world.history_number)
         is_new, self._runs = states not in self._ends, self._runs + 1
         self._ends.add(states)
-        self._quiet_runs = 0 if is_new else self._quiet_runs + 1
-        if is_new or self._styles:
-            self._keep(end)
+        if is_new:
+            self._quiet_runs = 0
+            self._keep(end, edits)
         if self._prop.sort is Sort.QUIESCENT:
             end = self._tail(end, _DRAIN_STEPS)
-        elif has_tail and self._trace.cycle is None:
+        elif self._trace.cycle is None and (not edits or self._is_drawn(_WITH_TAIL)):
             end = self._tail(end, _TAIL_STEPS)
-        if self._seems_wrong(start, end, is_new) and (found := self._confirmed(self._prop, end)):
+        if self._seems_wrong(start, end, is_new) and (found := self._confirmed(end, edits > 0)):
             return found
         raising, self._follower.raising = self._follower.raising, []
         if raising and self._no_raise is not None:
             return confirmed(self._trace, self._no_raise, self._first, raising[0], None)
         return None
 
-    def _keep(self, end: Point) -> None:
+    def _keep(self, end: Point, edits: int) -> None:
         follower, points = self._follower, end.since()
         last = {each.step.id: at for at, each in enumerate(points) if each.step.id >= 0}
         progress = {at: follower.progress(points[at]) for at in last.values()}
         added = sum(each.step.id < 0 and each.match is not None for each in points)
         score = sum(done for done, _ in progress.values()) - added // _STEPS_PER_POINT
         trouble = min((at for at, (a, b) in progress.items() if a < b), default=len(points))
-        candidate = _Candidate(points, score, trouble)
+        candidate = _Candidate(points, score, trouble, edits)
         self._other_work += len(points) // 2
         self._enqueue(candidate)
-        if self._styles or not self._roots:
-            self._roots.append(candidate)
-            self._roots = [e for e in self._roots if e.score >= max(e.score for e in self._roots)]
         if self._best is None or score > self._best.score:
             self._best = candidate
 
     def _enqueue(self, candidate: _Candidate) -> None:
         self._runs += 1
-        priority = candidate.uses - _USES_PER_POINT * candidate.score
+        points = candidate.score - _EDIT_POINTS * candidate.edits
+        priority = candidate.uses - _USES_PER_POINT * points
         heappush(self._queue, (priority, self._runs, candidate))
 
     def _parent(self) -> _Candidate:
         """Pick the run to edit: often an unedited one, because most bugs need only one edit."""
-        if self._is_drawn(_OF_ROOTS):
-            return self._random.choice(self._roots)
+        self._edits += 1
+        if self._root is not None and (self._edits <= _FIRST_EDITS or self._is_drawn(_OF_ROOT)):
+            return self._root
         parent = heappop(self._queue)[2]
         parent.uses += 1
         self._enqueue(parent)
@@ -212,7 +244,7 @@ class PlanSearch:
         is_of_states = sort is not Sort.NO_RAISE
         return is_of_states and any(self._memo(each.world).wrong is not None for each in points)
 
-    def _confirmed(self, prop: Property, end: Point) -> tuple[Property, Run] | None:
+    def _confirmed(self, end: Point, is_edited: bool) -> tuple[Property, Run] | None:
         schedule, cycle = end.schedule, self._trace.cycle
         if cycle:
             stem, points = len(self._follower.saved) - cycle, [e for e in end.since() if e.match]
@@ -220,8 +252,8 @@ class PlanSearch:
             cycle = len(points) - next(starts, len(points))
         # A stall may depend on the phase between timers, which is costly to vary. The replay has
         # done that for the saved steps, so it is repeated only for the runs that add to them.
-        is_thorough = bool(self._styles) and not {*map(str, schedule)} <= {*self._trace.schedule}
-        return confirmed(self._trace, prop, self._first, schedule, cycle, is_thorough)
+        is_thorough = not is_edited and not {*map(str, schedule)} <= {*self._trace.schedule}
+        return confirmed(self._trace, self._prop, self._first, schedule, cycle, is_thorough)
 
     def _tail(self, at: Point, steps: int) -> Point:
         """Continue `at` without faults: the newest message first, and else a timer or action."""
@@ -241,4 +273,5 @@ class PlanSearch:
 
     def _style(self) -> Style:
         draw, below = self._is_drawn, self._random.below
-        return Style(max(0, below(4) - 1), draw(0.3), draw(0.1), draw(0.1), draw(0.4), below(16))
+        flags = draw(0.3), draw(0.1), draw(0.1), draw(0.4)
+        return Style(max(0, below(4) - 1), *flags, turn=below(16), adds_events=draw(0.3))
