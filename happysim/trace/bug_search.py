@@ -152,15 +152,15 @@ class BugSearch:
             return nearby.run(int(along + states * fraction))
 
         found = (plans and plans.follow()) or near(_FIRST)
+        if found is None and plans:
+            # Plans cannot follow a renamed node, or the loss of a message that takes a new route.
+            found = nearby.run(int(along + states * _FIRST))
         scenario, runs = ScenarioSearchResult(), 0
         if found is None and self.effort is Effort.FULL:
             scenario = self._scenario_of_simulation() if trace.loose else self._scenario()
             found = _violation(scenario.found)
         if found is None and not (scenario.is_complete and not scenario.bounds):
             found = near(1.0)
-            if found is None and plans:
-                # Plans cannot follow a renamed node, or a handler that reads the clock more often.
-                found = nearby.run(int(along))
             if found is None and plans and any_failure:
                 guided = GuidedRunsAlong(trace, prop, world, plans.best)
                 found, runs = guided.run(int(GUIDED_WORK * part)), guided.runs

@@ -104,6 +104,7 @@ class PlanSearch:
         self._check_work = _LONG_CHECK if any(recoveries_in(prop)) else _CHECK
         self._call_work = int(_CALL / speed)
         self._calls_before, self._other_work = world.tables.misses, 0
+        self._calls_until = world.tables.misses
         self._styles = [*_WIDE]
         self._queue: list[tuple[int, int, _Candidate]] = []
         self._spent: dict[Sweep | _Source, int] = dict.fromkeys([*Sweep, *_Source], 0)
@@ -140,12 +141,14 @@ class PlanSearch:
                 self.followed = followed
             if found := self._add(follower.first, end, edits=0):
                 return found
-        self._root = self._best
+        self._root, self._calls_until = self._best, self._first.tables.misses
         return None
 
     def run(self, work: int) -> tuple[Property, Run] | None:
         """After `follow`, try other runs until `work` is spent. Return a violation, or None."""
         follower, found, spent = self._follower, None, self._spent
+        # Other searches may have called handlers in the meantime.
+        self._calls_before += self._first.tables.misses - self._calls_until
         while found is None and self.work < work and self._quiet_runs < _QUIET_RUNS:
             # Each source of runs gets the same work, so that costly runs do not starve cheap ones.
             source, before = min(spent, key=spent.__getitem__), self.work
@@ -157,6 +160,7 @@ class PlanSearch:
                 start, at, plan, style = self._edit(parent, source)
                 found = self._add(start, follower.follow(at, plan, style), parent.edits + 1)
             spent[source] += self.work - before
+        self._calls_until = self._first.tables.misses
         return found
 
     def _edit(self, parent: _Candidate, source: Sweep | _Source) -> Edit:
