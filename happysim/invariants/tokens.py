@@ -83,7 +83,7 @@ def fencing_monotonic(
         return next(filter(None, (token_violation(*each) for each in pairs(world))), True)
 
     lack = "no lock was granted twice" + "; pass token= for a lock of your own" * (token is None)
-    witness = Witness(lambda world: any(pairs(world)), lack)
+    witness = Witness(lambda world: any(pairs(world)), lack + field_hint(token))
     return make_property(fencing_monotonic, scenario, arguments, witness)
 
 
@@ -109,6 +109,16 @@ def token_violation(first: Grant, second: Grant) -> str:
         f"{second.client} got token {shown(second.token)} after {first.client} had got "
         f"{shown(first.token)}"
     )
+
+
+def field_hint(token: Accessor | None) -> str:
+    """Return a suffix for a message about missing grants, if `token` is the name of a field.
+
+    A misspelled name cannot always be an error, because a denial may lack the field too.
+    """
+    if not isinstance(token, str):
+        return ""
+    return f"; check token={token!r}, because a result without that field counts as a denial"
 
 
 def read_result(

@@ -8,14 +8,14 @@ from __future__ import annotations
 
 import math
 import sys
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
 from functools import partial
 from typing import Any
 
 from happysim.content.freeze import Frozen, freeze
-from happysim.errors import FreezeError, ScenarioError
+from happysim.errors import FreezeError, HappysimError, ScenarioError
 from happysim.model.external_control import children_stopped
 from happysim.model.note import Note, NoteKind
 from happysim.sandbox.watchdog import Hang, OutOfBudget, Watchdog, interruptible
@@ -23,6 +23,7 @@ from happysim.search.checked_search import Progress
 from happysim.search.coverage import coverage_of, handlers_run, tracing_handlers
 from happysim.search.external_nodes import audited, errors_traced, external_nodes_used
 from happysim.search.jobs import search
+from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.search.vacuity.notes import is_certain, starts_of, with_vacuity_notes
 from happysim.spec.coverage.branches import Arcs
@@ -33,12 +34,15 @@ from happysim.spec.property import Property, PropertyError, Sort, check_property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario, scenario_of
 from happysim.spec.stop_reason import INTERRUPTED, stop_in
-from happysim.spec.suite import Suite
+from happysim.spec.suite import PREFLIGHT, Suite
 from happysim.spec.verdict import Holds, Unknown, Verdict
 from happysim.worlds.world import World
 
 # Scenarios whose search ran out of memory. Their cached steps would leave none for the next one.
 _FILLED_MEMORY: list[Scenario] = []
+# The search of `preflight`. Its depth counts states: the initial one, and those after a timer or a
+# request and after the delivery of its message.
+_FIRST_DEPTH, _FIRST_STATES = 3, 1000
 
 
 def check(prop: Property | type | Suite, **options: Any) -> Verdict:
@@ -60,7 +64,8 @@ def check(prop: Property | type | Suite, **options: Any) -> Verdict:
         verdict = _worst_of(prop, options)
     else:
         prop = check_property(prop)
-        verdict = _verdict_in(explore(prop.scenario, prop, **options), prop)
+        early = preflight(prop.scenario, [prop], options)
+        verdict = _verdict_in(early or explore(prop.scenario, prop, **options), prop)
     _warn_if_dropped([verdict])
     return verdict
 
@@ -72,9 +77,46 @@ def _warn_if_dropped(verdicts: Iterable[Verdict]) -> None:
         warn_if_dropped(sys._getframe(2), text)
 
 
+def preflight(
+    scenario: Scenario, properties: Sequence[Property], options: Mapping[str, Any]
+) -> Report | None:
+    """Try the first steps of `scenario`, if its suite has a `Case.preflight`, and call that.
+
+    Return the report on `properties` if a handler raises in them, or if Ctrl-C or a limit in the
+    `options` of `explore` stops them. Return None if the search should go ahead.
+    """
+    if (check_setup := getattr(scenario.function, PREFLIGHT, None)) is None:
+        return None
+    if capabilities(scenario.bounds.by).is_timed:
+        check_setup()  # Its handlers may read a clock, and its first run is as quick.
+        return None
+    limits = {name: options[name] for name in options.keys() & {"seconds", "memory_mib", "within"}}
+    depth = min(_FIRST_DEPTH, options.get("max_depth") or _FIRST_DEPTH)
+    try:
+        # This comes first, because its watchdog ends a constructor that never returns.
+        report = explore(scenario, by=Bfs(), max_depth=depth, max_worlds=_FIRST_STATES, **limits)
+    except HappysimError as error:
+        failure = error
+    else:
+        is_stopped = report.stopped == "interrupt" or not report.worlds
+        if not is_stopped:
+            check_setup()
+        if not (is_stopped or any(each.broken for each in report.verdicts.values())):
+            return None
+        reason = "stopped in the first steps" if is_stopped else "a handler raised"
+        unknown = {prop: Unknown(prop, reason=reason) for prop in properties}
+        return replace(report, verdicts={**unknown, **report.verdicts}, complete=False)
+    check_setup()  # Its error has the user's frames.
+    raise failure
+
+
 def _worst_of(suite: Suite, options: dict[str, Any]) -> Verdict:
     verdicts: list[Verdict] = []
-    for scenario, group in group_by_scenario([*suite], options.get("by")):
+    groups = group_by_scenario([*suite], options.get("by"))
+    for scenario, group in groups:
+        if early := preflight(scenario, group, options):
+            return _verdict_in(early, group[0])
+    for scenario, group in groups:
         report = explore(scenario, *group, **options)
         broken = [prop for prop in group if report[prop].broken]
         verdicts += [_verdict_in(report, prop) for prop in broken[:1] or group]

@@ -14,6 +14,8 @@ from happysim.spec.scenario import Scenario
 
 # On the function of a suite's scenario: what `left_out_of` returns.
 LEFT_OUT = "happysim_left_out"
+# Likewise `Case.preflight`.
+PREFLIGHT = "happysim_preflight"
 
 
 class Suite:

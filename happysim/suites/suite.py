@@ -11,7 +11,7 @@ from happysim.errors import ScenarioError
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario, bounded
-from happysim.spec.suite import LEFT_OUT, Suite
+from happysim.spec.suite import LEFT_OUT, PREFLIGHT, Suite
 from happysim.worlds.world import World
 
 __all__ = ["Case", "Check", "Effort", "Suite", "check_effort"]
@@ -42,6 +42,8 @@ class Case:
         checks: By the name of each invariant, a function that states it over a scenario.
         by: The search strategy. It and the bounds below are as for `bounded`.
         left_out: By the name of each invariant that the suite lacks, the arguments that it needs.
+        preflight: Called before a check, but not before a replay, to raise for a bad setup. If it
+            is given, an exception of a handler in the first two steps also ends the check at once.
     """
 
     name: str
@@ -54,6 +56,7 @@ class Case:
     max_worlds: int | None = None
     unknown_passes: bool = False
     left_out: Mapping[str, str] = field(default_factory=dict)
+    preflight: Callable[[], None] | None = None
 
     def __post_init__(self) -> None:
         for name in (self.name, *self.checks):
@@ -85,5 +88,6 @@ class Case:
         scenario.__module__ = "happysim.suites"
         scenario.__name__ = scenario.__qualname__ = self.name
         vars(scenario)[LEFT_OUT] = self.left_out
+        vars(scenario)[PREFLIGHT] = self.preflight
         scenario.__wrapped__ = make  # type: ignore[attr-defined]
         return Scenario(scenario)

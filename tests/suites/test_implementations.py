@@ -259,30 +259,40 @@ def test_a_lone_server_may_answer_with_any_object(role: str, reply: Any, accesso
 
 
 def test_one_error_has_all_that_fails_in_the_first_steps() -> None:
-    server = connect(
-        lambda name, peers: Log(name, peers, None, ""),
-        receive=lambda it, message: it.recieve(message),
-        outbox="outbox",
-        timeouts=[lambda it: it.append("c1-1"), lambda it: 1 // 0],
-    )
     suite = suites.replicated_log(
-        server,
+        log_server(),
         submit=lambda it, command: {}[command],
         committed=lambda node: node.impl.comitted,
         term="impl.trem",
         leads=lambda node: False,
     )
-    with pytest.raises(ScenarioError, match="5 problems") as raised:
+    with pytest.raises(ScenarioError, match="2 problems") as raised:
         check(suite)
     said = str(raised.value)
-    for line in ("it.recieve(message),", "1 // 0", "{}[command]", "node.impl.comitted,", "'trem'"):
+    for line in ("node.impl.comitted,", "'trem'"):
         assert line in said
-    assert said.count("File") == said.count(f'File "{__file__}"') == 4
+    assert said.count("File") == said.count(f'File "{__file__}"') == 1
+
+
+def test_an_exception_of_the_constructor_is_an_error() -> None:
+    suite = suites.leader_election(connect(lambda name: 1 // 0), leads="impl.leads", nodes=1)
+    with pytest.raises(ScenarioError, match="the constructor raised ZeroDivisionError"):
+        check(suite)
+
+
+def test_a_misspelled_field_of_a_response_is_named() -> None:
+    server = connect(lambda name: Lone(lambda value: {"value": value}))
+    given: Any = {"submit": "submit", "results": "impl.results", "nodes": 1}
+    with pytest.raises(HappysimError, match="vlaue"):
+        check(suites.linearizable_store(server, value="vlaue", **given))
+    suite = divide_runs(suites.fenced_lock(server, token="vlaue", **given), 400)
+    assert "'vlaue'" in str(check(suite["fencing_monotonic[1_nodes]"]).notes)
+    assert "'vlaue'" in check(suite["never_stuck[transient_faults]"]).reason
 
 
 def test_a_new_server_need_not_have_a_term() -> None:
     suite = log(term=lambda node: node.impl.entries[-1], leads=lambda node: False)
-    assert suite["logs_agree[3_nodes]"].scenario.worlds
+    assert check(divide_runs(suite, 2000)["logs_agree[3_nodes]"]).unknown
 
 
 def scenarios(suite: Suite) -> list[str]:

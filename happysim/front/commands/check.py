@@ -117,8 +117,9 @@ def _check(options: argparse.Namespace, console: Console) -> int:
     ]
     reporter.write(dict.fromkeys(plain(each.policy_note) for each in searches if each.policy_note))
     others = UnusedCodeWarnings(wanted)
-    for search, report in interleave(searches):
+    results.try_first_steps()
+    for search, report in interleave([each for each in searches if each.is_pending]):
         search.report = others.applied(report)
-        if any(each.report is None for each in searches):
+        if any(each.report is None and not each.is_skipped for each in searches):
             results.on_end(search, search.report)
     return results.conclude(skipped)

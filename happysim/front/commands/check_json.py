@@ -62,7 +62,7 @@ def add_unchecked(
 ) -> None:
     """Add `prop` to the JSON `document` without a verdict; `why` says why it has none."""
     status = ResultStatus.UNDECIDED if why == "interrupted" else why
-    text = str(mark) if why == "skipped" else f"not checked: {why}"
+    text = str(mark) if mark is not None and mark.is_skipped else f"not checked: {why}"
     document.add(prop.name, status, text, file=file, details=_details(prop, mark))
 
 

@@ -106,6 +106,24 @@ class CheckResults:
         """Record the `error` that ended `search`, to be printed after the verdicts."""
         self.errors.append(f"{search.where}: {error_as_text(error)}")
 
+    def try_first_steps(self) -> None:
+        """Try the first steps of all searches. If a handler raises, skip the rest of its suite."""
+        for search in self.searches:
+            if search.is_pending and not self.is_interrupted:
+                search.try_first_steps()
+            if (report := search.report) is None:
+                continue
+            if search.is_interrupted:
+                self.on_interrupt()
+            statuses = {self.result(prop, report).status for prop in search.properties}
+            rest = [e for e in self.searches if e.group == search.group and e.is_pending]
+            skipped = rest if search.is_of_suite and ResultStatus.FAILED in statuses else []
+            for each in skipped:
+                each.is_skipped = True
+            self.on_report(search, report, report.scenario)
+            if skipped:
+                _log("\nthe rest of the suite is skipped, because a handler raises this early")
+
     def on_report(self, search: ScenarioSearch, report: Report, scenario_copy: Scenario) -> None:
         """Print the new counterexamples in `report`, the result of a time slice of `search`.
 
@@ -317,6 +335,7 @@ class CheckResults:
 
     def _add_unchecked(self, search: ScenarioSearch) -> None:
         why: Unchecked = "error" if search.has_failed else "interrupted"
+        why = "skipped" if search.is_skipped else why
         for prop in search.properties:
             mark = self.expected.get(prop)
             add_unchecked(self.options.document, prop, self.homes[prop], why, mark)

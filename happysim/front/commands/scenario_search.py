@@ -12,6 +12,7 @@ from happysim.front.reporting.failure_group import group_key
 from happysim.front.reporting.progress import ProgressLog
 from happysim.front.reporting.search_listener import SearchListener
 from happysim.front.time_slicing import explore_for
+from happysim.search.check import preflight
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property
 from happysim.spec.report import Report
@@ -64,6 +65,7 @@ class ScenarioSearch:
     policy: Policy | None
     report: Report | None = None
     has_failed: bool = False
+    is_skipped: bool = False
     _last_report: Report | None = None
     # By `key_of`: the violations of all turns. A turn starts over, and may not get as far.
     _violations: dict[tuple[int, int], tuple[Property, Verdict]] = field(default_factory=dict)
@@ -78,8 +80,8 @@ class ScenarioSearch:
 
     @property
     def is_pending(self) -> bool:
-        """True if it has ended neither with a report nor with an error."""
-        return self.report is None and not self.has_failed
+        """True if it is not skipped, and has ended neither with a report nor with an error."""
+        return self.report is None and not (self.has_failed or self.is_skipped)
 
     @property
     def group(self) -> Hashable:
@@ -110,6 +112,18 @@ class ScenarioSearch:
         """Keep `verdict` on `prop` if it is a violation, so that no later report lacks it."""
         if verdict.broken:
             self._violations[self.key_of(prop)] = prop, verdict
+
+    def try_first_steps(self) -> None:
+        """End the search with a report or an error if its `preflight` fails."""
+        try:
+            self.report = preflight(
+                replace(self.scenario, errors={}), self.properties, self.budgets
+            )
+        except KeyboardInterrupt:
+            self.observer.on_interrupt()
+        except Exception as error:
+            self.has_failed = True
+            self.observer.on_error(self, error)
 
     def advance(self, seconds: float | None) -> Report | None:
         """Search for `seconds`, or to the end if None.

@@ -24,7 +24,7 @@ from happysim.front.reporting.state_growth import growth_in
 from happysim.front.time_slicing import explore_for, interleave
 from happysim.front.unused_code_warnings import UnusedCodeWarnings
 from happysim.sandbox.ownership import is_installed
-from happysim.search.check import group_by_scenario
+from happysim.search.check import group_by_scenario, preflight
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
@@ -131,7 +131,9 @@ class _GroupSearch:
         log = SearchListener(progress, _Turn(shared, scenario_copy, self.properties))
         for prop in known:
             log.found(prop, partial(known.__getitem__, prop))
-        report = explore_for(turn, scenario_copy, properties, by=policy, progress=log, **options)
+        report = preflight(scenario_copy, properties, options) or explore_for(
+            turn, scenario_copy, properties, by=policy, progress=log, **options
+        )
         scenario_copy.renew()  # The report is kept until pytest ends; the cached steps need not be.
         return report
 

@@ -114,7 +114,6 @@ class Implementation:
         if self.network is not None and not is_delivery(self.network):
             raise ScenarioError(f"{self.title}: network={self.network!r:.60}; pass ordered()")
         self._extend: Callable[[Node], Node] = lambda node: node
-        self._first_steps: FirstSteps | None = None
 
     def reader(self, **given: Accessor | None) -> Accessors:
         """Return a reader of the servers, for those of the `given` accessors that are not None."""
@@ -145,12 +144,12 @@ class Implementation:
 
     def suite(self, table: Table) -> Suite:
         """Return the suite that checks `table`."""
+        preflight = None
         # A bad factory is reported here, and not by each member.
         if all(isinstance(each, Connected) for each in self._servers(self.env.size)):
-            size = self.env.size
-            first = [replace(e, home=0, times_out=False) for e in table.racing(size, False)[:1]]
-            make = partial(self._new_world, size, first, False, None, Faults())
-            self._first_steps = FirstSteps(self.title, make, server_names(1)[0], table.reads)
+            # Not called now, because the glue may use names that are defined after the suite.
+            make = partial(self._world, self.env.size, (), False, None, Faults())
+            preflight = FirstSteps(self.title, make, server_names(1)[0], table.reads).check
         rows: dict[str, Any] = {**table.safety, **table.goals}
         left_out = {name: each for name, each in rows.items() if isinstance(each, str)}
         safety = {name: rows[name] for name in table.safety if name not in left_out}
@@ -163,20 +162,14 @@ class Implementation:
         else:
             cases = [*self._searches(table, safety), self._simulated(table, safety)]
             cases += self._recoveries(table, goals)
-        return self.env.suite_of(replace(case, left_out=left_out) for case in cases if case.checks)
+        return self.env.suite_of(
+            replace(case, left_out=left_out, preflight=preflight) for case in cases if case.checks
+        )
 
     def _servers(self, size: int) -> list[Node]:
         return [*map(self._extend, make_servers(self.title, self.factory, server_names(size)))]
 
     def _world(
-        self, size: int, clients: Sequence[Client], is_paced: bool, network: Any, faults: Faults
-    ) -> World:
-        # Not when the suite is made, because the glue may use names that are defined after that.
-        if self._first_steps is not None:
-            self._first_steps.check()
-        return self._new_world(size, clients, is_paced, network, faults)
-
-    def _new_world(
         self, size: int, clients: Sequence[Client], is_paced: bool, network: Any, faults: Faults
     ) -> World:
         scripts = [self.interface.script(each, server_names(size), is_paced) for each in clients]

@@ -111,9 +111,13 @@ class StoreRules(_Observer):
 
 @dataclass(frozen=True)
 class LockRules(_Observer):
-    """The rules of a lock. `token_of` gives the token in the result of an acquire, or None."""
+    """The rules of a lock. `token_of` gives the token in the result of an acquire, or None.
+
+    `hint` is added to a violation if clients have results, but none of those is a grant.
+    """
 
     token_of: Callable[[Any], Any]
+    hint: str = ""
 
     def _token(self, attempt: Attempt) -> Any:
         is_answered = attempt.succeeded and attempt.operation.kind == "acquire"
@@ -150,5 +154,7 @@ class LockRules(_Observer):
         """Once faults stop and messages are timely, each of two clients gets the lock."""
         for client in self.clients[:2]:
             if all(self._token(each) is None for each in self.results(world.history, client)):
-                return f"{client.name} never gets the lock"
+                is_answered = bool(self.results(world.history, client))
+                is_suspect = is_answered and not self._grants(world.history)
+                return f"{client.name} never gets the lock" + self.hint * is_suspect
         return True

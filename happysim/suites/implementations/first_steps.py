@@ -1,4 +1,4 @@
-"""Tries the first steps of connected servers, so that a bug in the glue needs no search."""
+"""Constructs and reads a connected server, so that a bug in the glue needs no search."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from types import TracebackType
 from typing import Any
 
 from happysim.errors import HandlerRaised, HappysimError, ScenarioError
-from happysim.model.choice import Choice, Kind
+from happysim.model.choice import Kind
 from happysim.model.connected_calls import RUNNING, Effects
 from happysim.model.connection import Problems
 from happysim.sandbox.ownership import Owner, owner_of_file
@@ -21,18 +21,13 @@ Read = Callable[[Any], object]
 # The outermost and the innermost frames that an error shows.
 _FRAMES = 3
 _OURS = Owner.ENGINE, Owner.PROTOCOL
-_SUBMIT = (
-    "\n  Clients try every server. If only a leader may be asked, let submit= return False on the "
-    "others."
-)
 
 
 class FirstSteps:
-    """The first steps of `server`, in the world from `make`, which has at most one client.
+    """The construction of `server` in the world from `make`, and the first `reads` of it.
 
-    These are its construction, `reads`, each timer with the first message that it sends, and the
-    client's request. An exception this early is more often in the glue than in the protocol, so it
-    is reported with its traceback, as an error of `suite`.
+    An exception there is in the glue, so it is reported with its traceback, as an error of `suite`.
+    One in a handler may be a bug of the library, and is left to the search.
     """
 
     def __init__(
@@ -58,22 +53,25 @@ class FirstSteps:
             self._summary = ""
 
     def _try(self) -> None:
-        problems, server = Problems(), self._server
-        with _exceptions() as raised, problems:
-            steps = _Steps(self._suite, raised)
-            world = self._make()
-            while starts := _of_kind(world, Kind.START):
-                world = steps.take(world, starts[0], "the constructor")
+        problems = Problems()
+        with problems:
+            node = self._started()[self._server]
             for read in self._reads:
                 with problems:
-                    _read_with_frames(read, world[server])
-            timers = {e.what: e for e in _of_kind(world, Kind.FIRE) if e.node == server}
-            for name, timer in timers.items():
-                with problems:
-                    steps.deliver(steps.take(world, timer, f"the timer {name}"), server, "receive=")
-            for invoke in _of_kind(world, Kind.INVOKE)[:1]:
-                steps.deliver(world.step(invoke), invoke.node, "a client's first request", _SUBMIT)
+                    _read_with_frames(read, node)
         problems.raise_any()
+
+    def _started(self) -> World:
+        with _exceptions() as raised:
+            try:
+                world = self._make()
+                while starts := [each for each in world.choices() if each.kind is Kind.START]:
+                    world = world.step(starts[0])
+            except HandlerRaised as failed:
+                cause = next((e for e in reversed(raised) if _text(e) in str(failed)), None)
+                what = f"raised {_text(cause)}{_frames(cause)}" if cause else f"failed: {failed}"
+                raise ScenarioError(f"{self._suite}: the constructor {what}") from None
+        return world
 
 
 def _origin() -> Exception:
@@ -98,33 +96,6 @@ def if_misspelled(read: Read) -> Read:
                 raise
 
     return tolerant
-
-
-class _Steps:
-    """Takes steps, and explains a failed one by the exceptions that the objects have `raised`."""
-
-    def __init__(self, suite: str, raised: list[Exception]) -> None:
-        self._suite, self._raised = suite, raised
-
-    def take(self, world: World, choice: Choice, what: str, advice: str = "") -> World:
-        try:
-            return world.step(choice)
-        except HandlerRaised as failed:
-            matches = (e for e in reversed(self._raised) if _text(e) in str(failed))
-            if (cause := next(matches, None)) is None:
-                raise ScenarioError(f"{self._suite}: {what} failed: {failed}") from None
-            raise ScenarioError(
-                f"{self._suite}: {what} on {choice.node} raised {_text(cause)}{_frames(cause)}"
-                f"{advice}"
-            ) from None
-
-    def deliver(self, world: World, source: str, what: str, advice: str = "") -> None:
-        for choice in [e for e in _of_kind(world, Kind.DELIVER) if e.source == source][:1]:
-            self.take(world, choice, what, advice)
-
-
-def _of_kind(world: World, kind: Kind) -> list[Choice]:
-    return [each for each in world.choices() if each.kind is kind]
 
 
 @contextmanager

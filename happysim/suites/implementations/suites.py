@@ -10,7 +10,7 @@ from typing import Any, Unpack
 from happysim.errors import ScenarioError
 from happysim.invariants import agreement, logs_agree, single_leader_per_term
 from happysim.invariants.accessors import Accessor, Accessors, check_accessor, shown
-from happysim.invariants.tokens import read_result
+from happysim.invariants.tokens import field_hint, read_result
 from happysim.model.connection import Member
 from happysim.model.node import Node
 from happysim.spec.property_decorators import always
@@ -77,8 +77,8 @@ def replicated_log(
 
     Raises:
         ScenarioError: If an argument is invalid. An accessor that raises, or that gives a value of
-            the wrong kind, is reported when the suite is checked. So is an exception in the first
-            steps of a connected object.
+            the wrong kind, is reported when the suite is checked. So is an exception in the
+            constructor of a connected object.
     """
     tested = Implementation("replicated_log", factory, options)
     tested.serve(request, submit)
@@ -257,8 +257,8 @@ def fenced_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
         return found
 
     everyone = _three(*[partial(clients.holds, token_of)] * 3)
-    rules = LockRules(interface, everyone, True, token_of)
-    lack = "the lock was never granted twice"
+    rules = LockRules(interface, everyone, True, token_of, field_hint(token))
+    lack = "the lock was never granted twice" + field_hint(token)
     safety: dict[str, Check | str] = {
         each.__name__: _always(witnessed(rules.is_granted_twice, lack, each))
         for each in (rules.fencing_monotonic, rules.mutual_exclusion)
