@@ -37,6 +37,7 @@ def growth_in(scenario: Scenario, properties: Sequence[Property] = ()) -> str:
     if is_of_suite(scenario):
         return _growth_in_suite(scenario, tables)
     why = _growth(scenario, tables)
+    why += "; bugs beyond a bound are not found" * bool(why)
     if why and any(each.sort is Sort.EVENTUALLY for each in properties):
         why += (
             ". A bound would hide a livelock in which it keeps growing: for a ballot or a "
@@ -52,7 +53,7 @@ def _growth_in_suite(scenario: Scenario, tables: Tables) -> str:
     for kind, field, is_length, most in _growing_fields(tables):
         return (
             f"{_grown(kind, field, is_length, most)}; if it is unbounded, let {kind} stop at a "
-            "limit, or end the search with --max-depth"
+            "limit, or end the search with --max-depth; bugs beyond a bound are not found"
         )
     return ""
 
@@ -86,12 +87,15 @@ def _growth(scenario: Scenario, tables: Tables) -> str:
             "@bounded(max_depth=20)"
         )
     if scenario.bounds.within is None and tables.network.kind != "duplicating":
+        # Duplicates would also reorder messages, which an ordered or causal network rules out.
+        other = (
+            ", or World.of(..., network=duplicating()), where one copy stands for any number"
+        ) * (tables.network.kind == "unordered")
         for choice, text in _unbounded_sends(tables):
             return (
                 f"`{choice}` can send {text} any number of times before it arrives, and each "
                 "copy in flight is a new state; write "
-                "@bounded(within=lambda world: len(world.in_flight) <= 5), or "
-                "World.of(..., network=duplicating()), where one copy stands for any number"
+                f"@bounded(within=lambda world: len(world.in_flight) <= 5){other}"
             )
     return ""
 

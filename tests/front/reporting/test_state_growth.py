@@ -22,6 +22,7 @@ from happysim import (
     explore,
     message,
     on,
+    ordered,
 )
 from happysim.front.reporting.state_growth import growth_in
 from happysim.spec.scenario import scenario_of
@@ -98,7 +99,9 @@ def test_a_field_that_grows_is_named_and_its_bound_ends_the_search(
 ) -> None:
     said = why(scenario)
     assert said.startswith(what)
-    line = re.search(r"@(bounded\(.*\)) above `def (\w+)`$", said)
+    line = re.search(
+        r"@(bounded\(.*\)) above `def (\w+)`; bugs beyond a bound are not found$", said
+    )
     assert line
     assert line[2] == scenario.__name__
     bounded_scenario = eval(line[1], {**globals(), "bounded": bounded})(scenario)
@@ -145,6 +148,12 @@ def test_a_message_that_piles_up_is_named_and_either_remedy_ends_the_search() ->
     ):
         assert explore(mended, max_worlds=100).complete
         assert why(mended) == ""
+
+
+def test_an_ordered_network_is_not_told_to_duplicate() -> None:
+    said = why(World.of(Resender("a"), network=ordered()), 100)
+    assert said.endswith("len(world.in_flight) <= 5); bugs beyond a bound are not found")
+    assert "duplicating" not in said
 
 
 class Retrier(Node):
