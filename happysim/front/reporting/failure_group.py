@@ -19,7 +19,7 @@ from happysim.content.styled_text import clip
 from happysim.front.reporting.errors_as_text import short_path
 from happysim.front.reporting.reporter import Reporter, Shown
 from happysim.front.reporting.results import error_behind
-from happysim.front.reporting.rows import headline_of
+from happysim.front.reporting.rows import first_line_of, headline_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.suite import invariant_of, is_of_suite
 from happysim.spec.verdict import Broken, Verdict
@@ -112,7 +112,7 @@ class FailureGroup:
             if is_due or len(shown.text.splitlines()) <= room:
                 self._drawn.append(shown)
                 return shown
-        reason = clip(found.reason.partition("\n")[0], _REASON_MAX, "...")
+        reason = clip(first_line_of(found.reason), _REASON_MAX, "...")
         shown = self._line(found, f"on another run{': ' * bool(reason)}{reason}")
         if shown.trace is None:
             return shown

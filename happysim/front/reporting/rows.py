@@ -73,7 +73,7 @@ def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -
     is_failure = result.status is ResultStatus.FAILED
     if isinstance(verdict, Broken):
         # The diagram has the whole of a long reason.
-        said = verdict.reason.partition("\n")[0]
+        said = first_line_of(verdict.reason)
         if is_failure and place:
             said = f"{place}: {said}" if said else f"property: {place}"
         return replace(row, details=(said,) if said else ())
@@ -95,6 +95,12 @@ def outcome_of(result: PropertyResult, report: Report) -> Outcome:
     if not result.verdict.unknown:
         return Outcome.PASSED
     return Outcome.SAMPLED if is_clean_sample(result, report) else Outcome.ALLOWED
+
+
+def first_line_of(reason: str) -> str:
+    """Return the first line of `reason`, without a colon that introduces the others."""
+    first, _, rest = reason.partition("\n")
+    return first.removesuffix(":") if rest else first
 
 
 def headline_of(verdict: Verdict) -> str:

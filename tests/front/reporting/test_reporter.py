@@ -136,3 +136,17 @@ def test_a_decorator_without_a_scenario_is_an_error_beside_other_properties(proj
     project.count("p.py", HOLDS + bare)
     said = project.run("check", "p.py")
     assert (said.code, "p.lost: a property needs a scenario" in said.err) == (2, True)
+
+
+def test_the_summary_of_a_long_reason_does_not_end_at_a_colon(project):
+    project.count(
+        "p.py",
+        """
+@always(counting)
+def listed(world):
+    return world["a"].n < 1 or "these are wrong:\\n  a"
+""",
+    )
+    out = project.run("check", "p.py::listed").out
+    assert ": these are wrong\n" in out.partition("replay:")[2]
+    assert "these are wrong: a" in next(project.root.rglob("*.trace")).read_text()
