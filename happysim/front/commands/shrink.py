@@ -14,6 +14,7 @@ from happysim.front.options import BAD_INPUT
 from happysim.front.reporting.errors_as_text import short_path
 from happysim.front.reporting.replay_text import summary_of, verdict_of
 from happysim.front.reporting.reporter import Reporter
+from happysim.front.reporting.results import ResultStatus
 from happysim.front.reporting.screen import Screen
 from happysim.search.schedule import follow
 from happysim.spec.property import Sort
@@ -63,11 +64,16 @@ def _shrink(options: argparse.Namespace, console: Console) -> int:
         return BAD_INPUT
     reporter = Reporter(Screen.of(console))
     best = reporter.shrunk(replace(verdict, shortest=False, minimal=False))
+    # Recorded first, because drawing could use up the time that is left after Ctrl-C.
+    new = reporter.attempt(lambda: trace_of(best))
     reporter.write([reporter.shown(best, fold=False).text])
+    if new is None:
+        console.out(f"\nnot saved: interrupted; {path} is unchanged", highlight=False)
+        return ResultStatus.UNDECIDED.value
     if options.update:
-        saved = overwrite(path, trace, trace_of(best))
+        saved = overwrite(path, trace, new)
     else:
-        saved = save(trace_of(best), options.save or _folder_of(path, trace))
+        saved = save(new, options.save or _folder_of(path, trace))
     before, after = len(trace.steps), len(best.schedule or ())
     why = ", with fewer faults" if after > before and replayed.as_recorded else ""
     sizes = f"{before} step{'s' * (before != 1)} before, {after} now{why}"

@@ -7,7 +7,7 @@ import pytest
 
 from happysim import explore
 from happysim.front import time_slicing
-from happysim.front.commands import check_results
+from happysim.front.commands import check_results, shrink
 from happysim.front.reporting import failure_group, reporter, search_listener
 from happysim.search.check import _empty_report
 from tests.front.test_cli import interrupted
@@ -109,3 +109,18 @@ def test_after_ctrl_c_no_work_on_a_long_run_delays_the_summary(project, monkeypa
     assert "not saved: interrupted" in text
     assert "0 passed, 2 failed" in text
     assert json.loads(said.out)["interrupted"]
+
+
+def test_after_ctrl_c_shrink_does_not_wait_for_a_slow_recording(lock, monkeypatch):
+    path = lock.trace()
+    monkeypatch.setattr(reporter, "shrink_and_prove", interrupted)
+    monkeypatch.setattr(reporter, "_GRACE_SECONDS", 0.02)
+
+    def slow(verdict):
+        for _ in range(300):
+            threading.Event().wait(0.01)
+        pytest.fail("the recording was not stopped")
+
+    monkeypatch.setattr(shrink, "trace_of", slow)
+    said = lock.run("shrink", str(path), "--update")
+    assert (said.code, "not saved: interrupted" in said.out) == (3, True)
