@@ -75,10 +75,16 @@ class Replayed:
 
     @property
     def is_doubtful(self) -> bool:
-        """Whether it passes after only part of the schedule, and less than the trace accepts."""
-        accepted = self.trace.accepted
-        wanted = len(self.trace.steps) if accepted is None else min(accepted, len(self.trace.steps))
-        return not self.broken and self.prop.sort is not Sort.REACHABLE and self.followed < wanted
+        """Whether it passes on weaker evidence than the trace accepts.
+
+        That is part of the schedule, or all of it through other states and a sample of other runs.
+        """
+        if self.broken or self.prop.sort is Sort.REACHABLE:
+            return False
+        steps, accepted = len(self.trace.steps), self.trace.accepted
+        if accepted is not None:
+            return self.followed < min(accepted, steps)
+        return self.followed < steps or not (self.exact or self.searched.scenario.is_complete)
 
     @property
     def start(self) -> str:

@@ -97,6 +97,9 @@ def _update(path: Path, replayed: Replayed) -> str:
         made = record(run, prop=trace.prop, scenario=trace.scenario)
         new = replace(trace, first=made.first, defaults=made.defaults, steps=made.steps)
         new = replace(new, found="", accepted=None)
+    elif replayed.is_doubtful:
+        accept(path, trace, replayed.followed)
+        return "accepted that its states differ"
     else:
         return "it is followed to its end, and stays as it is"
     return f"recorded again: {short_path(overwrite(path, trace, new))}"

@@ -40,7 +40,7 @@ _SHARED = pytest.StashKey[SharedSearch]()
 
 
 class PartialReplayWarning(UserWarning):
-    """A trace has passed although only part of its schedule could be followed."""
+    """A trace has passed although its recorded run could not be repeated in full."""
 
 
 class TraceFailure(AssertionError):

@@ -43,12 +43,15 @@ def details_of(replayed: Replayed) -> list[str]:
 
 
 def warning_of(replayed: Replayed) -> str:
-    """Return the warning for a pass that has followed only part of its schedule, or ""."""
+    """Return the warning for a pass that has not repeated the recorded run, or ""."""
     if not replayed.is_doubtful:
         return ""
     steps = count_of(len(replayed.trace.steps), "step")
+    why = f"the replay could follow only {replayed.followed} of {steps}"
+    if replayed.followed == len(replayed.trace.steps):
+        why = "the replay led through other states, and its search was not exhaustive"
     return (
-        f"the replay could follow only {replayed.followed} of {steps}, so the bug may be hidden "
+        f"{why}, so the bug may be hidden "
         f"and not fixed; if it is fixed, add `accept: {accept_text(replayed.followed)}` to the "
         "trace's header, or run `happysim shrink --update` on the trace"
     )

@@ -51,16 +51,19 @@ def test_a_bad_line_is_an_error(project: Project) -> None:
     assert (said.code, "line 3: expected a number of steps" in said.err) == (2, True)
 
 
-def test_a_fix_that_is_followed_to_its_end_has_no_warning_and_can_be_recorded_again(
+def test_a_fix_that_is_followed_to_its_end_warns_until_it_is_recorded_again(
     project: Project,
 ) -> None:
     path = saved_trace(project)
     project.edit("store.py", NEVER_LEADS, *CHANGES["a round trip"])
-    assert details(project, path) == (6, False)
+    assert details(project, path) == (6, True)
+    assert "the replay led through other states" in project.run("replay", str(path)).flat
     assert project.run("shrink", "--update", str(path)).code == 0
     (new,) = Path("traces").glob("*/*.trace")
     assert len(read(new).steps) == 8
-    assert "though every state is as recorded" in project.run("replay", str(new)).flat
+    said = project.run("replay", str(new)).flat
+    assert "though every state is as recorded" in said
+    assert "warning" not in said
     project.edit("store.py", NEVER_LEADS[::-1])
     assert project.run("replay", str(new)).code == 1
 
