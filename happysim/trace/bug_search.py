@@ -147,14 +147,11 @@ class BugSearch:
         states = limits_for(world.tables).nearby * self._share
 
         def near(fraction: float) -> tuple[Property, Run] | None:
-            if plans:
-                return plans.run(int(PLAN_WORK * self._share * fraction))
-            return nearby.run(int(along + states * fraction))
+            found = plans.run(int(PLAN_WORK * self._share * fraction)) if plans else None
+            # Plans cannot follow a renamed node, or the loss of a message that takes a new route.
+            return found or nearby.run(int(along + states * fraction))
 
         found = (plans and plans.follow()) or near(_FIRST)
-        if found is None and plans:
-            # Plans cannot follow a renamed node, or the loss of a message that takes a new route.
-            found = nearby.run(int(along + states * _FIRST))
         scenario, runs = ScenarioSearchResult(), 0
         if found is None and self.effort is Effort.FULL:
             scenario = self._scenario_of_simulation() if trace.loose else self._scenario()
