@@ -84,6 +84,8 @@ _OF_BFS = frozenset({"executor", "memory", "reduce", "disk", "checkpoint", "ever
 # Groups of policies whose parameters mean the same, so that their values carry over if --by
 # switches within a group.
 _FAMILIES = ({"simulated", "swarm"}, {"uniform", "pct", "delays"}, {"portfolio", "bfs", "dfs"})
+# This fits every policy, because one without the parameter runs in one process anyway.
+_ONE_WORKER = "workers", 1
 
 
 def add_search(command: argparse.ArgumentParser) -> None:
@@ -142,7 +144,9 @@ class PolicyOptions:
                 f"--by {by}: no such policy; choose from {', '.join(sorted(POLICIES))}"
             )
         for name in given:
-            if by is not None and name not in (taken := _taken_by(POLICIES[by])):
+            if by is None or (name, given[name]) == _ONE_WORKER:
+                continue
+            if name not in (taken := _taken_by(POLICIES[by])):
                 own = ", ".join(f"--{each}" for each in taken) or "none of these"
                 raise UsageError(f"--{name} needs --by {_fitting(name)}; --by {by} takes {own}")
         if "every" in given and not given.keys() & {"checkpoint", "resume"}:
@@ -185,7 +189,7 @@ class PolicyOptions:
         taken = {name for own in declared for name in self._taken(own)}
         # A seed is harmless: an exhaustive search has the same result for all of them.
         for name in self.given if declared else ():
-            if name not in taken and name != "seed":
+            if name not in taken and name != "seed" and (name, self.given[name]) != _ONE_WORKER:
                 names = " or ".join(sorted({_name_of(own) for own in declared}))
                 raise UsageError(
                     f"--{name} needs --by {_fitting(name)}, but the policy here is {names}; "

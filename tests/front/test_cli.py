@@ -645,3 +645,20 @@ def test_a_scenario_that_exits_does_not_pass(project: Project) -> None:
     said = project.run("check", "leaves.py")
     assert said.code == 2
     assert "SystemExit" in said.err
+
+
+@pytest.mark.parametrize("by", [(), ("--by", "bfs")])
+def test_one_worker_fits_a_policy_without_workers(project: Project, by: tuple[str, ...]) -> None:
+    source = "from happysim import bfs\nfine = always(bounded(by=bfs())(counting))(lambda w: True)"
+    project.count("p.py", source)
+    assert project.run("check", "p.py", *by, "--workers", "1").code == 0
+    assert "--workers needs --by" in project.run("check", "p.py", *by, "--workers", "2").err
+
+
+def test_a_misspelled_scenario_of_a_suite_gets_the_members_of_its_invariant(
+    project: Project,
+) -> None:
+    project.write("p.py", "from happysim import suites\nmine = suites.paxos()\n")
+    said = project.run("check", "p.py::mine.never_stuck[transient]")
+    assert said.code == 2
+    assert "it has mine.never_stuck[" in said.err

@@ -224,6 +224,7 @@ def collect_properties(
     cases_once = cache(cases_in)
     for each in targets:
         known: list[str] = []
+        members: list[str] = []
         matched = False
         for path in files_of(each.path):
             try:
@@ -236,12 +237,14 @@ def collect_properties(
                 continue
             for prop in properties:
                 known.append(invariant_of(prop.name) if prop.is_in_suite else prop.name)
+                if prop.is_in_suite and known[-1] == invariant_of(each.name or ""):
+                    members.append(prop.name)
                 if each.name is None or each.name in _names_of(prop):
                     matched = True
                     found.setdefault(id(prop), (path, prop))
         if not matched:
             there = (
-                f"it has {', '.join(dict.fromkeys(known))}"
+                f"it has {', '.join(dict.fromkeys(members or known))}"
                 if known
                 else "define one with @always(scenario)"
             )
