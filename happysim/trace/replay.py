@@ -16,6 +16,7 @@ from happysim.search.schedule import Run, follow
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.trace.bug_search import BugSearch, BugSearchResult, Effort
 from happysim.trace.changes import changes, raised
+from happysim.trace.divergence.extra_clock_reads import find_with_extra_reads
 from happysim.trace.divergence.impossible_steps import impossible, is_recorded, misspelling
 from happysim.trace.divergence.legacy_programs import as_saved
 from happysim.trace.divergence.new_fields import is_as_recorded, new_fields
@@ -264,6 +265,9 @@ def _missing(trace: Trace, step: Step, world: World, lists_enabled: bool) -> str
     try:
         enabled = "".join(f"\n    {choice}" for choice in world.choices()) or "\n    (nothing)"
     except NoClock:
+        if wanted and find_with_extra_reads(world, wanted, "0"):
+            where = f"{trace.source}, line {step.line}"
+            return f"{where}: replay diverged: `{step.choice}` now reads the clock more often"
         enabled = " (unknown, because a handler reads the clock)"
     return f"{said}\n  enabled steps:{enabled}"
 

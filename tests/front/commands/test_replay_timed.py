@@ -336,7 +336,9 @@ def test_handlers_may_read_their_clock_more_often_than_a_trace_says(
 ) -> None:
     project.write("old.trace", READS)
     project.write("notes.py", NOTES.replace(old, new))
-    assert project.run("replay", "old.trace").code == code
+    said = project.run("replay", "old.trace")
+    assert said.code == code
+    assert ("now reads the clock more often" in said.flat) == ("host.now" in new)
 
 
 DEADLINE = """
