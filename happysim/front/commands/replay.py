@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import ast
 import sys
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from importlib import import_module
 from pathlib import Path
@@ -26,6 +26,7 @@ from happysim.front.reporting.json_output import (
     verdict_record,
 )
 from happysim.front.reporting.property_locations import place_of
+from happysim.front.reporting.replay_group import ReplayGroups
 from happysim.front.reporting.replay_text import (
     details_of,
     evidence_of,
@@ -172,13 +173,13 @@ def _replay(options: argparse.Namespace, console: Console) -> int:
     if options.pdb is not None and len(options.traces) > 1:
         raise UsageError(f"--pdb takes one trace, but {len(options.traces)} were given")
     shared = SharedSearch(Path.cwd(), options.traces)
-    reporter = Reporter(Screen.of(console))
+    reporter, groups = Reporter(Screen.of(console)), ReplayGroups()
     outcomes, warned = [], 0
     for path in options.traces:
         if (trace := read(path)).scenario == TRIAL:
             outcomes.append(replay_trial(trace, options, reporter))
         else:
-            use = partial(_replay_one, path, options, reporter, shared)
+            use = partial(_replay_one, path, options, reporter, shared, groups)
             result = in_host(trace, options, use)
             outcomes.append(result.outcome)
             warned += bool(result.warning)
@@ -190,7 +191,12 @@ def _replay(options: argparse.Namespace, console: Console) -> int:
 
 
 def _replay_one(
-    path: Path, options: argparse.Namespace, reporter: Reporter, shared: SharedSearch, trace: Trace
+    path: Path,
+    options: argparse.Namespace,
+    reporter: Reporter,
+    shared: SharedSearch,
+    groups: ReplayGroups,
+    trace: Trace,
 ) -> _Result:
     with OutputTap() as tap:
         resolve(trace, Path.cwd())  # The user's module may configure logging.
@@ -199,13 +205,6 @@ def _replay_one(
             result = _replay_timed(trace, dict(options.timer), shared)
         else:
             result = _replay_untimed(trace, shared)
-        details = [result.summary, *result.lines]
-        if result.status is not ResultStatus.PASSED and (place := _place(trace, result.prop)):
-            details.append(f"property: {place}")
-        name, outcome = result.prop.name, result.outcome
-        own = (Note(NoteKind.WARNING, result.warning),) if result.warning else ()
-        row = Row(str(path), name, outcome, result.headline, details=(*details,), own=own)
-        reporter.verdicts([row])
         steps = len(result.run.schedule)
         if options.pdb is not None and options.pdb > steps:
             raise UsageError(
@@ -214,10 +213,18 @@ def _replay_one(
             )
         notes = notes_on(result.run, result.prop, tap, options.watch, stops=options.pdb is None)
         look = {"below": notes.lines(), **reporter.screen.look}
-        if result.verdict is not None:
-            reporter.write([show(result.verdict, **look)])
+        row, drawn = _row(path, trace, result), ""
+        if isinstance(result.verdict, Broken) and not options.watch:
+            draw = partial(show, result.verdict, **look)
+            drawn, is_drawn = groups.text(path, trace, result.verdict, draw)
+            if not is_drawn:
+                row, drawn = replace(row, details=(drawn,)), ""
+        elif result.verdict is not None:
+            drawn = show(result.verdict, **look)
         elif look["below"] or options.pdb is not None:
-            reporter.write([diagram(result.run, **look)])
+            drawn = diagram(result.run, **look)
+        reporter.verdicts([row])
+        reporter.write([drawn])
         if options.json:
             _add_to_document(options, path, result, notes)
         if options.pdb is not None:
@@ -225,6 +232,15 @@ def _replay_one(
             tracing = import_module("happysim.front.debugging.debugger")  # pdb is slow to load.
             tracing.debug_step(result.run, result.prop, tap, options.pdb)
     return result
+
+
+def _row(path: Path, trace: Trace, result: _Result) -> Row:
+    details = [result.summary, *result.lines]
+    if result.status is not ResultStatus.PASSED and (place := _place(trace, result.prop)):
+        details.append(f"property: {place}")
+    own = (Note(NoteKind.WARNING, result.warning),) if result.warning else ()
+    name, headline = result.prop.name, result.headline
+    return Row(str(path), name, result.outcome, headline, details=(*details,), own=own)
 
 
 def _place(trace: Trace, prop: Property) -> str:

@@ -7,9 +7,10 @@ import os
 import subprocess
 import sys
 import warnings
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -20,11 +21,13 @@ from happysim.front.debugging.output_tap import OutputTap
 from happysim.front.debugging.step_notes import notes_on
 from happysim.front.plugin.every_order.traces import replay_options
 from happysim.front.plugin.shared_searches import searches_of
-from happysim.front.plugin.terminal import terminal_width
+from happysim.front.plugin.terminal import reporter_of, terminal_width
 from happysim.front.pytest_plugin import FAILURE
 from happysim.front.reporting.counterexamples import replay_command, show
 from happysim.front.reporting.errors_as_text import error_as_text, short_path
+from happysim.front.reporting.replay_group import ReplayGroups
 from happysim.front.reporting.replay_text import evidence_of, summary_of, verdict_of, warning_of
+from happysim.front.reporting.rows import headline_of
 from happysim.search.liveness.lassos import run_of
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken
@@ -37,6 +40,7 @@ from happysim.trace.replay import Replayed, replay
 from happysim.trace.shared_search import SharedSearch
 
 _SHARED = pytest.StashKey[SharedSearch]()
+_GROUPS = pytest.StashKey[ReplayGroups]()
 
 
 class PartialReplayWarning(UserWarning):
@@ -77,11 +81,9 @@ class TraceItem(pytest.Item):
             below = notes_on(run, replayed.prop, tap).lines()
             if verdict is not None and not is_expected:
                 assert isinstance(verdict, Broken)
-                found = "" if replayed.searched.found is None else f"{summary_of(replayed)}\n"
-                shown = show(
-                    replace(verdict, shortest=False, minimal=False), below=below, width=width
-                )
-                raise self._failure(found + shown, replayed)
+                plain = replace(verdict, shortest=False, minimal=False)
+                draw = partial(show, plain, below=below, width=width)
+                raise self._violation(replayed, verdict, draw)
             if below:
                 self.add_report_section("call", "steps", diagram(run, below=below, width=width))
         if is_expected:
@@ -91,6 +93,20 @@ class TraceItem(pytest.Item):
         self.add_report_section("call", "drift", replayed.drift)
         self.add_report_section("call", "evidence", evidence_of(replayed))
         self._warn(warning_of(replayed))
+
+    def _violation(
+        self, replayed: Replayed, verdict: Broken, draw: Callable[[], str]
+    ) -> TraceFailure:
+        """Return the failure for `verdict`: its diagram, or a line if other traces have those."""
+        groups = ReplayGroups()
+        if not reporter_of(self.config).is_full:
+            groups = self.session.stash.setdefault(_GROUPS, groups)
+        text, is_drawn = groups.text(self.path, replayed.trace, verdict, draw)
+        if not is_drawn:
+            text = f"{verdict.of.name}: {headline_of(verdict)} {text}"
+            return self._failure(text, replace(replayed, drift="", stale=""))
+        found = "" if replayed.searched.found is None else f"{summary_of(replayed)}\n"
+        return self._failure(found + text, replayed)
 
     def _shared_search(self) -> SharedSearch:
         if _SHARED not in self.session.stash:

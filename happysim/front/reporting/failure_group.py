@@ -29,14 +29,14 @@ from happysim.trace.same_run import violation_on
 _Key = TypeVar("_Key", bound=Hashable)
 
 # The most lines of a scenario's report, and how many of them a failure takes beside its diagram.
-_LINES_MAX, _LINES_EACH = 190, 4
+LINES_MAX, _LINES_EACH = 190, 4
 # With less room than this, no further counterexample is shrunk.
 _DIAGRAM_LINES_MIN = 15
 # The most lines that list a suite's other failures, and the most characters of a reason in one.
 _LISTED_MAX, _REASON_MAX = 22, 100
-# While a suite's best counterexample has more steps than `_SHORT`, one of another scenario is
+# While a suite's best counterexample has more than `SHORT_STEPS`, one of another scenario is
 # shrunk, up to `_SHRUNK_MAX` in all.
-_SHORT, _SHRUNK_MAX = 30, 3
+SHORT_STEPS, _SHRUNK_MAX = 30, 3
 
 
 class Failure(NamedTuple):
@@ -47,8 +47,8 @@ class Failure(NamedTuple):
     seconds: float | None = None
 
 
-def group_key(prop: Property, home: Path) -> Hashable:
-    """Return a key that the properties of one suite in the file `home`, or one scenario, share."""
+def group_key(prop: Property, home: Path | str) -> Hashable:
+    """Return a key that the properties of one suite in the module `home`, or a scenario, share."""
     if prop.is_in_suite:
         return home, invariant_of(prop.name).rpartition(".")[0]
     return prop.scenario.function, str(prop.scenario)
@@ -86,7 +86,7 @@ class FailureGroup:
         waiting = [] if self._drawn else [*failures]
         while waiting and len(found) < _SHRUNK_MAX:
             best = found[waiting[0]] = self._shrunk(failures[waiting[0]])
-            if len(best.schedule) <= _SHORT:
+            if len(best.schedule) <= SHORT_STEPS:
                 break
             waiting = [key for key in waiting if not _is_beside(failures[key].verdict, best)]
             # An untimed run needs no steps that only pass the time.
@@ -100,7 +100,7 @@ class FailureGroup:
         self._drawn = [each for each in self._drawn if name_of(each.verdict) != name_of(found)]
         if not is_full and (pointer := self._pointer(found)):
             return pointer
-        room = _LINES_MAX - self.properties - _LINES_EACH * self._failures
+        room = LINES_MAX - self.properties - _LINES_EACH * self._failures
         room -= sum(len(each.text.splitlines()) for each in self._drawn)
         is_due = is_full or not self._drawn
         if self.is_suite:
@@ -112,8 +112,7 @@ class FailureGroup:
             if is_due or len(shown.text.splitlines()) <= room:
                 self._drawn.append(shown)
                 return shown
-        reason = clip(first_line_of(found.reason), _REASON_MAX, "...")
-        shown = self._line(found, f"on another run{': ' * bool(reason)}{reason}")
+        shown = self._line(found, with_reason("on another run", found))
         if shown.trace is None:
             return shown
         return shown._replace(command=f"happysim shrink {shlex.quote(short_path(shown.trace))}")
@@ -124,7 +123,7 @@ class FailureGroup:
             assert isinstance(drawn, Broken)
             if not _is_beside(found, drawn):
                 continue
-            is_known = _run_key(found) == _run_key(drawn)
+            is_known = run_key(found) == run_key(drawn)
             evaluate = partial(violation_on, drawn, found.of)
             same = found if is_known else self.reporter.attempt(evaluate)
             if same is not None and len(same.schedule) <= len(found.schedule):
@@ -149,9 +148,17 @@ def name_of(verdict: Verdict) -> str:
     return f"{prop.name}[{prop.scenario.function.__name__}]" if is_ambiguous else prop.name
 
 
-def _run_key(verdict: Broken) -> tuple[object, ...]:
-    steps = [(choice, choice.at) for choice in verdict.schedule]
-    return verdict.of.scenario.arguments, verdict.start, steps, verdict.cycle
+def with_reason(text: str, verdict: Broken) -> str:
+    """Return `text`, followed by the beginning of the reason of `verdict` if it has one."""
+    reason = clip(first_line_of(verdict.reason), _REASON_MAX, "...")
+    return f"{text}: {reason}" if reason else text
+
+
+def run_key(verdict: Broken, length: int | None = None) -> tuple[object, ...]:
+    """Identify the run of `verdict` within its scenario, or its first `length` steps."""
+    steps = [(choice, choice.at) for choice in verdict.schedule[:length]]
+    cycle = verdict.cycle if length is None else None
+    return verdict.of.scenario.arguments, verdict.start, steps, cycle
 
 
 def _is_beside(one: Broken, other: Broken) -> bool:
