@@ -143,8 +143,8 @@ class PolicyOptions:
             raise UsageError(
                 f"--by {by}: no such policy; choose from {', '.join(sorted(POLICIES))}"
             )
-        for name in given:
-            if by is None or (name, given[name]) == _ONE_WORKER:
+        for name, value in given.items():
+            if by is None or (name, value) == _ONE_WORKER:
                 continue
             if name not in (taken := _taken_by(POLICIES[by])):
                 own = ", ".join(f"--{each}" for each in taken) or "none of these"
