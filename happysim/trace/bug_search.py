@@ -9,7 +9,7 @@ from __future__ import annotations
 import enum
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from functools import cached_property, partial
+from functools import cached_property
 
 from happysim.content.garbage_collection import rare_collection
 from happysim.errors import HappysimError
@@ -39,11 +39,11 @@ from happysim.trace.whole_scenario_search import (
     search_worlds_if_possible,
 )
 
-# The work of the edited schedules, of the guided runs from the trace's states, and of those from
-# the initial state. One unit is a cached step; see `PlanSearch`.
-PLAN_WORK, GUIDED_WORK, _SCENARIO_WORK = 80_000, 12_000, 6_000
+# The work of the edited schedules, and of the guided runs from their states. One unit is a cached
+# step; see `PlanSearch`.
+PLAN_WORK, GUIDED_WORK = 30_000, 100_000
 # The part of the search near a schedule that precedes the search of the scenario.
-_FIRST = 0.15
+_FIRST = 0.4
 # A step of an adopted object, an external node or a program costs about this many of a node.
 _COSTLY = 6
 # The search of a property's own test stands for that of a replay if it visited this many states.
@@ -159,21 +159,12 @@ class BugSearch:
         if found is None and not (scenario.is_complete and not scenario.bounds):
             found = near(1.0)
             if found is None and plans and any_failure:
-                guided = GuidedRunsAlong(trace, prop, world, plans.best)
+                guided = GuidedRunsAlong(trace, prop, plans.visited)
                 found, runs = guided.run(int(GUIDED_WORK * part)), guided.runs
-            if found is None and plans and self.effort is Effort.FULL and not scenario.is_of_check:
-                found = self._from_the_start(is_needed=not scenario.is_complete)
         if plans is None:
             return BugSearchResult(found, len(nearby.worlds), 0, nearby.matched, scenario)
         worlds, closest = len(nearby.worlds | plans.worlds), tuple(plans.closest)
         return BugSearchResult(found, worlds, runs, plans.followed, scenario, closest=closest)
-
-    def _from_the_start(self, is_needed: bool) -> tuple[Property, Run] | None:
-        """Make guided runs from the initial state, once for all traces of the property."""
-        work = int(_SCENARIO_WORK * self._speed) // len(self._properties)
-        guided = GuidedRunsAlong(self.trace, self.prop, self.run.worlds[0], ())
-        key = "guided", property_key(self.prop), self.trace.start, self._records_errors
-        return self.shared.once(key, partial(guided.run, work)) if is_needed else None
 
     def _simulated_without_times(self) -> BugSearchResult:
         """Search for the bug of an older trace of a simulation, which has no times."""

@@ -46,7 +46,7 @@ def _ctrl_c_restored() -> Iterator[None]:
 @pytest.fixture
 def short_replays(monkeypatch: pytest.MonkeyPatch) -> None:
     """Give the searches behind a passing replay a small part of their budgets."""
-    for name in ("PLAN_WORK", "GUIDED_WORK", "_SCENARIO_WORK"):
+    for name in ("PLAN_WORK", "GUIDED_WORK"):
         monkeypatch.setattr(bug_search, name, 1_000)
     monkeypatch.setattr(whole_scenario_search, "CALLS_MAX", 100)
     monkeypatch.setattr(whole_scenario_search, "_FIRST_STATES", 100)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any
 
@@ -68,9 +68,15 @@ class GuidedChecker:
     """Checks the states and steps of guided runs, and returns the flags of `kernel.contract`.
 
     `property_checker` must not be in use elsewhere. At most one of its properties is a monitor.
+    `monitors` has its state in each initial world that is the middle of a run.
     """
 
-    def __init__(self, property_checker: PropertyChecker, novelty: Novelty | None) -> None:
+    def __init__(
+        self,
+        property_checker: PropertyChecker,
+        novelty: Novelty | None,
+        monitors: Mapping[Numbers, MonitorState],
+    ) -> None:
         self.property_checker, self.tables = property_checker, property_checker.tables
         property_checker.world_class, updater = LocalWorld, self.tables.pasts
         self.reads = Reads(len(self.tables.names), len(updater.pasts) if updater else 0)
@@ -81,6 +87,7 @@ class GuidedChecker:
         self._check_world = partial(property_checker.world, 0)
         self._check_step = partial(property_checker.step, 0)
         self._last_reads: list[tuple[tuple[Any, ...], ...]] = []
+        self._first_memories = monitors
         self._memories: list[MonitorState] = []
         self._memory_numbers = values.Numbers()
         self._novelty = novelty and MemoizedProperty("novelty", _numbered(novelty))
@@ -132,7 +139,10 @@ class GuidedChecker:
             found.append(before.after(world, names if slot < 0 else [names[slot]]))
             return self.reads.add([(0, *key) for key in log])
 
-        bits, after = self._retried(advance, state), found[0]
+        if slot < 0 and self._first_memories:
+            bits, after = 0, self._first_memories[self._with_messages(state)]
+        else:
+            bits, after = self._retried(advance, state), found[0]
         if after.wrong is not None:
             self.property_checker.findings.setdefault(prop, Finding(0, after.wrong))
             bits |= FOUND | DONE

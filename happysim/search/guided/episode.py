@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import gc
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from happysim.kernel.contract import Numbers
 from happysim.kernel.switch import kernel
 from happysim.model.choice import Choice
 from happysim.search.checked_search import CheckedSearch
@@ -14,6 +15,7 @@ from happysim.search.coverage import handlers_run
 from happysim.search.guided.checker import GuidedChecker, Novelty
 from happysim.search.guided.model import Model, Patience
 from happysim.search.guided.runs import GuidedRuns
+from happysim.search.liveness.monitor_state import MonitorState
 from happysim.search.property_checker import PropertyChecker
 from happysim.search.runs.walk import seed_words
 from happysim.search.runs.work import CHECK, GUIDED_CALL, GUIDED_STEP, call_work
@@ -111,7 +113,7 @@ class Episode:
         native, stream = getattr(kernel(), "GuidedRuns", None), f"episode {number}"
         with search.setting_uses_up():
             starts = list(search.starts.values())
-            checker = GuidedChecker(property_checker, plan.novelty)
+            checker = GuidedChecker(property_checker, plan.novelty, plan.monitors)
             self.model = Model(starts, checker, search.needs_all_steps, plan.patience)
             self.runs: GuidedRuns = (
                 native(self.model, seed_words(plan.seed), stream)
@@ -170,7 +172,7 @@ class Plan:
     """The inputs that determine all runs of a guided search. It can be sent to workers.
 
     Each episode (series of runs) has its own cache of states and steps, which is freed with it,
-    unless `shares_tables`.
+    unless `shares_tables`. `monitors` is as for `GuidedChecker`.
     """
 
     scenario: Scenario
@@ -180,6 +182,7 @@ class Plan:
     novelty: Novelty | None
     shares_tables: bool
     patience: Patience | None = None
+    monitors: Mapping[Numbers, MonitorState] = field(default_factory=dict)
 
     def episode(self, number: int, limits: Limits) -> Episode:
         """Return the episode (series of guided runs) with this `number`, before its first run."""

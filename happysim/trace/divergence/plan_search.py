@@ -128,10 +128,13 @@ class PlanSearch:
         return self._follower.work + self._call_work * calls + checks + self._other_work
 
     @property
-    def best(self) -> list[tuple[Choice, World]]:
-        """The steps of the run that most resembles the recorded one, each with its next state."""
-        points = self._best.points if self._best else []
-        return [(each.match.choice, each.world) for each in points if each.match]
+    def visited(self) -> list[Point]:
+        """A run to each state of the runs so far: first the initial state, then the trace's."""
+        runs = [*filter(None, [self._root]), *(each for _, _, each in self._queue)]
+        found: dict[tuple[int, ...], Point] = {}
+        for point in (self._follower.first, *(each for run in runs for each in run.points)):
+            found.setdefault(point.world.numbers, point)
+        return [*found.values()]
 
     def follow(self) -> tuple[Property, Run] | None:
         """Follow the trace, adding only steps that it never names. Return a violation, or None."""

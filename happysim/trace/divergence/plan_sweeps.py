@@ -180,14 +180,21 @@ class PlanSweeper:
                         yield Edit(at, after, [])
 
     def _crashes(self, places: Sequence[Edit]) -> Iterator[Edit]:
-        """Crash and restart a node before its step."""
+        """Crash and restart a node before its step.
+
+        A crash breaks the links of an ordered network, so the node's messages in flight that the
+        plan delivers later arrive first.
+        """
         follower, new_id = self._follower, self._follower.matcher.new_id
+        is_ordered = follower.tables.network.kind == "ordered"
         for start, _, plan, *_ in places if follower.tables.faults.crashes else ():
-            at: Point | None = start if plan[0].node != NOWHERE else None
+            node, later = plan[0].node, {each.id for each in plan}
+            sent = [e for e in plan if is_ordered and e.source == node and e.cause not in later]
+            at = follower.follow(start, sent, PLAIN) if node != NOWHERE else None
             for kind in (Kind.CRASH, Kind.RESTART):
-                at = at and follower.take(at, Step(new_id(), Choice(kind), plan[0].node), NOWHERE)
+                at = at and follower.take(at, Step(new_id(), Choice(kind), node), NOWHERE)
             if at is not None:
-                yield Edit(start, at, plan, _DETOURS)
+                yield Edit(start, at, [each for each in plan if each not in sent], _DETOURS)
 
     def _other_roles(self, places: Sequence[Edit]) -> Iterator[Edit]:
         """Exchange two nodes or arguments in the rest of the run, or in one round."""

@@ -17,6 +17,7 @@ from happysim import (
     durable,
     message,
     on,
+    ordered,
     replay,
 )
 from happysim.content.prng import Random
@@ -220,6 +221,44 @@ def test_a_sweep_has_the_edit_that_a_half_fix_needs(
     edits = sweeper.sweep(sweep, points, len(points))
     ends = (follower.follow(e.at, e.plan, e.style, e.needed) for e in edits)
     assert sizes in (each.world["c"].sizes for each in ends)
+
+
+def test_the_states_of_edited_runs_are_kept_for_guided_runs(monkeypatch: pytest.MonkeyPatch) -> None:
+    search = search_for(monkeypatch, sizes=(("nobody", 0),))
+    assert (search.follow(), search.run(3_000)) == (None, None)
+    first, *others = search.visited
+    assert not first.schedule
+    assert [str(each) for each in others[len(SCHEDULE) - 1].schedule] == SCHEDULE
+    assert (("b", 1), ("a", 1)) in (each.world["c"].sizes for each in others)
+    assert len({each.world.numbers for each in others}) == len(others)
+
+
+class CountsItsStartsAndVotesAgain(CountsItsStarts):
+    def vote(self, host):
+        host.set_timer("retry")
+        super().vote(host)
+
+
+def linked():
+    voter = CountsItsStartsAndVotesAgain("a")
+    return World.of(voter, Counter("c"), network=ordered(), faults=Faults(crashes=1))
+
+
+@always(linked)
+def _one_vote(world):
+    return len(world["c"].sizes) < 2
+
+
+def test_an_inserted_crash_does_not_lose_a_message_that_the_trace_delivers() -> None:
+    votes = (f"deliver a -> c Foreign(Vote(round={each}, size=1))" for each in (1, 2))
+    verdict = check(_one_vote, by=replay(["fire a retry", "fire a retry", *votes]))
+    assert isinstance(verdict, Broken)
+    follower = PlanFollower(trace_of(verdict), linked(), None)
+    sweeper = PlanSweeper(follower, PlanEditor(follower, Random(0, "edits")))
+    points = follower.follow(follower.first, follower.saved.steps, PLAIN).since()
+    edits = sweeper.sweep(Sweep.CRASHES, points, len(points))
+    ends = (follower.follow(e.at, e.plan, PLAIN) for e in edits)
+    assert (("a", 1), ("a", 2)) in (each.world["c"].sizes for each in ends)
 
 
 class Candidate(Node):
