@@ -88,6 +88,7 @@ def test_the_schedule_guides_the_search_to_a_bug_that_is_too_deep_for_the_scenar
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("short_replays")
 def test_a_pass_in_a_large_scenario_gives_the_same_counts_each_time(
     project: Project, combination: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -97,7 +98,7 @@ def test_a_pass_in_a_large_scenario_gives_the_same_counts_each_time(
     first, again = (project.run("replay", combination) for _ in range(2))
     assert first == again
     assert first.code == 0
-    pattern = r"followed exactly; searched [\d,]+ states near it, then \d+ guided runs near it, "
+    pattern = r"followed exactly; searched [\d,]+ states near it, then [\d,]+ guided runs near it, "
     assert re.search(pattern + "then 500 states of the scenario: not exhaustive", first.flat), (
         first.out
     )

@@ -223,7 +223,7 @@ def test_a_sweep_has_the_edit_that_a_half_fix_needs(
     assert sizes in (each.world["c"].sizes for each in ends)
 
 
-def test_the_states_of_edited_runs_are_kept_for_guided_runs(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_states_of_edited_runs_are_kept(monkeypatch: pytest.MonkeyPatch) -> None:
     search = search_for(monkeypatch, sizes=(("nobody", 0),))
     assert (search.follow(), search.run(3_000)) == (None, None)
     first, *others = search.visited
