@@ -262,6 +262,7 @@ class World(WorldParts, NodesByName):
     def take(self, choice: Choice, slot: int, move: Move | int) -> World:
         """For the engine: return the next world, given one of the triples that `enabled` yields."""
         tables = self.tables
+        tables.taken += 1
         if not isinstance(move, Move):
             return World(tables, self.cells, move, self.history_number)
         if move.raised is not None:

@@ -30,9 +30,9 @@ from happysim.worlds.world_parts import IgnoredNotUsedUp
 
 # The runs end once so many in a row have seen nothing new.
 _QUIET_RUNS = 300
-# The work of a step and of an evaluation, in the units of `PlanSearch`. A step is cheaper than
-# there, because the kernel takes it.
-_STEP, _CHECK = 0.25, 4
+# The work of a step of the kernel, of an evaluation, and of a step that the property takes, in the
+# units of `PlanSearch`.
+_STEP, _CHECK, _STEP_AHEAD = 0.25, 4, 5
 # The work of a handler call for each unit of `call_cost`, and that in a model of one process, which
 # must also list all its actions again after each.
 _CALL, _CALL_IF_ALONE = 0.5, 1.0
@@ -76,12 +76,15 @@ class GuidedRunsAlong:
         search = CheckedSearch(scenario, asked, self._bounds)
         monitors = self._monitors() if self._prop.sort is Sort.MONITOR else {}
         plan = Plan(scenario, asked, self._bounds, 1, None, shares_tables=True, monitors=monitors)
-        episode = Episode(search, search.checker, plan, 0, Limits(quiet_runs=_QUIET_RUNS))
-        first = self._starts[0].world
+        first, tables = self._starts[0].world, search.tables
         call = call_cost(first) * (_CALL if first.cells[1:] else _CALL_IF_ALONE)
+        misses, taken = tables.misses, tables.taken
+        episode = Episode(search, search.checker, plan, 0, Limits(quiet_runs=_QUIET_RUNS))
         while not (episode.is_over or episode.result.hits):
             steps, calls, checks, _ = episode.runs.counts()
-            if _STEP * steps + call * calls + _CHECK * checks >= work:
+            # A property such as `recovers` takes steps and calls handlers too.
+            calls, ahead = max(calls, tables.misses - misses), tables.taken - taken
+            if _STEP * steps + call * calls + _CHECK * checks + _STEP_AHEAD * ahead >= work:
                 break
             episode.run()
             self.runs += 1

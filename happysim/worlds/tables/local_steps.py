@@ -82,6 +82,8 @@ class LocalSteps:
         self.batches = Numbering(())
         self.record_batches = Numbering(())
         self.misses = 0
+        # The calls of `World.take`, by which a property may explore the futures of a state.
+        self.taken = 0
         self.pasts: PastUpdater | None = None
         # Called with the slot, the state and the delivered message, or None, of each new step.
         self.on_computed: Callable[[int, int, int | None], None] | None = None

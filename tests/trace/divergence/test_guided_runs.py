@@ -51,3 +51,19 @@ def test_a_monitor_remembers_the_steps_before_the_start_of_a_guided_run() -> Non
     found = GuidedRunsAlong(trace, _stays_shut, [follower.first, *points]).run(100_000)
     assert found is not None
     assert [*map(str, found[1].schedule)] == [*steps, "act pad press(7)"]
+
+
+@always(door)
+def _looks_ahead(world):
+    return all(after["pad"].key < 10 for _, near in world.steps() for _, after in near.steps())
+
+
+def test_the_steps_that_a_property_takes_count_as_work() -> None:
+    verdict = check(_short, by=replay([f"act pad press({key})" for key in CODE]))
+    assert isinstance(verdict, Broken)
+    trace, (world,) = trace_of(verdict), _looks_ahead.scenario.worlds.values()
+    guided = GuidedRunsAlong(trace, _looks_ahead, [PlanFollower(trace, world, None).first])
+    before = world.tables.taken
+    assert guided.run(10_000) is None
+    # Each state costs up to 110 steps, and the last run may end beyond the budget.
+    assert 0 < world.tables.taken - before < 3_000
