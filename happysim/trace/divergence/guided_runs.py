@@ -11,7 +11,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from happysim.errors import NoClock
-from happysim.kernel.contract import Numbers
 from happysim.model.choice import Choice
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.guided.episode import Episode, Limits, Plan
@@ -91,7 +90,7 @@ class GuidedRunsAlong:
         for index, hit in episode.result.hits.items():
             yield hit.start, search.properties[index] if asked else self._prop, hit.schedule, None
 
-    def _monitors(self) -> dict[Numbers, MonitorState]:
+    def _monitors(self) -> dict[tuple[int, ...], MonitorState]:
         """Return the state of the monitor in each start, after the steps that have led there."""
         first = self._starts[0]
         new = MonitorState(self._prop, self._prop.function())
