@@ -24,7 +24,7 @@ from happysim.spec.verdict import Broken, Course, Holds
 # The handler calls and evaluations of a search of states, and the steps of the simulated runs.
 CALLS_MAX, SIMULATED_STEPS_MAX = 3_000, 20_000
 # This many cached steps cost as much as a handler call: plain ones, and those that copy a monitor.
-_STEPS_PER_CALL, _MONITOR_STEPS_PER_CALL = 60, 6
+_STEPS_PER_CALL, _MONITOR_STEPS_PER_CALL = 60, 2
 # A first search of this many states measures their cost. It is repeated with as many as the budget
 # allows, if that is at least `_GROWTH` times more.
 _FIRST_STATES, _GROWTH = 1_500, 3
