@@ -16,17 +16,21 @@ from happysim.kernel import contract, reference
 VARIABLE = "HAPPYSIM_KERNEL"
 
 
+class KernelError(ImportError):
+    """The kernel that the environment asks for is unknown, or is not built."""
+
+
 def kernel() -> Any:
     """Return the kernel: a module with `name`, `start` and `explore`, like `kernel/reference.py`.
 
-    Raises `ImportError` if the native kernel is requested but unavailable.
+    Raises `KernelError` if the requested kernel is unavailable.
     """
     wanted = os.environ.get(VARIABLE, "")
     if wanted not in ("", "reference", "native"):
-        raise ImportError(f"{VARIABLE}={wanted} is not a kernel; use reference or native")
+        raise KernelError(f"{VARIABLE}={wanted} is not a kernel; use reference or native")
     built, why_not = (None, "") if wanted == "reference" else native()
     if built is None and wanted == "native":
-        raise ImportError(why_not)
+        raise KernelError(why_not)
     return built or reference
 
 

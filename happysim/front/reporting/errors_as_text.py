@@ -7,6 +7,7 @@ from pathlib import Path
 
 from happysim.content.plain_text import plain
 from happysim.errors import HappysimError
+from happysim.kernel.switch import KernelError
 from happysim.sandbox.ownership import Owner, owner_of_file
 
 
@@ -17,7 +18,7 @@ def error_as_text(error: BaseException) -> str:
     the user's frames are listed, or the whole traceback if there are none.
     """
     notes = [f"  {note}" for note in getattr(error, "__notes__", ())]
-    ours = isinstance(error, HappysimError)
+    ours = isinstance(error, HappysimError | KernelError)
     message = str(error) if ours else f"{type(error).__name__}: {error}"
     # If a property raised or an import failed, the user's frames are in the cause.
     frames = _own_frames(error.__cause__) if ours and error.__cause__ else []

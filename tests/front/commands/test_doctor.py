@@ -10,6 +10,7 @@ import pytest
 from happysim.front.cli import main
 from happysim.front.commands import doctor
 from happysim.kernel import switch
+from tests.support.project import LOCK, Project
 
 
 def lines(capsys: pytest.CaptureFixture[str]) -> dict[str, str]:
@@ -34,6 +35,17 @@ def test_a_kernel_that_was_asked_for_is_named(
     monkeypatch.setenv(switch.VARIABLE, "fast")
     assert main(["doctor"]) == 2
     assert "fast is not a kernel" in lines(capsys)["kernel"]
+
+
+def test_a_command_names_an_unknown_kernel_without_a_traceback(
+    project: Project, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    project.write("lock.py", LOCK)
+    monkeypatch.setenv(switch.VARIABLE, "fast")
+    said = project.run("check", "lock.py", "--workers", "1")
+    assert said.code == 2
+    assert "fast is not a kernel" in said.out + said.err
+    assert "Traceback" not in said.out + said.err
 
 
 def test_a_missing_component_comes_with_installation_advice(
