@@ -237,6 +237,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     if traces := sys.modules.get("happysim.front.plugin.trace_items"):
         end = max((at for at, each in enumerate(items) if hasattr(each, "prop")), default=0)
         items[: end + 1] = sorted(items[: end + 1], key=lambda e: isinstance(e, traces.TraceItem))
+        traces.sort_suites(items)
 
 
 @pytest.hookimpl(tryfirst=True)  # A worker's searches must arrive before its list of tests.

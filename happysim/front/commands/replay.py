@@ -16,6 +16,7 @@ from rich.console import Console
 from happysim.front.commands.hosted_traces import add_host_options, in_host, replay_trial
 from happysim.front.debugging.output_tap import OutputTap
 from happysim.front.debugging.step_notes import StepNotes, notes_on
+from happysim.front.discovery.source_files import may_be_trace
 from happysim.front.options import Range, UsageError, add_timers, check_timers
 from happysim.front.reporting.counterexamples import show
 from happysim.front.reporting.json_output import (
@@ -26,7 +27,7 @@ from happysim.front.reporting.json_output import (
     verdict_record,
 )
 from happysim.front.reporting.property_locations import place_of
-from happysim.front.reporting.replay_group import ReplayGroups
+from happysim.front.reporting.replay_group import ReplayGroups, replay_order
 from happysim.front.reporting.replay_text import (
     details_of,
     evidence_of,
@@ -61,6 +62,7 @@ _NO_TIMES = (
     "`happysim check` saves a timed trace"
 )
 _ONLY_FOLLOWED = "the schedule was followed exactly; with --timer nothing else is searched"
+_TRACES = "a .trace file, or a folder of them"
 _RESULTS = (
     "The exit code is 1 if the property is violated: as recorded; though the replay diverged (the "
     "saved steps lead there through other states); on a schedule near the saved one; or on another "
@@ -85,7 +87,7 @@ def add_replay(commands: Any) -> None:
         "bug near its schedule, and then in its whole scenario.",
         epilog=_RESULTS,
     )
-    command.add_argument("traces", nargs="+", type=Path, metavar="TRACE", help="a .trace file")
+    command.add_argument("traces", nargs="+", type=Path, metavar="TRACE", help=_TRACES)
     command.add_argument(
         "--in-time",
         action="store_true",
@@ -170,12 +172,15 @@ class _Result:
 def _replay(options: argparse.Namespace, console: Console) -> int:
     if options.timer and not options.in_time:
         raise UsageError("--timer applies only to a replay in virtual time; add --in-time")
-    if options.pdb is not None and len(options.traces) > 1:
-        raise UsageError(f"--pdb takes one trace, but {len(options.traces)} were given")
-    shared = SharedSearch(Path.cwd(), options.traces)
+    paths = [path for given in options.traces for path in _traces_at(given)]
+    if options.pdb is not None and len(paths) > 1:
+        raise UsageError(f"--pdb takes one trace, but {len(paths)} were given")
+    if not options.json:
+        paths = [paths[each] for each in replay_order(paths)]
+    shared = SharedSearch(Path.cwd(), paths)
     reporter, groups = Reporter(Screen.of(console)), ReplayGroups()
     outcomes, warned = [], 0
-    for path in options.traces:
+    for path in paths:
         if (trace := read(path)).scenario == TRIAL:
             outcomes.append(replay_trial(trace, options, reporter))
         else:
@@ -188,6 +193,16 @@ def _replay(options: argparse.Namespace, console: Console) -> int:
         return ResultStatus.FAILED.value
     is_decided = Outcome.INCONCLUSIVE not in outcomes
     return ResultStatus.PASSED.value if is_decided else ResultStatus.UNDECIDED.value
+
+
+def _traces_at(path: Path) -> list[Path]:
+    """Return `path`, or the traces below it if it is a folder. Other tools' files are skipped."""
+    if not path.is_dir():
+        return [path]
+    found = sorted(each for each in path.rglob("*.trace") if may_be_trace(each))
+    if not found:
+        raise UsageError(f"{path}: no trace below this folder; save one with `check --save {path}`")
+    return found
 
 
 def _replay_one(

@@ -25,7 +25,7 @@ from happysim.front.plugin.terminal import reporter_of, terminal_width
 from happysim.front.pytest_plugin import FAILURE
 from happysim.front.reporting.counterexamples import replay_command, show
 from happysim.front.reporting.errors_as_text import error_as_text, short_path
-from happysim.front.reporting.replay_group import ReplayGroups
+from happysim.front.reporting.replay_group import ReplayGroups, replay_order
 from happysim.front.reporting.replay_text import evidence_of, summary_of, verdict_of, warning_of
 from happysim.front.reporting.rows import headline_of
 from happysim.search.liveness.lassos import run_of
@@ -172,6 +172,14 @@ class TraceItem(pytest.Item):
     def reportinfo(self) -> tuple[Path, int | None, str]:
         """Return the file and the name of this item."""
         return self.path, None, f"replay of {self.path.name}"
+
+
+def sort_suites(items: list[pytest.Item]) -> None:
+    """Put the traces of each suite among `items` in the order of their length."""
+    places = [at for at, each in enumerate(items) if isinstance(each, TraceItem)]
+    traces = [items[at] for at in places]
+    for at, index in zip(places, replay_order([each.path for each in traces]), strict=True):
+        items[at] = traces[index]
 
 
 def search_numbers(items: Sequence[pytest.Item], of_tests: Mapping[str, int]) -> dict[str, int]:

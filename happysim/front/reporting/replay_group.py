@@ -5,10 +5,12 @@ It follows the rules of `failure_group.py`, but traces fail one by one, and noth
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Hashable, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
+from happysim.errors import HappysimError
 from happysim.front.reporting.errors_as_text import short_path
 from happysim.front.reporting.failure_group import (
     LINES_MAX,
@@ -17,8 +19,10 @@ from happysim.front.reporting.failure_group import (
     run_key,
     with_reason,
 )
+from happysim.spec.suite import invariant_of
 from happysim.spec.verdict import Broken
 from happysim.trace.file.format import Trace
+from happysim.trace.file.storage import read
 
 
 class ReplayText(NamedTuple):
@@ -47,8 +51,8 @@ class ReplayGroups:
 
         That is `draw()`, unless an earlier diagram has the same run or the report is full.
         """
-        module = trace.prop.partition(":")[0]
-        drawn = self._drawn.setdefault(group_key(verdict.of, module), [])
+        suite = _suite_of(trace)
+        drawn = self._drawn.setdefault(suite or group_key(verdict.of, ""), [])
         others = [each for each in drawn if each.path != path]
         if same := next((each for each in others if _is_part(verdict, each.verdict)), None):
             return _line(verdict, f"on the same run as {short_path(same.path)}")
@@ -56,12 +60,35 @@ class ReplayGroups:
         shortest = min((len(each.verdict.schedule) for each in others), default=0)
         is_due = not others or shortest > max(SHORT_STEPS, 2 * len(verdict.schedule))
         room = LINES_MAX - sum(each.lines for each in others)
-        if is_due or (not verdict.of.is_in_suite and len(verdict.schedule) < room):
+        if is_due or (not suite and len(verdict.schedule) < room):
             lines = len((text := draw()).splitlines())
             if is_due or lines <= room:
                 drawn.append(_Drawn(path, verdict, lines))
                 return ReplayText(text, is_drawn=True)
         return _line(verdict, "on another run, which a replay of this trace alone draws")
+
+
+def replay_order(paths: Sequence[Path]) -> list[int]:
+    """Return the indexes of the trace files `paths`, with those of each suite sorted by length.
+
+    The first one that fails is drawn. Other traces keep their places.
+    """
+    order, suites = [*range(len(paths))], dict[str, list[tuple[int, int]]]()
+    for index, path in enumerate(paths):
+        with suppress(HappysimError):  # Its own replay reports the error.
+            if suite := _suite_of(trace := read(path)):
+                suites.setdefault(suite, []).append((len(trace.steps), index))
+    for members in suites.values():
+        for (_, place), (_, index) in zip(members, sorted(members), strict=True):
+            order[place] = index
+    return order
+
+
+def _suite_of(trace: Trace) -> str:
+    """Return `module:suite` if the property of `trace` is the member of a suite, and else ""."""
+    module, _, name = trace.prop.partition(":")
+    suite = invariant_of(name).rpartition(".")[0]
+    return suite and f"{module}:{suite}"
 
 
 def _line(verdict: Broken, where: str) -> ReplayText:

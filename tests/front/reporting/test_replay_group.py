@@ -96,3 +96,53 @@ def test_pytest_draws_as_many_unless_it_is_asked_for_all(project, pytester):
     assert 1 < diagrams(result.stdout.str()) < 9
     assert result.stdout.str().count("replay: happysim replay traces/") == len(paths)
     assert diagrams(run("traces", "-r", "N", "--happysim-full").stdout.str()) == len(paths)
+
+
+SUITE = """
+from happysim.suites import Suite
+
+here = small.over(counting, "small[here]"), tiny.over(counting, "tiny[here]")
+counts = Suite("counts", [here, small.over(elsewhere, "small[there]")])
+"""
+
+
+def traces_of_a_suite(project):
+    """The longest comes first by name, and no run continues another."""
+    project.write("p.py", SOURCE + SUITE)
+    return (
+        saved(project, "a", [1] * 60, "counts.small[here]"),
+        saved(project, "b", [3] * 20, "counts.small[there]", "elsewhere"),
+        saved(project, "c", [2] * 5, "counts.tiny[here]"),
+    )
+
+
+def test_a_suite_draws_only_its_shortest_trace(project):
+    said = project.run("replay", *traces_of_a_suite(project))
+    assert (said.code, diagrams(said.out)) == (1, 1)
+    assert diagrams(said.out.partition("traces/b.trace")[0]) == 1
+    assert said.flat.count("alone draws: too large") == 2
+
+
+def test_json_lists_the_traces_of_a_suite_in_the_given_order(project):
+    paths = traces_of_a_suite(project)
+    out = project.run("replay", *paths, "--json").out
+    assert sorted(paths, key=out.index) == [*paths]
+
+
+def test_pytest_draws_only_the_shortest_trace_of_a_suite(project, pytester):
+    traces_of_a_suite(project)
+    result = Runner(pytester)("traces", "-r", "N")
+    result.assert_outcomes(failed=3)
+    assert diagrams(result.stdout.str()) == 1
+    assert result.stdout.str().count("alone draws: too large") == 2
+
+
+def test_a_folder_stands_for_the_traces_below_it(project):
+    saved(project, "a", [3] * 20)
+    saved(project, "deeper/b", [3] * 4, "tiny")
+    project.write("traces/other.trace", "the file of another tool\n")
+    said = project.run("replay", "traces")
+    assert (said.code, "2 failed" in said.out) == (1, True)
+    project.write("empty/notes.txt", "")
+    said = project.run("replay", "empty")
+    assert (said.code, "empty: no trace" in said.err) == (2, True)
