@@ -78,14 +78,16 @@ class Replayed:
     def is_doubtful(self) -> bool:
         """Whether it passes on weaker evidence than the trace accepts.
 
-        That is part of the schedule, or all of it through other states and a sample of other runs.
+        That is part of the schedule, or all of it and a sample of other runs, if it has led through
+        other states or the failure lies outside its states: in the stall after it, or in its times.
         """
         if self.broken or self.prop.sort is Sort.REACHABLE:
             return False
         steps, accepted = len(self.trace.steps), self.trace.accepted
         if accepted is not None:
             return self.followed < min(accepted, steps)
-        return self.followed < steps or not (self.exact or self.searched.scenario.is_complete)
+        is_as_saved = self.exact and not (self.trace.is_stuck or self.searched.is_impossible)
+        return self.followed < steps or not (is_as_saved or self.searched.scenario.is_complete)
 
     @property
     def start(self) -> str:

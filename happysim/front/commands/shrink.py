@@ -99,7 +99,7 @@ def _update(path: Path, replayed: Replayed) -> str:
         new = replace(new, found="", accepted=None)
     elif replayed.is_doubtful:
         accept(path, trace, replayed.followed)
-        return "accepted that its states differ"
+        return "accepted that it passes"
     else:
         return "it is followed to its end, and stays as it is"
     return f"recorded again: {short_path(overwrite(path, trace, new))}"

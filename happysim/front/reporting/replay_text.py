@@ -49,7 +49,12 @@ def warning_of(replayed: Replayed) -> str:
     steps = count_of(len(replayed.trace.steps), "step")
     why = f"the replay could follow only {replayed.followed} of {steps}"
     if replayed.followed == len(replayed.trace.steps):
-        why = "the replay led through other states, and its search was not exhaustive"
+        why = "the replay led through other states"
+        if replayed.exact and replayed.trace.is_stuck:
+            why = "only the stall after the saved steps is gone"
+        elif replayed.exact:
+            why = "only their times rule out the saved steps"
+        why += ", and the search was not exhaustive"
     return (
         f"{why}, so the bug may be hidden "
         f"and not fixed; if it is fixed, add `accept: {accept_text(replayed.followed)}` to the "

@@ -32,6 +32,8 @@ _QUIET_RUNS = 300
 # The work of a step of the kernel, of an evaluation, and of a step that the property takes, in the
 # units of `PlanSearch`.
 _STEP, _CHECK, _STEP_AHEAD = 0.25, 4, 5
+# The work of an evaluation that reads the clients' history, as for linearizability.
+_HISTORY_CHECK = 24
 # The work of a handler call for each unit of `call_cost`, and that in a model of one process, which
 # must also list all its actions again after each.
 _CALL, _CALL_IF_ALONE = 0.5, 1.0
@@ -83,7 +85,8 @@ class GuidedRunsAlong:
             steps, calls, checks, _ = episode.runs.counts()
             # A property such as `recovers` takes steps and calls handlers too.
             calls, ahead = max(calls, tables.misses - misses), tables.taken - taken
-            if _STEP * steps + call * calls + _CHECK * checks + _STEP_AHEAD * ahead >= work:
+            check = _HISTORY_CHECK if episode.model.checker.reads.history else _CHECK
+            if _STEP * steps + call * calls + check * checks + _STEP_AHEAD * ahead >= work:
                 break
             episode.run()
             self.runs += 1

@@ -143,6 +143,20 @@ def test_half_a_fix_of_a_timeout_is_shown_and_recorded_at_its_new_time(project: 
     assert "as recorded" in project.run("replay", str(updated)).out
 
 
+def test_a_longer_timeout_warns_until_it_is_accepted(
+    project: Project, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(SharedSearch, "share", lambda *_: 0.01)
+    monkeypatch.setattr(bug_search, "SIMULATED_STEPS_MAX", 100)
+    project.write("yard.py", WATCHDOG)
+    trace = kept(project, "yard.py")
+    project.write("yard.py", WATCHDOG.replace("WAITS = 2.5", "WAITS = 4.5"))
+    said = project.run("replay", trace)
+    assert (said.code, "warning: only their times rule out" in said.flat) == (0, True)
+    assert project.run("shrink", "--update", trace).code == 0
+    assert "warning" not in project.run("replay", trace).out
+
+
 def test_update_accepts_a_fix_that_leads_through_other_states(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -154,7 +168,7 @@ def test_update_accepts_a_fix_that_leads_through_other_states(
     project.write("yard.py", WATCHDOG.replace("self.barks = True", "self.barks = False"))
     assert "the replay led through other states" in project.run("replay", str(trace)).flat
     said = project.run("shrink", "--update", str(trace))
-    assert (said.code, "accepted that its states differ" in said.flat) == (0, True)
+    assert (said.code, "accepted that it passes" in said.flat) == (0, True)
     accept = f"accept: {len(read(trace).steps)} steps"
     assert trace.read_text() == before.replace("scenario:", f"{accept}\nscenario:")
     said = project.run("replay", str(trace))

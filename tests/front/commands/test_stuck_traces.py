@@ -82,6 +82,18 @@ def test_the_trace_fails_until_the_bug_is_fixed(project):
     assert (said.code, "no longer violated" in said.out) == (0, True)
 
 
+@pytest.mark.usefixtures("short_replays")
+def test_a_stall_that_is_gone_after_the_same_states_warns_until_it_is_accepted(project):
+    write(project)
+    path = str(project.trace("p.py::granted"))
+    project.edit("p.py", ("not (self.has_granted and self.forgets_retries)", "True"))
+    said = project.run("replay", path)
+    assert "every state is as recorded" in said.flat
+    assert (said.code, "warning: only the stall after the saved steps" in said.flat) == (0, True)
+    assert project.run("shrink", "--update", path).code == 0
+    assert "warning" not in project.run("replay", path).out
+
+
 # `b` gives way only after a greeting. It then never wins at some phases between the timers.
 GREETED = """
 from happysim import action, eventual_synchrony, eventually
