@@ -13,6 +13,7 @@ from happysim.model.external_control import children_stopped
 from happysim.search.liveness.lassos import follow_lasso, follow_stall, stuttering_step
 from happysim.search.liveness.piled_messages import can_pile_up
 from happysim.search.schedule import Run, follow
+from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.trace.bug_search import BugSearch, BugSearchResult, Effort
 from happysim.trace.changes import changes, raised
@@ -75,18 +76,24 @@ class Replayed:
         return min(steps, max(steps - len(self.missing), self.searched.matched_steps))
 
     @property
+    def looks_ahead(self) -> bool:
+        """Whether a violation depends on what can follow a run, which a trace does not record."""
+        prop = self.prop
+        return prop.is_of_liveness or prop.sort is Sort.QUIESCENT or any(recoveries_in(prop))
+
+    @property
     def is_doubtful(self) -> bool:
         """Whether it passes on weaker evidence than the trace accepts.
 
         That is part of the schedule, or all of it and a sample of other runs, if it has led through
-        other states or the failure lies outside its states: in the stall after it, or in its times.
+        other states or the failure lies outside its states: in its future, or in its times.
         """
         if self.broken or self.prop.sort is Sort.REACHABLE:
             return False
         steps, accepted = len(self.trace.steps), self.trace.accepted
         if accepted is not None:
             return self.followed < min(accepted, steps)
-        is_as_saved = self.exact and not (self.trace.is_stuck or self.searched.is_impossible)
+        is_as_saved = self.exact and not (self.looks_ahead or self.searched.is_impossible)
         return self.followed < steps or not (is_as_saved or self.searched.scenario.is_complete)
 
     @property

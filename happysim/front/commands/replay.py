@@ -71,7 +71,7 @@ _RESULTS = (
     "something that no longer exists and no violation was found, and 3 if a witness no longer "
     "reaches its goal. Otherwise it is 0: `exhaustive` means that no state within the named bounds "
     "violates the property; `not exhaustive` is evidence, not proof. A pass that could follow "
-    "only part of the schedule, or that led through other states and is not exhaustive, has a "
+    "only part of the schedule, or that is not exhaustive and differs from the saved run, has a "
     "warning, unless the trace has a line such as `accept: 10 steps`. Budgets count work, and take "
     "a few CPU seconds for all the traces of one scenario."
 )

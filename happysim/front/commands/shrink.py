@@ -96,7 +96,7 @@ def _update(path: Path, replayed: Replayed) -> str:
     elif trace.cycle is None and len(run.schedule) == len(closest) >= len(trace.steps):
         made = record(run, prop=trace.prop, scenario=trace.scenario)
         new = replace(trace, first=made.first, defaults=made.defaults, steps=made.steps)
-        new = replace(new, found="", accepted=None)
+        new = replace(new, found="", accepted=len(new.steps) if replayed.looks_ahead else None)
     elif replayed.is_doubtful:
         accept(path, trace, replayed.followed)
         return "accepted that it passes"

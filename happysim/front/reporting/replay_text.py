@@ -50,10 +50,10 @@ def warning_of(replayed: Replayed) -> str:
     why = f"the replay could follow only {replayed.followed} of {steps}"
     if replayed.followed == len(replayed.trace.steps):
         why = "the replay led through other states"
-        if replayed.exact and replayed.trace.is_stuck:
-            why = "only the stall after the saved steps is gone"
-        elif replayed.exact:
+        if replayed.exact and replayed.searched.is_impossible:
             why = "only their times rule out the saved steps"
+        elif replayed.exact:
+            why = "only what can follow the saved steps has changed"
         why += ", and the search was not exhaustive"
     return (
         f"{why}, so the bug may be hidden "

@@ -83,15 +83,18 @@ def test_the_trace_fails_until_the_bug_is_fixed(project):
 
 
 @pytest.mark.usefixtures("short_replays")
-def test_a_stall_that_is_gone_after_the_same_states_warns_until_it_is_accepted(project):
+@pytest.mark.parametrize("name", ["granted", "can_be_granted"])
+def test_a_stall_that_is_gone_after_the_same_states_warns_until_it_is_accepted(project, name):
     write(project)
-    path = str(project.trace("p.py::granted"))
+    path = str(project.trace(f"p.py::{name}"))
     project.edit("p.py", ("not (self.has_granted and self.forgets_retries)", "True"))
     said = project.run("replay", path)
     assert "every state is as recorded" in said.flat
-    assert (said.code, "warning: only the stall after the saved steps" in said.flat) == (0, True)
+    assert (said.code, "warning: only what can follow the saved" in said.flat) == (0, True)
     assert project.run("shrink", "--update", path).code == 0
-    assert "warning" not in project.run("replay", path).out
+    (updated,) = Path(path).parent.glob("*.trace")
+    said = project.run("replay", str(updated))
+    assert (said.code, "warning" in said.out) == (0, False)
 
 
 # `b` gives way only after a greeting. It then never wins at some phases between the timers.
