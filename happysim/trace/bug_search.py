@@ -46,6 +46,8 @@ PLAN_WORK, GUIDED_WORK = 30_000, 100_000
 _FIRST = 0.4
 # A step of an adopted object, an external node or a program costs about this many of a node.
 _COSTLY = 6
+# Guided runs weigh the size of an adopted object themselves, so they get this part of their work.
+_ADOPTED_SPEED = 0.5
 # The search of a property's own test stands for that of a replay if it visited this many states.
 _ENOUGH_STATES = 10_000
 
@@ -138,7 +140,7 @@ class BugSearch:
         if self._needs_no_search:
             return BugSearchResult()
         trace, prop, world = self.trace, self.prop, self.run.worlds[0]
-        any_failure, part = self.effort is not Effort.MATCH, self._share * self._speed
+        any_failure = self.effort is not Effort.MATCH
         # Plans name the messages of nodes. Only a clock can rule out a step in a simulation.
         has_plans = not (trace.loose or world.tables.has_programs)
         plans = PlanSearch(trace, prop, world, any_failure, self._speed) if has_plans else None
@@ -160,7 +162,8 @@ class BugSearch:
             found = near(1.0)
             if found is None and plans and any_failure:
                 guided = GuidedRunsAlong(trace, prop, plans.visited)
-                found, runs = guided.run(int(GUIDED_WORK * part)), guided.runs
+                speed = self._speed if world.tables.externals else max(self._speed, _ADOPTED_SPEED)
+                found, runs = guided.run(int(GUIDED_WORK * self._share * speed)), guided.runs
         if plans is None:
             return BugSearchResult(found, len(nearby.worlds), 0, nearby.matched, scenario)
         worlds, closest = len(nearby.worlds | plans.worlds), tuple(plans.closest)
