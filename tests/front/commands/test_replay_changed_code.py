@@ -88,7 +88,6 @@ def test_the_schedule_guides_the_search_to_a_bug_that_is_too_deep_for_the_scenar
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("short_replays")
 def test_a_pass_in_a_large_scenario_gives_the_same_counts_each_time(
     project: Project, combination: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -109,11 +109,12 @@ def test_traces_of_one_scenario_share_one_search_and_one_budget(
         )
     project.edit(STORE, FIX)
     project.write(STORE, Path(STORE).read_text() + "again = nothing_is_lost.over(cluster)\n")
-    work, search = [], bug_search.PlanSearch.run
-    monkeypatch.setattr(bug_search.PlanSearch, "run", lambda *a: work.append(a[1]) or search(*a))
+    # The work that a search is given includes what it has spent already.
+    work, search = {}, bug_search.PlanSearch.run
+    monkeypatch.setattr(bug_search.PlanSearch, "run", lambda *a: work.update([a]) or search(*a))
     run("traces").assert_outcomes(passed=10)
     assert explored == [["again", "nothing_is_lost"]]
-    assert sum(work) <= 2 * bug_search.PLAN_WORK
+    assert sum(work.values()) == 1.5 * bug_search.PLAN_WORK
 
 
 @pytest.mark.slow
