@@ -41,7 +41,7 @@ from happysim.trace.whole_scenario_search import (
 
 # The work of the edited schedules, and of the guided runs from their states. One unit is a cached
 # step; see `PlanSearch`.
-PLAN_WORK, GUIDED_WORK = 30_000, 100_000
+PLAN_WORK, GUIDED_WORK = 30_000, 90_000
 # The part of the search near a schedule that precedes the search of the scenario.
 _FIRST = 0.4
 # A step of an adopted object, an external node or a program costs about this many of a node.

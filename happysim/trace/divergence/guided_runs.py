@@ -37,6 +37,8 @@ _HISTORY_CHECK = 24
 # The work of a handler call for each unit of `call_cost`, and that in a model of one process, which
 # must also list all its actions again after each.
 _CALL, _CALL_IF_ALONE = 0.5, 1.0
+# The cost of a call is estimated from this many starts.
+_SAMPLES = 20
 
 # The number of a run's start, the violated property, the steps, and how many of them repeat.
 _Finding = tuple[int, Property, Sequence[Choice], int | None]
@@ -77,8 +79,10 @@ class GuidedRunsAlong:
         search = CheckedSearch(scenario, asked, self._bounds)
         monitors = self._monitors() if self._prop.sort is Sort.MONITOR else {}
         plan = Plan(scenario, asked, self._bounds, 1, None, shares_tables=True, monitors=monitors)
-        first, tables = self._starts[0].world, search.tables
-        call = call_cost(first) * (_CALL if first.cells[1:] else _CALL_IF_ALONE)
+        # States grow along a run, so the initial one alone would make calls seem too cheap.
+        sample, tables = self._starts[:: 1 + len(self._starts) // _SAMPLES], search.tables
+        cost = max(call_cost(each.world) for each in sample)
+        call = cost * (_CALL if tables.names[1:] else _CALL_IF_ALONE)
         misses, taken = tables.misses, tables.taken
         episode = Episode(search, search.checker, plan, 0, Limits(quiet_runs=_QUIET_RUNS))
         while not (episode.is_over or episode.result.hits):
