@@ -1,8 +1,23 @@
-"""Guided runs continue from the middle of a saved run, with what a monitor has seen up to there."""
+"""Guided runs from the middle of a saved run: what a monitor has seen, and what counts as work."""
 
 from __future__ import annotations
 
-from happysim import Broken, Node, World, action, always, check, monitor, replay
+from happysim import (
+    Broken,
+    Node,
+    Register,
+    Script,
+    World,
+    Write,
+    action,
+    always,
+    call,
+    check,
+    linearizable,
+    monitor,
+    on,
+    replay,
+)
 from happysim.trace.divergence.guided_runs import GuidedRunsAlong
 from happysim.trace.divergence.plan_edits import PLAIN
 from happysim.trace.divergence.plan_follower import PlanFollower
@@ -67,3 +82,61 @@ def test_the_steps_that_a_property_takes_count_as_work() -> None:
     assert guided.run(10_000) is None
     # Each state costs up to 110 steps, and the last run may end beyond the budget.
     assert 0 < world.tables.taken - before < 3_000
+
+
+def guided_runs(prop, steps, work):
+    """Return how many guided runs `work` pays for, from the states along `steps`."""
+    (world,) = prop.scenario.worlds.values()
+    last = world.follow(*steps)
+    verdict = check(always(prop.scenario)(lambda now: now != last), by=replay(steps))
+    trace = trace_of(verdict)
+    follower = PlanFollower(trace, world, None)
+    points = follower.follow(follower.first, follower.saved.steps, PLAIN).since()
+    guided = GuidedRunsAlong(trace, prop, [follower.first, *points])
+    assert guided.run(work) is None
+    return guided.runs
+
+
+class Log(Node):
+    """Appends `width` entries in each step, so its state is small only at the start."""
+
+    width: int = 1
+    entries: tuple[int, ...] = ()
+
+    @action(over=range(10), when=lambda self, _: len(self.entries) < 12 * self.width)
+    def append(self, host, value):
+        self.entries += (value,) * self.width
+
+
+def test_states_that_have_grown_since_the_initial_one_get_fewer_runs() -> None:
+    def runs(width):
+        prop = always(lambda: World.of(Log("log", width=width)))(lambda world: True)
+        return guided_runs(prop, [f"act log append({key})" for key in CODE], 100_000)
+
+    assert 0 < 4 * runs(100) < runs(1)
+
+
+class Store(Node):
+    value: int | None = None
+
+    @on(Write)
+    def write(self, host, sender, request):
+        self.value = request.value
+        host.respond(None)
+
+
+def writer(value):
+    for number in range(3):
+        yield call("store", Write(10 * value + number))
+
+
+def writers():
+    return World.of(Store("store"), *(Script(f"w{each}", writer, each) for each in range(3)))
+
+
+def test_a_check_of_the_history_counts_as_more_work_than_one_of_the_state() -> None:
+    of_state = always(writers)(lambda world: world["store"].value != -1)
+    (world,) = of_state.scenario.worlds.values()
+    steps = [str(next(iter(world.steps()))[0])]
+    runs = [guided_runs(p, steps, 10_000) for p in (linearizable(writers, Register()), of_state)]
+    assert 0 < 2 * runs[0] < runs[1]
