@@ -183,6 +183,8 @@ def test_the_explorer_goes_to_a_violation_and_back_and_saves_the_path(
     page.keyboard.press("v")
     page.wait_for_selector("#verdict >> text=violated at step 7: the store took [2, 1]")
     page.keyboard.press("ArrowLeft")
+    # Step 7 has this text too, and keys are ignored until step 6 is loaded.
+    page.wait_for_selector("#step >> text=6: ")
     page.wait_for_selector("text=violates unfenced: the store took [2, 1]")
     page.keyboard.press("ArrowDown")
     page.keyboard.press("Enter")
