@@ -317,6 +317,15 @@ COLOUR = contextvars.ContextVar("colour", default="none")
 IMPORT_TIME_POOL = futures.ThreadPoolExecutor(1)
 
 
+@pytest.fixture(scope="module", autouse=True)
+def _pool_is_shut_down():
+    """End the pool's thread, because a process with another thread does not fork its workers."""
+    yield
+    IMPORT_TIME_POOL.shutdown()
+    # A pytest-xdist worker may come back to this module.
+    globals()["IMPORT_TIME_POOL"] = futures.ThreadPoolExecutor(1)
+
+
 def raised(function, *arguments, **named):
     try:
         return function(*arguments, **named)
