@@ -143,11 +143,14 @@ def test_half_a_fix_of_a_timeout_is_shown_and_recorded_at_its_new_time(project: 
     assert "as recorded" in project.run("replay", str(updated)).out
 
 
-def test_a_longer_timeout_warns_until_it_is_accepted(
-    project: Project, monkeypatch: pytest.MonkeyPatch
-) -> None:
+@pytest.fixture
+def few_runs(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(SharedSearch, "share", lambda *_: 0.01)
     monkeypatch.setattr(bug_search, "SIMULATED_STEPS_MAX", 100)
+
+
+@pytest.mark.usefixtures("few_runs")
+def test_a_longer_timeout_warns_until_it_is_accepted(project: Project) -> None:
     project.write("yard.py", WATCHDOG)
     trace = kept(project, "yard.py")
     project.write("yard.py", WATCHDOG.replace("WAITS = 2.5", "WAITS = 4.5"))
@@ -157,11 +160,8 @@ def test_a_longer_timeout_warns_until_it_is_accepted(
     assert "warning" not in project.run("replay", trace).out
 
 
-def test_update_accepts_a_fix_that_leads_through_other_states(
-    project: Project, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(SharedSearch, "share", lambda *_: 0.01)
-    monkeypatch.setattr(bug_search, "SIMULATED_STEPS_MAX", 100)
+@pytest.mark.usefixtures("few_runs")
+def test_update_accepts_a_fix_that_leads_through_other_states(project: Project) -> None:
     project.write("yard.py", WATCHDOG)
     trace = Path(kept(project, "yard.py"))
     before = trace.read_text()
