@@ -16,7 +16,7 @@ from rich.console import Console
 from happysim.front.commands.hosted_traces import add_host_options, in_host, replay_trial
 from happysim.front.debugging.output_tap import OutputTap
 from happysim.front.debugging.step_notes import StepNotes, notes_on
-from happysim.front.discovery.source_files import may_be_trace
+from happysim.front.discovery.source_files import trace_files
 from happysim.front.options import Range, UsageError, add_timers, check_timers
 from happysim.front.reporting.counterexamples import show
 from happysim.front.reporting.json_output import (
@@ -199,7 +199,7 @@ def _traces_at(path: Path) -> list[Path]:
     """Return `path`, or the traces below it if it is a folder. Other tools' files are skipped."""
     if not path.is_dir():
         return [path]
-    found = sorted(each for each in path.rglob("*.trace") if may_be_trace(each))
+    found = trace_files(path)
     if not found:
         raise UsageError(f"{path}: no trace below this folder; save one with `check --save {path}`")
     return found

@@ -81,15 +81,26 @@ def _text(path: Path) -> bytes:
 
 def python_files(folder: Path) -> list[Path]:
     """Return the sorted Python files below `folder`, except hidden and installed ones."""
+    return [*filter(has_name_for_properties, _files_below(folder, ".", "__"))]
+
+
+def trace_files(folder: Path) -> list[Path]:
+    """Return our sorted traces below `folder`, except hidden and installed ones."""
+    files = _files_below(folder, ".")
+    return [each for each in files if each.suffix == ".trace" and may_be_trace(each)]
+
+
+def _files_below(folder: Path, *skipped: str) -> list[Path]:
+    """Return the sorted files outside virtual environments and folders that start as `skipped`."""
     found = []
     for here, folders, names in os.walk(folder):
         folders[:] = [
             each
             for each in folders
-            if not each.startswith((".", "__")) and not Path(here, each, "pyvenv.cfg").exists()
+            if not each.startswith(skipped) and not Path(here, each, "pyvenv.cfg").exists()
         ]
         found += [Path(here, name) for name in names]
-    return sorted(path for path in found if has_name_for_properties(path))
+    return sorted(found)
 
 
 def files_of(path: Path) -> list[Path]:

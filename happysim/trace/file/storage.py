@@ -37,7 +37,8 @@ def read(path: Path) -> Trace:
     try:
         text = _decoded(path.read_bytes())
     except OSError as error:
-        raise TraceError(f"{path}: cannot be read as a trace: {error.strerror}") from None
+        why = "it is a folder; name one .trace file in it" if path.is_dir() else error.strerror
+        raise TraceError(f"{path}: cannot be read as a trace: {why}") from None
     except UnicodeDecodeError:
         raise TraceError(
             f"{path}: cannot be read as a trace: it is not a text file; "

@@ -139,10 +139,21 @@ def test_pytest_draws_only_the_shortest_trace_of_a_suite(project, pytester):
 
 def test_a_folder_stands_for_the_traces_below_it(project):
     saved(project, "a", [3] * 20)
-    saved(project, "deeper/b", [3] * 4, "tiny")
+    saved(project, "__main__/b", [3] * 4, "tiny")
     project.write("traces/other.trace", "the file of another tool\n")
     said = project.run("replay", "traces")
+    assert (said.code, "2 failed" in said.out) == (1, True)
+    project.write("env/pyvenv.cfg", "")
+    project.write("env/installed.trace", "happysim trace 2\n")
+    said = project.run("replay", ".")
     assert (said.code, "2 failed" in said.out) == (1, True)
     project.write("empty/notes.txt", "")
     said = project.run("replay", "empty")
     assert (said.code, "empty: no trace" in said.err) == (2, True)
+
+
+@pytest.mark.parametrize("command", [["show"], ["shrink", "--update"]])
+def test_a_command_for_one_trace_says_what_to_give_instead_of_a_folder(project, command):
+    saved(project, "a", [3] * 20)
+    said = project.run(*command, "traces")
+    assert (said.code, "is a folder; name one .trace file in it" in said.err) == (2, True)
