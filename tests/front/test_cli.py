@@ -317,7 +317,7 @@ WRONG = {
     "no number of a timer": ("replay a.trace --in-time --timer t=1:x", r"'x' is not a number of s"),
     "no latency": ("realise a.trace --latency fast", r"'fast' is not a number of seconds: write"),
     "no bounds": ("realise a.trace --drift 1", r"a\.trace: cannot be read as a trace"),
-    "a folder as a trace": ("show .", r"\.: cannot be read as a trace: .*[Dd]irectory"),
+    "a folder as a trace": ("show .", r"\.: cannot be read as a trace: it is a folder; name one"),
     "not a trace": ("shrink p.py", r"p\.py, line 1: not a trace: it should begin with `happysim"),
     "two traces": ("shrink a.trace b.trace", r"unrecognized arguments: b\.trace"),
 }  # fmt: skip

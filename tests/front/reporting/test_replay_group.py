@@ -150,10 +150,3 @@ def test_a_folder_stands_for_the_traces_below_it(project):
     project.write("empty/notes.txt", "")
     said = project.run("replay", "empty")
     assert (said.code, "empty: no trace" in said.err) == (2, True)
-
-
-@pytest.mark.parametrize("command", [["show"], ["shrink", "--update"]])
-def test_a_command_for_one_trace_says_what_to_give_instead_of_a_folder(project, command):
-    saved(project, "a", [3] * 20)
-    said = project.run(*command, "traces")
-    assert (said.code, "is a folder; name one .trace file in it" in said.err) == (2, True)
