@@ -177,6 +177,7 @@ class _AdoptedState:
             except FreezeError:  # `now` reports this if the call has to be replayed.
                 self.arguments = None
         around, has_raised = AdoptedSandbox(self.outside, "" if target else given), True
+        around.target = target
         try:
             call = function if OBSERVED.by is None else partial(OBSERVED.by.call, self, function)
             call = partial(call, **keywords) if keywords else call

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import random  # noqa: TID251 - seeded, so it repeats
 import sys
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Hashable, Iterable, Sized
+from contextlib import suppress
 from functools import cached_property
 from types import FrameType
 from typing import Any, ClassVar, NamedTuple
 
 from happysim.content.describe import digest
 from happysim.content.snapshots.snapshot import Snapshot
-from happysim.errors import DeterminismError
+from happysim.errors import DeterminismError, FreezeError
+from happysim.model.adopted_polling import READINGS_MAX, Polling
 from happysim.model.host import Host
 from happysim.model.latency import NS_PER_S
 from happysim.model.note import unexplored
@@ -25,8 +27,12 @@ CONNECTED_CLOCK_ASSUMED = (
     "each connected object read its own clock, which only its ticks and timeouts advance by more "
     "than a microsecond, so the clocks can drift apart without a bound"
 )
+SLEEP_ASSUMED = (
+    "no message arrived during the time.sleep() of an adopted object; if it waits for a reply "
+    "there, check it with program(...)"
+)
 # A violation can be due to these, as when a lease outlasts an election.
-CLOCKS_ASSUMED = (CLOCK_ASSUMED, CONNECTED_CLOCK_ASSUMED)
+CLOCKS_ASSUMED = (CLOCK_ASSUMED, CONNECTED_CLOCK_ASSUMED, SLEEP_ASSUMED)
 LOOP_ADVICE = (
     "no event loop runs for the object, and only `loop.time()` works. In a subclass, override the "
     "method that starts the timer or the task, and name the code to run in timeouts= or tick= of "
@@ -65,6 +71,10 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
     # Whether `connect` makes the call, and an error to raise even if the object has caught it.
     is_connected = False
     rejected: Exception | None = None
+    # The object, unless the call creates it, and what a connected one has sent and synced so far.
+    target: tuple[Any, ...] = ()
+    effects: Sized = ()
+    _readings = 0
     # By kind of rejected call. The object has no host, so the advice for handlers would not help.
     _ADVICE: ClassVar[dict[str, str]] = {
         "time": "an adopted object can read the clocks of `time` and `datetime`",
@@ -132,6 +142,19 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
                 loop._closed = True  # Or else its `__del__` fails on the missing sockets.
             raise
 
+    def block(self, wait: str) -> None:
+        if self._outer is not None:
+            self._outer.block(wait)
+
+    @cached_property
+    def _polling(self) -> Polling:
+        return Polling(self._progress)
+
+    def _progress(self) -> Hashable:
+        with suppress(FreezeError):  # That is reported after the call, if it lasts.
+            return Snapshot.of(self.target).tree, len(self.effects)
+        return object()
+
     def advice(self, reach: InterceptedCall) -> str:
         """Return the advice for the rejected call `reach`."""
         if reach.kind == "network" and _new_event_loop() is not None:
@@ -145,6 +168,14 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
         caller = sys._getframe(2)
         if is_free(caller):
             return real(*args, **kwargs)
+        if reach.name == "time.sleep":
+            self._readings = 0
+            if self._polling.is_shown_by_sleep(caller):
+                self.block("a loop around time.sleep")
+        elif reach.kind == "time":
+            self._readings += 1
+            if self._readings > READINGS_MAX:
+                self.block(f"a loop around {reach.name}")
         found = NotImplemented
         if not (reach.kind == "chance" and self._host is not None and self._host._is_real):
             found = self.emulate(reach, real, caller, args, kwargs)
@@ -161,6 +192,8 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
 
     def sleep(self, seconds: float) -> bool:
         self._assume(CONNECTED_CLOCK_ASSUMED if self.is_connected else CLOCK_ASSUMED)
+        if seconds:
+            self._assume(SLEEP_ASSUMED)
         self.now_ns += round(seconds * NS_PER_S)
         return True
 

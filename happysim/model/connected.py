@@ -15,7 +15,7 @@ from happysim.model.adopted import Adopted, adopt, constructed
 from happysim.model.adopted_outside import Outside
 from happysim.model.adopted_sharing import on_stack
 from happysim.model.connected_calls import Effects, Sent
-from happysim.model.connected_clock import MOMENT_NS, has_kept_reading
+from happysim.model.connected_clock import LATE_CLOCK, MOMENT_NS, has_kept_reading, may_read_clock
 from happysim.model.connection import (
     PEERS,
     Connection,
@@ -47,8 +47,8 @@ class Connected(Node):
     impl: Any = None
     saved: Any = durable(None)
     _timers: tuple[str, ...] = ()
-    # A restart neither turns the clock back nor repeats a random id. The clock is None until the
-    # object reads it, because a clock that runs makes every state a new one.
+    # A restart neither turns the clock back nor repeats a random id. The clock is None while it
+    # stands still; see `connected_clock.py`.
     _clock_ns: int | None = ghost(None)
     # Once the object has kept a reading, every call that reads the clock moves it a moment on.
     _keeps_readings: bool = ghost(False)
@@ -133,7 +133,7 @@ class Connected(Node):
 
     def _fire(self, host: Host, timer: str) -> None:
         self._timers = tuple([each for each in self._timers if each != timer])
-        if self._clock_ns is not None:
+        if self._clock_ns is not None or may_read_clock(type(self), self.impl._happysim.snapshot):
             adopt.advance(self.impl, self.connection.timers[timer][1])
         self._run(host, connected_calls.fired, timer)
 
@@ -142,16 +142,22 @@ class Connected(Node):
         held = self.impl._happysim
         self._perform(host, held.run((held.current(),), function, (self._kind(), *arguments), {}))
 
-    def _perform(self, host: Host, effects: Effects, is_first: bool = False) -> None:
+    def _move_clock(self, host: Host, effects: Effects, is_first: bool) -> None:
         held = self.impl._happysim
         if effects.has_read_clock:
+            is_unforeseen = self._clock_ns is None and self.connection.timers and not is_first
+            if is_unforeseen and not may_read_clock(type(self), held.snapshot):
+                host._site.assumed.add(LATE_CLOCK)
             if not (is_first or self._keeps_readings):
                 self._keeps_readings = host._is_real or has_kept_reading(held, effects)
             if is_first or self._keeps_readings:
                 held.outside = held.outside._replace(now_ns=held.outside.now_ns + MOMENT_NS)
         if held.has_read_clock or self._clock_ns is not None or held.outside.now_ns:
             self._clock_ns = held.outside.now_ns
-        self._draws = held.outside.draws
+
+    def _perform(self, host: Host, effects: Effects, is_first: bool = False) -> None:
+        self._move_clock(host, effects, is_first)
+        self._draws = self.impl._happysim.outside.draws
         if (is_first or not self.connection.has_sync) and self._save(effects.saved):
             host.sync()
         for event in effects.events:

@@ -19,6 +19,7 @@ from typing import Any, NamedTuple, cast
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import FreezeError, HappysimError, ProtocolError
 from happysim.model.adopted_outside import AdoptedSandbox
+from happysim.model.connected_flushes import FlushWatch
 from happysim.model.connected_loop import ClockLoop, set_running_loop
 from happysim.model.connection import (
     PASS_RECEIVE,
@@ -67,7 +68,7 @@ class Effects:
         # One call can rebuild another object, by repeating that object's calls.
         self._outer, RUNNING.effects = RUNNING.effects, self
         self._sandbox = cast(AdoptedSandbox, here.sandbox)
-        self._sandbox.is_connected = True
+        self._sandbox.is_connected, self._sandbox.effects = True, self.events
         self._outer_loop = set_running_loop(ClockLoop())
         return self
 
@@ -84,7 +85,12 @@ class Effects:
 
     def invoke(self, member: Member, *arguments: Any) -> Any:
         """Call `member` of the object, and return its result."""
-        return completed(invoke(self.made, member, *arguments))
+        return self.watched(lambda: completed(invoke(self.made, member, *arguments)))
+
+    def watched(self, call: Callable[[], Any]) -> Any:
+        """Return `call()`, which runs code of the object, and sync at each of its flushes."""
+        path = self.connection.sync
+        return call() if path is None else FlushWatch(self.made, path, synced, sync).run(call)
 
     def take(self, member: Member) -> list[Any]:
         """Empty the outbox `member`, and return the items that it had."""

@@ -21,7 +21,7 @@ from functools import lru_cache, update_wrapper
 from types import FunctionType, ModuleType
 from typing import Any, NamedTuple, TypeVar
 
-from happysim.sandbox import clock_log
+from happysim.sandbox import clock_log, waits
 
 _T = TypeVar("_T")
 
@@ -48,6 +48,9 @@ class Sandbox:
 
     def permit(self, reach: InterceptedCall) -> None:
         """Raise if the call `reach` is not allowed."""
+
+    def block(self, wait: str) -> None:
+        """Raise if the code may not block in the call that is named `wait`; see `waits.py`."""
 
 
 class _Here(threading.local):
@@ -245,9 +248,19 @@ def watch() -> None:
     with _lock:
         if len(_missing) == len({*FUNCTIONS, *METHODS}):
             sys.addaudithook(_audit_hook)
+            for owner, name, made in waits.replacements(_block):
+                (vars(owner) if owner is threading else gc.get_referents(vars(owner))[0])[name] = (
+                    made
+                )
+            (getattr(sys, "_clear_internal_caches", None) or sys._clear_type_cache)()
         found = [sys.modules[name] for name in sorted(_missing & sys.modules.keys())]
         _missing.difference_update(module.__name__ for module in found)
         _patch_modules(found)
+
+
+def _block(wait: str) -> None:
+    if here.sandbox is not None:
+        here.sandbox.block(wait)
 
 
 def _patch_modules(modules: list[ModuleType]) -> None:

@@ -10,7 +10,7 @@ from pathlib import Path
 from types import CodeType, FrameType, FunctionType
 from typing import Any, TypeVar, cast
 
-from happysim.errors import DeterminismError, HappysimError
+from happysim.errors import DeterminismError, HappysimError, ProtocolError
 from happysim.sandbox.current_handler import node_name_in
 from happysim.sandbox.debugger import DebuggerQuit
 from happysim.sandbox.finalizers import ON_COLLECTION
@@ -93,6 +93,16 @@ class RejectingSandbox(Sandbox):
         )
         raise self.aborted_by
 
+    def block(self, wait: str) -> None:
+        if "threads" not in self.allows and (callers := _callers()) is not None:
+            self.aborted_by = ProtocolError(
+                f"{self.where or _title(callers)} waits in {wait}(){_lines(callers)}, but no "
+                "message can arrive and no timer can fire until it returns; split it at the wait, "
+                "and go on when the reply arrives, or check threaded code with program(...). "
+                'If a thread outside the world ends the wait, pass allows=["threads"] to World.of'
+            )
+            raise self.aborted_by
+
 
 def _advice(reach: InterceptedCall) -> str:
     return _ADVICE[reach.kind] + how_to_allow(reach)
@@ -136,7 +146,7 @@ def _callers() -> list[FrameType] | None:
 def _is_sandbox_frame(frame: FrameType) -> bool:
     """Return whether `frame` belongs to a sandbox or an interceptor."""
     module = frame.f_globals.get("__name__")
-    interceptors = Sandbox.__module__, "happysim.programs.shims.install"
+    interceptors = Sandbox.__module__, "happysim.sandbox.waits", "happysim.programs.shims.install"
     return module in interceptors or isinstance(frame.f_locals.get("self"), Sandbox)
 
 

@@ -284,7 +284,7 @@ def test_another_thread_is_not_sandboxed() -> None:
         begin.set()
         end.wait(5)
 
-    one_node(body).choices()
+    one_node(body, allows=["threads"]).choices()
     thread.join()
     assert seen
 

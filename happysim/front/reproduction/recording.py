@@ -217,7 +217,7 @@ class _RecordedEffects(Effects):
             call.finisher = "awaited" if inspect.iscoroutine(result) else call.finisher
             return connected_calls.completed(result)
 
-        return self._recorded(Use.CALL, member, run, *arguments)
+        return self.watched(partial(self._recorded, Use.CALL, member, run, *arguments))
 
     def take(self, member: Member) -> list[Any]:
         run = super().take
