@@ -76,6 +76,7 @@ ARROWS = {
 ORDERS = {
     "sandbox": [
         "clock_log cpython determinism elf_imports forking log_text ownership",
+        "waits",
         "intercept internal_errors",
         "debugger finalizers",
         "current_handler early_bindings hidden_state output reachable_code stacks",
