@@ -9,6 +9,7 @@ from happysim.errors import ScenarioError
 from happysim.invariants.accessors import Accessor, make_property, same, shown
 from happysim.invariants.subjects import Subjects
 from happysim.model.node import Node
+from happysim.spec.liveness.divergence import Divergence
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import ScenarioLike
 from happysim.spec.witness import Witness
@@ -27,11 +28,12 @@ def converges(
     of: type[Node] | None = None,
     **arguments: Any,
 ) -> Property:
-    """State convergence: in a quiescent state, all nodes that are up have equal values.
+    """State convergence: once the values have settled, all nodes that are up have equal ones.
 
-    This is a `quiescent` property, so gossip has to stop once there are no new updates. It is
-    vacuous if the values never differ. `suites.state_crdt` also checks that replicas with the same
-    updates are equal at every moment.
+    They have settled in a quiescent state. If gossip goes on forever, they have settled once no
+    node is down, no link is cut, and no run without a new fault can change a value. It is vacuous
+    if the values never differ. `suites.state_crdt` also checks that replicas with the same updates
+    are equal at every moment.
 
     Args:
         scenario: The scenario, as for `always`.
@@ -50,9 +52,15 @@ def converges(
         return ""
 
     def converges(world: World) -> bool | str:
-        """The replicas are equal once nothing is left to happen."""
-        return difference(world) or True
+        """The replicas are equal once their values have settled."""
+        if (found := difference(world)) and any(e.is_up and e.timers for e in read.nodes(world)):
+            return f"{found}; the timers go on, but no later step changes a value"
+        return found or True
 
+    def value_of(node: Any) -> Any:
+        return read.read("value", node) if read.covers(node.__class__) else None
+
+    vars(converges)["happysim_divergence"] = Divergence(difference, value_of)
     witness = Witness(lambda world: bool(difference(world)), "the replicas never differed")
     return make_property(converges, scenario, arguments, witness, sort=Sort.QUIESCENT)
 

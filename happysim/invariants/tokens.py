@@ -1,4 +1,4 @@
-"""Monotonicity of fencing tokens, checked on the clients' history."""
+"""Monotonicity of fencing tokens, checked on the clients' history or on the fields of nodes."""
 
 from __future__ import annotations
 
@@ -17,10 +17,13 @@ from happysim.invariants.accessors import (
     shown,
 )
 from happysim.invariants.shipped import is_shipped_grant
+from happysim.invariants.subjects import Subjects
+from happysim.model.node import Node
 from happysim.spec.property import Property
 from happysim.spec.scenario import ScenarioLike
 from happysim.spec.witness import Witness
 from happysim.worlds.client_history.history import History, Span
+from happysim.worlds.past import Past
 from happysim.worlds.world import World
 
 
@@ -34,30 +37,65 @@ class Grant(NamedTuple):
     span: Span
 
 
+class _Held(NamedTuple):
+    """A grant that was seen in the fields of a node."""
+
+    node: str
+    lock: Any
+    order: Any
+    token: Any
+
+    def __str__(self) -> str:
+        place = "" if self.order is None else f" in grant {shown(self.order)}"
+        return f"token {shown(self.token)}{place}"
+
+
+# The (lock, order, token) that a node holds, or None; and all that it has held, oldest first.
+_Record = tuple[Any, tuple[Any, ...]]
+
+
 def fencing_monotonic(
     scenario: ScenarioLike,
     *,
     token: Accessor | None = None,
     lock: Accessor | None = None,
     reentrant: bool = False,
+    order: Accessor | None = None,
+    holds: Accessor | None = None,
+    of: type[Node] | None = None,
     **arguments: Any,
 ) -> Property:
     """State that fencing tokens increase: a later grant of a lock has a higher token.
 
-    If one grant was received before another was requested, the second token must be higher.
-    Concurrent grants may come in any order, but must have different tokens. This is checked on the
-    calls of clients, such as a `Script`. It is vacuous unless a lock is granted twice.
+    By default this is checked on the calls of clients, such as a `Script`. A grant is later if it
+    was requested after the other was received.
+
+    With `order`, `holds` or `of`, it is checked on the fields of nodes, and each new token in a
+    node is a grant. A grant is later if it has a higher `order`, or else if it came second to the
+    same node.
+
+    Two grants of which neither is later must have different tokens. It is vacuous unless a lock is
+    granted twice.
 
     Args:
         scenario: The scenario, as for `always`.
         token: The accessor for the token in the result of a call. A result is not a grant if the
             function gives None, or if it lacks the named field. The default is for the shipped
-            locks, and also sets `lock` and `reentrant` for them.
+            locks, and also sets `lock` and `reentrant` for them. Over nodes, it reads a node.
         lock: The accessor for the name of the lock in a grant, if each lock counts on its own.
         reentrant: Whether a client may get the token that it already has, until another client
             gets a higher one.
+        order: The accessor for the place of a node's grant among all grants, such as the term, the
+            log index or the revision in which it got the lock.
+        holds: The accessor for whether a node has a token. By default it has none while its token
+            is None or 0.
+        of: The class of the nodes to cover.
         arguments: Keyword arguments for the scenario.
     """
+    if not (order is None and holds is None and of is None):
+        optional = {"lock": lock, "order": order, "holds": holds}
+        given = {role: each for role, each in optional.items() if each is not None}
+        return _of_nodes(scenario, arguments, of, {"token": token, **given}, reentrant)
     check_accessor("fencing_monotonic", "token", token)
     check_accessor("fencing_monotonic", "lock", lock)
 
@@ -83,8 +121,70 @@ def fencing_monotonic(
         return next(filter(None, (token_violation(*each) for each in pairs(world))), True)
 
     lack = "no lock was granted twice" + "; pass token= for a lock of your own" * (token is None)
-    witness = Witness(lambda world: any(pairs(world)), lack + field_hint(token))
+    lack += field_hint(token) + "; to read nodes instead of calls, pass order= or of="
+    witness = Witness(lambda world: any(pairs(world)), lack)
     return make_property(fencing_monotonic, scenario, arguments, witness)
+
+
+def _of_nodes(
+    scenario: ScenarioLike,
+    arguments: Mapping[str, Any],
+    of: type[Node] | None,
+    given: Mapping[str, Accessor | None],
+    reentrant: bool,
+) -> Property:
+    """Return `fencing_monotonic` over the fields of nodes, with the accessors `given` by role."""
+    read = Subjects("fencing_monotonic", of, **given)
+    # With an order, the same token in the same place is the same grant.
+    may_repeat = reentrant or "order" in given
+
+    def with_grant(record: _Record, node: Any) -> _Record:
+        if not read.is_up(node):
+            return record
+        held, earlier = record
+        if not read.read("holds" if "holds" in given else "token", node):
+            return None, earlier
+        roles = "lock", "order", "token"
+        now = tuple([read.read(role, node) if role in given else None for role in roles])
+        last = [each for each in earlier if each[0] == now[0]][-1:]
+        is_known = now in (earlier if "order" in given else last)
+        # A grant that is recorded twice is a violation already, and more would only add states.
+        is_known = (is_known and may_repeat) or earlier.count(now) > 1
+        return now, earlier if is_known or now == held or now[2] is None else (*earlier, now)
+
+    past: Past[_Record] = read.past((None, ()), with_grant)
+
+    def pairs(world: World) -> Iterator[tuple[_Held, _Held]]:
+        nodes = read.nodes(world)
+        held = (_Held(node.name, *each) for node in nodes for each in past.of(world, node)[1])
+        return ((a, b) for a, b in combinations(held, 2) if a.lock == b.lock)
+
+    def fencing_monotonic(world: World) -> bool | str:
+        """A later grant of a lock has a higher fencing token."""
+        return next(filter(None, (_held_violation(*each) for each in pairs(world))), True)
+
+    witness = Witness(lambda world: any(pairs(world)), "no lock was granted twice")
+    return make_property(fencing_monotonic, scenario, arguments, witness, past)
+
+
+def _held_violation(first: _Held, second: _Held) -> str:
+    """Like `token_violation`, for grants in nodes. If they are of one node, `first` came first."""
+    try:
+        if first.order != second.order:
+            first, second = (first, second) if first.order < second.order else (second, first)
+        elif first.node != second.node:
+            is_same = first.token == second.token
+            return f"{first.node} and {second.node} both got token {shown(first.token)}" * is_same
+        if first.token < second.token:
+            return ""
+    except TypeError:
+        raise ScenarioError(
+            f"fencing_monotonic: {first} and {second} have no order; let token= and order= give "
+            "numbers or tuples, and pass holds= if a node has them only at times"
+        ) from None
+    if first == second:
+        return f"{first.node} got token {shown(first.token)} twice"
+    return f"{second.node} got {second} after {first.node} had got {first}"
 
 
 def token_violation(first: Grant, second: Grant) -> str:

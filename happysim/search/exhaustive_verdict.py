@@ -93,6 +93,8 @@ def _quiescent_verdict(search: CheckedSearch, holds: Holds, repeated: Sequence[C
             holds, waiting=waiting, endless=tuple(repeated), notes=tuple(map(info, notes))
         )
     why = "no state is quiescent, so there was nothing to check"
+    if holds.of.divergence:
+        why = "no state is quiescent, and no lasting difference was found, which is not a proof"
     if waiting:
         why += f"; deadlock in {waiting:,} states: a client waits forever"
     return Unknown(holds.of, reason=why)

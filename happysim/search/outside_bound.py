@@ -19,7 +19,7 @@ def is_checked(prop: Property) -> bool:
     """Return whether `prop` is also checked on states and steps that just leave `within`."""
     # `recovers` runs a search of its own from each state.
     is_cheap = prop.liveness.can_simulate
-    return is_cheap and not prop.must_break and prop.sort is not Sort.REACHABLE
+    return is_cheap and not prop.must_break and prop.sort not in (Sort.REACHABLE, Sort.QUIESCENT)
 
 
 def widened_search(

@@ -16,6 +16,7 @@ from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.search.evaluation_journal import JournaledProperty
 from happysim.search.outside_bound import is_checked
+from happysim.spec.liveness.divergence import is_eligible, settled_check
 from happysim.spec.memoization.memoized_property import OF_STATES, MemoizedProperty
 from happysim.spec.memoization.symmetric_property import SymmetricProperty
 from happysim.spec.property import Property, PropertyError, Sort
@@ -81,6 +82,11 @@ class PropertyChecker:
         ends = self._checks_of(properties, Sort.QUIESCENT)
         self._quiescent_checks = [each for each in ends if not each[0].is_of_deadlock]
         self._deadlock_checks = [each for each in ends if each[0].is_of_deadlock]
+        # A checkpoint lists its checks, and a reduction removes messages that may still matter.
+        for each, _ in () if journaled or local_only else self._quiescent_checks:
+            if each.divergence and is_eligible(tables):
+                finder = MemoizedProperty(each.name, settled_check(each, tables))
+                self._state_checks.append((each, self._register(finder)))
         self._within = (
             None if within is None else self._register(self._cache_class("within", bound(within)))
         )
@@ -357,8 +363,9 @@ class PropertyChecker:
             else:
                 bits &= local
                 self._read.append(reads)
-        for each in found:
-            properties.remove(each)
+        for prop, _ in found:
+            for undecided, _ in self._check_lists:
+                undecided[:] = [each for each in undecided if each[0] is not prop]
         return bits | (FOUND | self._done() if found else 0)
 
     def _check_reads(self, name: str, reads: tuple[tuple[Any, ...], ...]) -> None:

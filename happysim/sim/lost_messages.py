@@ -7,20 +7,25 @@ therefore need a choice for each loss.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator
 
 from happysim.errors import HandlerRaised, NoClock
 from happysim.model.choice import Choice, Kind
 from happysim.worlds.step_lookup import find
 from happysim.worlds.tables.tables import Tables
+from happysim.worlds.views.view import Message
 from happysim.worlds.world import World
 
 
-def losses(world: World, schedule: Iterable[Choice], at: int) -> Iterator[Choice]:
+def losses(
+    world: World, schedule: Iterable[Choice], at: int, coming: Iterable[Message] = ()
+) -> Iterator[Choice]:
     """Yield a drop at time `at` for each message left in flight after `schedule`.
 
-    `world` is the initial state, and the simulated run must have ended in a quiescent state.
+    `world` is the initial state. The messages in `coming` were on their way as the run ended.
     """
+    kept = Counter(coming)
     for choice in schedule:
         found = None if choice.kind.is_timed else find(world, choice)
         if found is not None:
@@ -35,7 +40,8 @@ def losses(world: World, schedule: Iterable[Choice], at: int) -> Iterator[Choice
             if _has_effect(tables, slot, state, number):
                 envelope = tables.envelopes.values[number]
                 source = tables.names[envelope.source]
-                yield from [Choice(Kind.DROP, name, source, envelope.text, at=at)] * copies
+                lost = copies - kept[Message(source, name, envelope.message)]
+                yield from [Choice(Kind.DROP, name, source, envelope.text, at=at)] * lost
 
 
 def _has_effect(tables: Tables, slot: int, state: int, message: int) -> bool:

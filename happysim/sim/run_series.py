@@ -315,7 +315,8 @@ class RunSeries:
         notes = (info(f"run {number}, seed {knobs.seed}{drawn}"), *clocks)
         schedule = simulation.schedule
         if prop.sort is Sort.QUIESCENT or is_deadlock(reason):
-            lost = losses(of.scenario.worlds[start], schedule, simulation.now)
+            coming = simulation.world.in_flight if prop.divergence else ()
+            lost = losses(of.scenario.worlds[start], schedule, simulation.now, coming)
             schedule = (*schedule, *lost)
         course = course_of(simulation, prop, world, knobs, self.policy.faults)
         return Broken(of, reason=reason, schedule=schedule, start=start, notes=notes, course=course)

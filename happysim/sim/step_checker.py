@@ -259,6 +259,8 @@ class StepChecker:
             self._evaluate(checked, is_last=True)
         for prop in self._at_end:
             if prop.sort is Sort.QUIESCENT and not prop.applies_to(self.world):
+                if prop.divergence and not prop.divergence.is_differing(self.world):
+                    self._evaluations[prop] = 1  # The replicas agree, although they are busy.
                 continue
             said = prop.judge(self.world)  # type: ignore[arg-type]
             self._evaluations[prop] = self._evaluations.get(prop, 0) + 1

@@ -306,7 +306,18 @@ class Property:
 
     def applies_to(self, world: Any) -> bool:
         """For the engine: return whether a `quiescent` property is checked in `world`."""
-        return bool(world.is_terminal if self.is_of_deadlock else world.is_quiescent)
+        if self.is_of_deadlock:
+            return bool(world.is_terminal)
+        return bool(world.is_quiescent) or self.has_diverged(world)
+
+    @property
+    def divergence(self) -> Any:
+        """For the engine: the `Divergence` of `converges`, and None for any other property."""
+        return getattr(self.function, "happysim_divergence", None)
+
+    def has_diverged(self, world: Any) -> bool:
+        """For the engine: return whether replicas differ for good in a busy `world`."""
+        return self.divergence is not None and bool(self.divergence.is_permanent(world))
 
     def is_broken_by(self, raised: Raised) -> bool:
         """For the engine.

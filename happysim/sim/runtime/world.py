@@ -20,9 +20,11 @@ from happysim.sim.runtime.changed_fields import STATUS, TIMERS
 from happysim.sim.runtime.cluster import Cluster
 from happysim.sim.runtime.node import LiveNode
 from happysim.spec.property import PropertyError
-from happysim.step.local_step import UP
+from happysim.step.local_step import UP, NodeState
 from happysim.worlds.client_history.history import History
 from happysim.worlds.past import Past, index_of, not_kept
+from happysim.worlds.tables.rows import Envelope
+from happysim.worlds.tables.tables import Tables
 from happysim.worlds.views.nodes_by_name import NodesByName
 from happysim.worlds.views.view import Message
 from happysim.worlds.views.view_class import NodeView, view_class
@@ -307,6 +309,29 @@ class LiveWorld(NodesByName):
         """For the engine: True if all nodes are up and nothing is left to happen."""
         self._note_present("is_terminal")
         return self._cluster.is_terminal
+
+    def without_time(self) -> tuple[Tables, list[Any], list[Envelope]] | None:
+        """For the engine: return the tables, local states and messages that a search would have.
+
+        Return None while a fault is in force, or a client script has not ended.
+        """
+        cluster, states = self._cluster, list[Any]()
+        for each in cluster.processes.values():
+            if not isinstance(each, LiveNode):
+                if each.script.request is not None:
+                    return None
+                states.append(cluster.initial_state(each))
+            elif each.gate is not None or each.waiting:
+                return None
+            else:
+                timers = tuple(sorted(each.timers.deadlines))
+                states.append(NodeState(each.status, each.fields(), timers, version=each.version))
+        if any(each.cuts or each.clogs or each.holds_back for each in cluster.routes()):
+            return None
+        tables = cluster.initial_world.tables
+        slots = tables.slot_of
+        sent = [(slots[e.source], slots[e.target.name], it) for e, it in cluster.on_their_way()]
+        return tables, states, [Envelope(a, b, freeze(it), None, "", None) for a, b, it in sent]
 
     @property
     def script_calls(self) -> dict[str, Any]:

@@ -23,6 +23,7 @@ from happysim.spec.verdict import Broken, Course
 from happysim.trace.timed.guided import guided_replay, steps_allowed
 from happysim.trace.timed.order_edits import sort_of
 from happysim.trace.timed.ordered_run import Order, OrderedRun, Rules
+from happysim.worlds.views.view import Message
 from happysim.worlds.world import World
 
 # With other timing the user's code may have another bug, which is not the one to show.
@@ -52,6 +53,8 @@ class Failure:
     ends: tuple[Choice, ...]
     now: int
     later_steps: int = 0
+    # For `converges`: the messages that are still on their way.
+    coming: tuple[Message, ...] = ()
 
     @property
     def cost(self) -> int:
@@ -110,12 +113,15 @@ class Candidates:
             return None
         order, trips, ends = run.order_of(schedule), tuple(run.trips()), run.ends()
         found = Failure(order, rules, schedule, reason or "", run.faults, trips, ends, run.now)
+        if prop.divergence:
+            found = replace(found, coming=run.world.in_flight)
         return self._stuck(found) if self.is_of_liveness else found
 
     def _run(self, run: OrderedRun) -> str | None:
         """Make `run`, and return the property's message at its end, or None."""
         run.follow()
-        if self.is_of_liveness or self.needs_quiescence:
+        is_settled = self._broken.of.has_diverged(run.world)
+        if self.is_of_liveness or (self.needs_quiescence and not is_settled):
             run.settle(self._course.until, self.needs_quiescence)
         if self.is_of_liveness:
             is_early = run.now <= self.horizon

@@ -405,7 +405,7 @@ class _Shrinker:
     def verdict(self, best: Failure) -> Broken:
         schedule, notes = best.schedule, self.broken.notes
         if self.candidates.needs_quiescence:
-            schedule = (*schedule, *losses(self.world, schedule, best.now))
+            schedule = (*schedule, *losses(self.world, schedule, best.now, best.coming))
         if self.candidates.is_of_liveness:
             last, deadline = seconds_text(best.now), seconds_text(self.course.until)
             stays = (

@@ -1,0 +1,128 @@
+"""`fencing_monotonic` over the fields of nodes, in designs without client scripts."""
+
+import pytest
+
+from happysim import (
+    Faults,
+    HappysimError,
+    Node,
+    World,
+    action,
+    check,
+    durable,
+    message,
+    on,
+    simulated,
+)
+from happysim.invariants import fencing_monotonic
+
+
+@message
+class Ask:
+    pass
+
+
+@message
+class Granted:
+    revision: int
+    token: int
+
+
+class Issuer(Node):
+    """Takes the lock from its holder for whoever asks. A crash resets its counter."""
+
+    revision: int = durable(0)
+    counter: int = 0
+
+    @on(Ask)
+    def grant(self, host, sender, ask):
+        self.revision, self.counter = self.revision + 1, self.counter + 1
+        host.reply(Granted(self.revision, self.counter))
+
+
+class DurableIssuer(Issuer):
+    counter: int = durable(0)
+
+
+class Worker(Node):
+    asks: int = durable(2)
+    place: int = 0
+    token: int = 0
+
+    @action(when=lambda self: self.asks)
+    def ask(self, host):
+        self.asks -= 1
+        host.send("issuer", Ask())
+
+    @on(Granted)
+    def take(self, host, sender, granted):
+        self.place, self.token = granted.revision, granted.token
+
+
+def service(kind):
+    return World.of(kind("issuer"), Worker("a"), Worker("b", asks=1), faults=Faults(crashes=1))
+
+
+@pytest.mark.parametrize(
+    "accessors", [{"token": "token", "order": "place"}, {"token": "counter", "of": Issuer}]
+)
+def test_a_counter_that_a_crash_resets_is_found_and_late_replies_are_not_accused(accessors):
+    assert "token 1" in check(fencing_monotonic(service, **accessors, kind=Issuer)).reason
+    verdict = check(fencing_monotonic(service, **accessors, kind=DurableIssuer))
+    assert verdict.holds
+    assert not any("vacuous" in each for each in verdict.notes)
+
+
+class Holder(Node):
+    """Goes through its `grants`, each a (lock, order, token)."""
+
+    grants: tuple = ()
+    lock: str = ""
+    place: object = None
+    token: object = None
+
+    @action(when=lambda self: self.grants)
+    def advance(self, host):
+        (self.lock, self.place, self.token), *rest = self.grants
+        self.grants = tuple(rest)
+
+
+def holders(a, b):
+    return World.of(*(Holder(n, grants=tuple(g)) for n, g in (("a", a), ("b", b))))
+
+
+ORDERED, NONE = {"order": "place"}, ("x", None, None)
+CASES = [
+    (ORDERED, [("x", 2, 5)], [("x", 1, 4)], ""),
+    (ORDERED, [("x", 2, 5), NONE, ("x", 2, 5)], [("x", 1, 4)], ""),
+    (ORDERED, [("x", 2, 4)], [("x", 1, 5)], "a got token 4 in grant 2 after b had got token 5 in"),
+    (ORDERED, [("x", 1, 5)], [("x", 1, 5)], "a and b both got token 5"),
+    (ORDERED, [("x", 1, 5), ("x", 1, 4)], [], "a got token 4 in grant 1 after a had got token 5"),
+    ({**ORDERED, "lock": "lock"}, [("x", 2, 4)], [("y", 1, 5)], ""),
+    ({}, [("x", 0, 1), ("x", 0, 3)], [("x", 0, 2)], ""),
+    ({}, [("x", 0, 3), NONE, ("x", 0, 1)], [], "a got token 1 after a had got token 3"),
+    ({}, [("x", 0, 1), NONE, ("x", 0, 1)], [], "a got token 1 twice"),
+    ({"reentrant": True}, [("x", 0, 1), NONE, ("x", 0, 1)], [], ""),
+    ({}, [("x", 0, 0)], [("x", 0, 0)], ""),
+    ({"holds": lambda node: bool(node.lock)}, [("x", 0, 0)], [("x", 0, 0)], "a and b both got"),
+]
+
+
+@pytest.mark.parametrize("by", [None, simulated(runs=1, until=30)], ids=["search", "simulation"])
+@pytest.mark.parametrize(("accessors", "a", "b", "reason"), CASES)
+def test_verdict_and_explanation(accessors, a, b, reason, by):
+    prop = fencing_monotonic(holders, token="token", of=Holder, **accessors, a=a, b=b)
+    verdict = check(prop, by=by)
+    assert verdict.broken == bool(reason)
+    assert not reason or verdict.reason.startswith(reason)
+
+
+def test_orders_that_cannot_be_compared_are_an_error():
+    grants = {"a": [("x", None, 1)], "b": [("x", 1, 2)]}
+    with pytest.raises(HappysimError, match="have no order; let token= and order="):
+        check(fencing_monotonic(holders, token="token", order="place", **grants))
+
+
+def test_the_token_has_to_be_named():
+    with pytest.raises(HappysimError, match="needs token="):
+        check(fencing_monotonic(holders, order="place", a=[], b=[]))
