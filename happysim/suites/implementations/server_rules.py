@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 from happysim.errors import ScenarioError
-from happysim.invariants.accessors import Accessors, shown
+from happysim.invariants.accessors import Accessor, Accessors, shown
+from happysim.suites.implementations.commit_counters import commit_counter
 from happysim.suites.protocols.stuck import Goal
 from happysim.worlds.past import Past
 from happysim.worlds.world import World
@@ -15,6 +16,8 @@ from happysim.worlds.world import World
 _COMMAND = re.compile(r"c\d+-(\d+)")
 # The commands of a client from this serial on are seldom sent before the faults stop.
 _LATE = 3
+# As many commits as it takes two clients to get there, if the commands do not show.
+_LATE_UNSEEN = 2 * _LATE - 1
 
 
 def _serial(value: Any) -> int:
@@ -74,30 +77,48 @@ def leader_completeness(read: Accessors) -> Goal:
     return leader_completeness
 
 
-def log_goals(read: Accessors) -> dict[str, Goal]:
+class _Commits(NamedTuple):
+    """What a server has committed since its last crash, which a snapshot may have removed since.
+
+    `unseen` counts the commits that left no command in its log, and `counter` is the last
+    `commit_counter` of such a log.
+    """
+
+    has_late: bool = False
+    unseen: int = 0
+    counter: int | None = None
+
+
+def log_goals(read: Accessors, committed: Accessor) -> dict[str, Goal]:
     """Return the goals of a replicated log, whose clients never stop submitting.
 
     The load goes on because a new leader of plain Raft commits old entries only with a new one.
     """
 
-    def with_commands(has_late: bool, node: Any) -> bool:
-        if not node.is_up or has_late:
-            return bool(node.is_up)
+    def with_commits(known: _Commits, node: Any) -> _Commits:
+        if not node.is_up or known.has_late:
+            return _Commits(bool(node.is_up))
         entries = commands_in(read, "committed", node).values()
-        return any(_serial(each) >= _LATE for entry in entries for each in _batch(entry))
+        serials = [_serial(each) for entry in entries for each in _batch(entry)]
+        # A compacted log may keep one empty entry in place of its snapshot.
+        if any(serials) or len(entries) > 1:
+            return _Commits(max(serials, default=0) >= _LATE)
+        counter = commit_counter(committed, node)
+        unseen = known.unseen + (known.counter is not None and counter > known.counter)
+        return _Commits(True) if unseen >= _LATE_UNSEEN else _Commits(False, unseen, counter)
 
-    # Remembered until the next crash, because a snapshot may remove the command from the log.
-    late = Past(False, with_commands, name=read.invariant)
+    late = Past(_Commits(), with_commits, name=read.invariant)
 
     @late.reader
     def never_stuck(world: World) -> bool | str:
         """Once faults stop and messages are timely, new commands are committed."""
-        return any(late.of(world, each) for each in world.nodes()) or "no new command is committed"
+        is_moving = any(late.of(world, each).has_late for each in world.nodes())
+        return is_moving or "no new command is committed"
 
     @late.reader
     def replicas_catch_up(world: World) -> bool | str:
         """Once all faults have ended, every server commits new commands."""
-        behind = [each.name for each in world.nodes() if each.is_up and not late.of(world, each)]
+        behind = [e.name for e in world.nodes() if e.is_up and not late.of(world, e).has_late]
         return not behind or f"no new command is committed on {', '.join(behind)}"
 
     return {"never_stuck": never_stuck, "replicas_catch_up": replicas_catch_up}
@@ -128,9 +149,16 @@ def consensus_rules(read: Accessors) -> tuple[Goal, Goal]:
                 return f"{name} decided {shown(value)}, which no client has proposed"
         return True
 
+    def with_decision(has_decided: bool, node: Any) -> bool:
+        return bool(node.is_up) and (has_decided or decision(read, node) is not None)
+
+    # Remembered until the next crash, because a server may discard an instance that has ended.
+    decided = Past(False, with_decision, name=read.invariant)
+
+    @decided.reader
     def never_stuck(world: World) -> bool | str:
         """Once faults stop and messages are timely, a server decides."""
-        return bool(decisions(world)) or "no server has decided"
+        return any(decided.of(world, each) for each in world.nodes()) or "no server has decided"
 
     return validity, never_stuck
 

@@ -90,7 +90,7 @@ def replicated_log(
         "single_leader_per_term": _single_leader(term, leads),
         "leader_completeness": _needs(term=term, leads=leads, log=log) or complete,
     }
-    goals = server_rules.log_goals(read)
+    goals = server_rules.log_goals(read, committed)
     reads: list[Read] = [commands, *_reads(read, leads=leads, term=term, log=log)]
     return tested.suite(Table(safety, goals, *_at_every_server(clients.commands), reads=reads))
 
