@@ -58,7 +58,7 @@ class Network:
         self.delivery = delivery
         self._members: list[Node | Script] = []
         self._links: dict[tuple[str, str], Link] = {}
-        self._is_kept = False
+        self._is_kept, self._is_unnamed = False, name == "cluster" and default is _LOCAL
 
     # -- members ---------------------------------------------------------------------------------
 
@@ -128,6 +128,11 @@ class Network:
     def content(self) -> tuple[object, ...]:
         """For the engine: the key by which networks are compared. It leaves out the members."""
         return self.name, self.default, self.delivery.kind, tuple(self.links.items())
+
+    @property
+    def is_default(self) -> bool:
+        """For the engine: whether the user has neither named it nor given it a link."""
+        return self._is_unnamed and self.default == _LOCAL and not self._links
 
     def missing_from(self, given: Iterable[Node | Script]) -> list[Node | Script]:
         """For the engine: return the members that are not among `given`."""

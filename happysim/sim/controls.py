@@ -276,7 +276,10 @@ class Controls:
         self.route(source, target).replay()
 
     def cut(self, pairs: Sequence[tuple[str, str]], told: str) -> None:
-        """Drop all messages between each (sender, receiver) in `pairs`. `told` names the cut."""
+        """Drop all messages between each (sender, receiver) in `pairs`. `told` names the cut.
+
+        On an ordered link without `drops`, the messages wait for `mend` instead.
+        """
         for source, target in pairs:
             self.route(source, target).cut()
         self.cluster.cuts.append(told)
@@ -291,10 +294,10 @@ class Controls:
         cuts = self.cluster.cuts
         if told not in cuts:
             raise ScenarioError(f"mend: there is no cut {told!r}; there is {cuts}")
-        for source, target in pairs:
-            self.route(source, target).mend()
         cuts.remove(told)
         self.note(Kind.MEND, told)
+        for source, target in pairs:
+            self.route(source, target).mend()
 
     def degrade(self, source: str, target: str, link: Link) -> None:
         """Make the link from `source` to `target` behave like `link`, until `restore`."""

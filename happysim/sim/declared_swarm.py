@@ -18,7 +18,7 @@ from happysim.sim.faults.node import Crash, Pause
 from happysim.sim.nemesis import At
 from happysim.sim.runtime.event_queue import NS
 from happysim.sim.simulation import Simulation
-from happysim.sim.swarm import UNNAMED, Menu, Swarm
+from happysim.sim.swarm import Menu, Swarm
 from happysim.spec.property import Property, Sort
 from happysim.worlds.world import World
 
@@ -65,7 +65,7 @@ class DeclaredSwarm:
         self, number: int, events: int, properties: Sequence[Property], trace: bool
     ) -> Simulation:
         tables = self.world.tables
-        knobs = self.swarm.drawn(number, self.pace, tables.topology.name == UNNAMED, forgets=False)
+        knobs = self.swarm.drawn(number, self.pace, tables.topology.is_default, forgets=False)
 
         def link(given: Link) -> Link:
             drawn = given if knobs.link is None else knobs.link(given)

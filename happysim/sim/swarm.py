@@ -63,6 +63,9 @@ class Swarm(Simulated):
     menu: Menu = field(default_factory=usual_faults)
     arguments: tuple[tuple[str, tuple[Any, ...]], ...] = ()
     loss_max: float = 0.3
+    duplicate_max: float = field(default=0.2, kw_only=True, repr=False)
+    # Whether disks may lose unsynced writes, if the world declares that.
+    forgets: bool = field(default=True, kw_only=True, repr=False)
 
     @property
     def drawn_faults(self) -> tuple[Any, ...]:
@@ -72,10 +75,13 @@ class Swarm(Simulated):
     def drawer(self, scenario: Scenario) -> Callable[[int], Knobs]:
         """Return a function that draws a run's configuration from the seed and its number."""
         first = next(iter(self._typical(scenario).worlds.values()))
-        pace = pace_of(first)
-        is_free = first.tables.topology.name == UNNAMED
-        forgets = first.tables.faults.unsynced_loss
-        return lambda number: self.drawn(number, pace, is_free, forgets)
+        pace, declared = pace_of(first), first.tables.declared
+        is_free = first.tables.topology.is_default
+        forgets = self.forgets and declared.faults.unsynced_loss
+        swarm = self
+        if declared.is_ordered:
+            swarm = replace(self, loss_max=self.loss_max * declared.loses, duplicate_max=0.0)
+        return lambda number: swarm.drawn(number, pace, is_free, forgets)
 
     def _typical(self, scenario: Scenario) -> Scenario:
         """Return `scenario` with the first option for each argument that has no default."""
@@ -172,7 +178,7 @@ class Swarm(Simulated):
         spread = random.below(13) / 10
         rates = {
             "loss": _rate(random, self.loss_max),
-            "duplicate": _rate(random, 0.2),
+            "duplicate": _rate(random, self.duplicate_max),
             "reorder": _rate(random, 0.3),
         }
         held_back = _scale(random, 0.1 * pace, _HELD_BACK_MAX * pace)
@@ -198,8 +204,6 @@ ANYTHING, NO_FAULTS, STILL_NETWORK, ONE_FAULT, ONE_AT_A_TIME, CUT_OFF = PROFILES
     "one node cut off at a time",
 )
 
-# The name of the default network, whose latencies a swarm may replace.
-UNNAMED = "cluster"
 _WARM_UP_SECONDS = 5.0
 # The longest extra delay of a reordered message, in units of the protocol's time scale.
 _HELD_BACK_MAX = 10
@@ -275,7 +279,8 @@ def swarm(  # noqa: PLR0913 - each is a keyword that a user sets alone
 
     - which faults of `menu` occur, how often, for how long, and whether right after a step;
     - the loss, duplication and reordering of links, and their latency if the world has no `Network`
-      of its own;
+      of its own. An `ordered()` link neither reorders nor duplicates, and loses messages only if
+      the world's `Faults` have `drops`;
     - a value for each of `arguments`;
     - if the world declares `Faults(unsynced_loss=True)`, whether disks lose unsynced writes (in a
       third of the runs).

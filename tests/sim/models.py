@@ -6,6 +6,7 @@ from typing import Any
 
 from happysim import (
     Disk,
+    Faults,
     Host,
     Link,
     Network,
@@ -98,12 +99,13 @@ def ticking(
     count: int = 5,
     delivery: Delivery | None = None,
     to: tuple[str, ...] = ("n1",),
+    faults: Faults | None = None,
 ) -> World:
     """One source, and the counters that it sends to."""
     link = Link(constant(0.01)) if link is None else link
     network = Network("ticking", default=link, delivery=delivery or unordered())
     counters = [Counter(name) for name in to]
-    return World.of(Source("source", to, count), *counters, network=network)
+    return World.of(Source("source", to, count), *counters, network=network, faults=faults)
 
 
 def asking(times: int = 2) -> World:

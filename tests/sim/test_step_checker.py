@@ -11,6 +11,7 @@ from happysim import (
     Broken,
     Clog,
     Crash,
+    Faults,
     FreezeClock,
     Host,
     Link,
@@ -290,12 +291,14 @@ def test_quiescence_after_message_loss_replays_untimed(
     delivery: Delivery, loss: float, fault: Any
 ) -> None:
     link = Link(constant(0.01), loss=loss)
-    prop = quiescent(lambda: ticking(link, delivery=delivery))(all_came)
+    # Without `drops`, a partition of an ordered link loses nothing.
+    world = ticking(link, delivery=delivery, faults=Faults(drops=1))
+    prop = quiescent(world)(all_came)
     faults = [] if fault is None else [at(3.5, fault, lasting=1)]
     verdict = check(prop, by=simulated(until=60, faults=faults))
     assert isinstance(verdict, Broken)
     assert verdict.schedule is not None
-    again = replay_in_time(ticking(link, delivery=delivery), verdict.schedule, prop)
+    again = replay_in_time(world, verdict.schedule, prop)
     assert again.broken == (prop, "")
     # Each of five ticks is sent, and arrives or is lost.
     kinds = [each.kind for each in shrink(verdict).schedule or ()]

@@ -1,7 +1,7 @@
 """Network faults: partitions, clogged links, replayed messages and degraded links.
 
 A partition drops the messages that are crossing it and those sent across it later. If several cut
-one link, it works again once the last has healed.
+one link, it works again once the last has healed. An ordered link without `drops` holds them back.
 """
 
 from __future__ import annotations
@@ -121,9 +121,12 @@ class Cut:
 class Partition(Cut):
     """Network partition: drop the messages between sides, as in `Partition(["n1"], ["n2", "n3"])`.
 
-    Messages in flight across it are lost too. Processes that no side names can reach everyone. If
-    several partitions cut a link, it works again when the last one heals. In a search this fault is
-    `Faults(partitions=..., heals=..., splits=...)`, or `Faults(cuts=..., mends=...)` if one-way.
+    Messages in flight across it are lost too. On an `ordered()` network whose `Faults` have no
+    `drops`, nothing is lost: the messages that are sent across it wait until it heals.
+
+    Processes that no side names can reach everyone. If several partitions cut a link, it works
+    again when the last one heals. In a search this fault is `Faults(partitions=..., heals=...,
+    splits=...)`, or `Faults(cuts=..., mends=...)` if one-way.
 
     Args:
         sides: Two or more lists of names. If omitted, the nodes are split in two at random each

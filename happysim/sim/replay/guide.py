@@ -15,10 +15,12 @@ from fractions import Fraction
 from functools import cached_property
 from itertools import pairwise
 
-from happysim.model.choice import Choice, Kind
+from happysim.model.choice import OF_CUTS, Choice, Kind
+from happysim.sim.fault_text import pairs_of
 from happysim.sim.replay.fault_events import FAULT_KINDS, crashes_apart
 from happysim.sim.replay.floating_crash import FloatingCrash
 from happysim.sim.runtime.event_queue import NS
+from happysim.worlds.world import World
 
 _CALL = re.compile(r" (?:as|to) call (\d+)$")
 
@@ -112,8 +114,8 @@ class Guide:
         """Return whether an open-ended run has left the recorded one behind at the time `now`."""
         return self.is_open_ended and (not self.schedule or now > (self.schedule[-1].at or 0))
 
-    def time_of_call(self, client: str, number: int) -> float | None:
-        """Return when `client` makes its call `number`, if shrinking has put that off."""
+    def time_of_call(self, client: str, number: int) -> int | None:
+        """Return when `client` makes its call `number`, if a trace of version 0.4 puts that off."""
         calls = (each for each in self.later if (each.kind, each.node) == (Kind.INVOKE, client))
         return next((each.at for each in calls if call_number(each) == number), None)
 
@@ -198,14 +200,16 @@ def _similarity_keys(source: str, target: str, text: str, sort: str) -> tuple[tu
     return (source, target, text), (source, target, "", sort), (source, target), ()
 
 
-def without_waits(trips: Iterable[Trip], schedule: Sequence[Choice]) -> Iterator[Trip]:
+def without_waits(
+    trips: Iterable[Trip], schedule: Sequence[Choice], world: World
+) -> Iterator[Trip]:
     """Yield the recorded messages `trips` with only their network latency, not that of faults.
 
-    A clogged message counts as sent when the clog ended, and one from a slow node when its handler
-    finished. A message that waited for its receiver is omitted, because its arrival time is
-    unknown.
+    A message that was held back counts as sent when that ended, and one from a slow node when its
+    handler finished. A message that waited for its receiver is omitted, because its arrival time is
+    unknown. `world` is the initial state of `schedule`.
     """
-    held, lags = list(_delay_periods(schedule)), _lags(schedule)
+    held, lags = list(_delay_periods(_with_holds(schedule, world))), _lags(schedule)
     for trip in trips:
         if trip.came is not None and _lag_at(lags, trip.target, trip.came):
             continue
@@ -233,6 +237,20 @@ def _lags(schedule: Iterable[Choice]) -> dict[str, list[tuple[int, int]]]:
 
 def _lag_at(lags: Mapping[str, Sequence[tuple[int, int]]], node: str, now: int) -> int:
     return next((lag for since, lag in reversed(lags.get(node, ())) if since <= now), 0)
+
+
+def _with_holds(schedule: Iterable[Choice], world: World) -> Iterator[Choice]:
+    """Yield `schedule` with each cut of a reliable link as a clog, and its mend as a release."""
+    tables = world.tables
+    nodes = world.node_classes if tables.declared.is_ordered else {}
+    for choice in schedule:
+        if choice.kind in OF_CUTS and nodes:
+            kind = Kind.CLOG if choice.kind is Kind.CUT else Kind.RELEASE
+            for link in pairs_of(choice.what, nodes, {*tables.names} - {*nodes}):
+                if tables.declared.is_reliable(*link):
+                    yield Choice(kind, what=" -> ".join(link), at=choice.at)
+        else:
+            yield choice
 
 
 def _delay_periods(schedule: Iterable[Choice]) -> Iterator[tuple[str, str, int, int]]:

@@ -164,7 +164,7 @@ class GuidedNode(LiveNode):
 
 
 class GuidedClient(LiveClient):
-    """A client script that sleeps and chooses as recorded. A call may be put off."""
+    """A client script that sleeps and chooses as recorded."""
 
     guide: Guide
     _picks_left = ""
@@ -181,7 +181,7 @@ class GuidedClient(LiveClient):
         if isinstance(request, Request):
             due = self.guide.time_of_call(self.name, self.script.number)
             if due is not None and due > now:
-                self._put_off(due)
+                self.event_queue.at(due, self.ask)
                 return
         if isinstance(request, Sleep):
             then = self.guide.next_firing(self.name, "sleep", now + min(request.low_ns, 1))
@@ -202,9 +202,6 @@ class GuidedClient(LiveClient):
         """Resume the script after a sleep."""
         self.guide.note_firing(self.name, "sleep", self.event_queue.now)
         super().wake()
-
-    def _put_off(self, due: float) -> None:
-        self.event_queue.at(int(due), self.ask)
 
 
 class GuidedRoute(Route):
@@ -227,11 +224,11 @@ class GuidedRoute(Route):
     def send(self, message: Any, operation: Operation | None, now: int) -> None:
         """Send `message` with its recorded latency, loss and duplication."""
         self.sent += 1
-        if self.link is None or self.cuts:
+        if self.link is None or self.is_severed:
             self.traffic.severed += 1
             self._lose(message, operation)
             return
-        if self.clogs:
+        if self.clogs or self.cuts:
             self._held.append((message, operation))
             return
         copies = self._travel(message, operation, now)

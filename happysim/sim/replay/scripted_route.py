@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from operator import attrgetter
-from typing import Any
+from typing import Any, ClassVar
 
 from happysim.content.freeze import freeze
 from happysim.model.script import Operation, Response
@@ -15,7 +15,7 @@ from happysim.worlds.state_texts import message_text
 
 @dataclass(slots=True)
 class PendingMessage:
-    """A message in flight. It is `held` by a clog, or `lost` if it can never arrive."""
+    """A message in flight. It is `held` by a clog or a cut, or `lost` if it can never arrive."""
 
     message: Any
     operation: Operation | None
@@ -34,6 +34,8 @@ class ScriptedRoute(Route):
 
     __slots__ = ("arrived", "copies", "in_flight")
 
+    pending_class: ClassVar[type[PendingMessage]] = PendingMessage
+
     def __init__(self, *args: Any, **kind: Any) -> None:
         self.in_flight: list[PendingMessage] = []
         # The last delivered message with each text.
@@ -50,14 +52,14 @@ class ScriptedRoute(Route):
     def send(self, message: Any, operation: Operation | None, now: int) -> None:
         """Keep `message` until the schedule delivers or drops it."""
         self.sent += 1
-        if self.cuts:
+        if self.is_severed:
             self.traffic.severed += 1
         shown = None if isinstance(message, Response) else operation
         text = message_text(freeze(message), shown)
         known = self.find(text) if self.copies else None
         if known is None or known.lost:
-            number, held, lost = self._ticket(), self.clogs > 0, self.cuts > 0
-            self.in_flight.append(PendingMessage(message, operation, text, number, held, lost))
+            number, held, lost = self._ticket(), bool(self.clogs or self.cuts), self.is_severed
+            self.in_flight.append(self.pending_class(message, operation, text, number, held, lost))
 
     def coming(self, held_up: bool = False) -> Iterator[PendingMessage]:
         """Yield the messages that can arrive next; on an ordered link, only the first.
@@ -106,8 +108,6 @@ class ScriptedRoute(Route):
         self.traffic.severed += len(self.in_flight)
         self.in_flight = []
 
-    def release(self) -> None:
-        """End one clog. After the last, the held messages can arrive."""
-        super().release()
-        for pending in self.in_flight:
-            pending.held = self.clogs > 0 and pending.held
+    def _reopen(self) -> None:
+        for pending in () if self.clogs or self.cuts else self.in_flight:
+            pending.held = False

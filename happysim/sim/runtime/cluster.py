@@ -95,6 +95,7 @@ class Cluster:
             ordered=self.delivery == "ordered",
         )
         route.log = self._log
+        route.is_reliable = self.initial_world.tables.declared.is_reliable(source, to)
         return route
 
     # -- starting --------------------------------------------------------------------------------

@@ -1,7 +1,8 @@
 """Message delivery in virtual time, with one route for each sender and receiver.
 
 A route draws each message's delay from its own random stream and queues the arrival. A message in
-flight is lost if a partition starts or if its sender's or receiver's connections break.
+flight is lost if a partition starts or if its sender's or receiver's connections break. On a
+*reliable* route a partition loses nothing: it holds back the messages that are sent meanwhile.
 """
 
 from __future__ import annotations
@@ -90,6 +91,7 @@ class Route:
         "echoes",
         "epoch",
         "fast_path",
+        "is_reliable",
         "kinds",
         "link",
         "log",
@@ -118,7 +120,7 @@ class Route:
         )
         self.source, self.kinds = source, kinds
         self.target: Any = target
-        self.ordered = ordered
+        self.ordered, self.is_reliable = ordered, False
         # The sender's check for each message class that it has sent on this route.
         self.checks: dict[type, MessageCheck | None] = {}
         self.draw = draw
@@ -204,11 +206,11 @@ class Route:
 
     def _send_slow_path(self, message: Any, operation: Operation | None, now: int) -> None:
         link, draw, traffic = self.link, self.draw, self.traffic
-        if link is None or self.cuts:
+        if link is None or self.is_severed:
             traffic.severed += 1
             self._lose(message, operation)
             return
-        if self.clogs:
+        if self.clogs or self.cuts:
             self._held.append((message, operation))
             return
         if link.loss and draw() < link.loss:
@@ -271,6 +273,11 @@ class Route:
 
     # -- faults ----------------------------------------------------------------------------------
 
+    @property
+    def is_severed(self) -> bool:
+        """Whether a partition loses the messages that are sent now."""
+        return self.cuts > 0 and not self.is_reliable
+
     def sever(self) -> None:
         """Lose all messages in flight."""
         for message, operation in self._held:
@@ -293,15 +300,16 @@ class Route:
         self._choose_path()
 
     def cut(self) -> None:
-        """Add a partition across this route, and lose the messages in flight."""
+        """Add a partition across this route, which loses the messages in flight unless reliable."""
         self.cuts += 1
-        self.sever()
+        if self.is_severed:
+            self.sever()
         self._choose_path()
 
     def mend(self) -> None:
         """Heal one partition across this route. Others may remain."""
         self.cuts -= 1
-        self._choose_path()
+        self._reopen()
 
     def clog(self) -> None:
         """Hold back the messages sent from now on."""
@@ -309,10 +317,14 @@ class Route:
         self._choose_path()
 
     def release(self) -> None:
-        """End one clog. After the last, send the held messages in order."""
+        """End one clog."""
         self.clogs -= 1
+        self._reopen()
+
+    def _reopen(self) -> None:
+        """Send the held messages in order, unless a clog or a partition is left."""
         self._choose_path()
-        if self.clogs:
+        if self.clogs or self.cuts:
             return
         held, self._held = self._held, []
         for message, operation in held:
@@ -321,7 +333,7 @@ class Route:
 
     @property
     def holds_back(self) -> bool:
-        """Whether a clog is holding any messages."""
+        """Whether a clog or a partition is holding any messages."""
         return bool(self._held)
 
     def echo(self) -> None:

@@ -90,14 +90,12 @@ def trips_of(run: Run, later: Sequence[Choice] = ()) -> list[Trip]:
 
     `later` are the choices that would have followed; they time the messages still in flight.
     """
-    is_ordered = run.worlds[0].tables.network.kind == "ordered"
-    found = list(_trips(run.schedule, times_of_sending(run), is_ordered))
-    return [*found, *without_waits(_still_in_flight(run, found, later), run.schedule)]
+    world = run.worlds[0]
+    found = list(_trips(run.schedule, times_of_sending(run), world))
+    return [*found, *without_waits(_still_in_flight(run, found, later), run.schedule, world)]
 
 
-def _trips(
-    schedule: Sequence[Choice], times: Sequence[int | None], is_ordered: bool
-) -> Iterator[Trip]:
+def _trips(schedule: Sequence[Choice], times: Sequence[int | None], world: World) -> Iterator[Trip]:
     found = []
     for choice, sent in zip(schedule, times, strict=True):
         if sent is None or choice.kind is Kind.DUPLICATE:
@@ -106,9 +104,9 @@ def _trips(
         # the replay injects again; on an ordered link it only records an earlier loss.
         if choice.kind is not Kind.DROP:
             found.append(Trip(choice.source, choice.node, choice.what, sent, choice.at))
-        elif is_ordered or choice.at == sent:
+        elif world.tables.declared.is_ordered or choice.at == sent:
             found.append(Trip(choice.source, choice.node, choice.what, sent, None))
-    return without_waits(found, schedule)
+    return without_waits(found, schedule, world)
 
 
 def _still_in_flight(run: Run, known: Sequence[Trip], later: Sequence[Choice]) -> Iterator[Trip]:
@@ -134,7 +132,7 @@ def guide_of(trace: Trace, world: World) -> Guide:
     choices = [(Choice.parse(step.choice, step.at), step.sent) for step in trace.steps]
     schedule = [choice for choice, _ in choices if choice is not None]
     times = [sent for choice, sent in choices if choice is not None]
-    trips = _trips(schedule, times, world.tables.network.kind == "ordered")
+    trips = _trips(schedule, times, world)
     course = trace.course or course_of(schedule)
     return Guide(schedule, with_arrivals(trips, course), course.ends)
 
@@ -144,8 +142,8 @@ def arrivals_of(run: Run, trips: Sequence[Trip]) -> tuple[tuple[Choice, int], ..
 
     The result is for `Course.arrivals`, and `with_arrivals` reads it.
     """
-    is_ordered = run.worlds[0].tables.network.kind == "ordered"
-    shown, made = Counter(_trips(run.schedule, times_of_sending(run), is_ordered)), Counter(trips)
+    shown = Counter(_trips(run.schedule, times_of_sending(run), run.worlds[0]))
+    made = Counter(trips)
     unclear = {_sending(each) for each in (made - shown) + (shown - made)}
     return tuple(
         (Choice(kind, e.target, e.source, e.text, at=e.sent if e.came is None else e.came), e.sent)

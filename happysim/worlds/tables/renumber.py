@@ -85,7 +85,7 @@ def with_faults(tables: Tables, faults: Faults) -> Tables:
         for each in tables.processes
     ]
     made = type(tables)(processes, tables.network, faults, tables.topology, tables.symmetric)
-    made.in_form = tables.in_form
+    made.in_form, made.declared = tables.in_form, tables.declared
     if tables.pasts is not None:
         made.pasts = PastUpdater(tables.pasts.pasts, made.processes, made.states)
     return made

@@ -17,6 +17,7 @@ from itertools import islice
 from typing import Any
 
 from happysim.model.choice import Choice, Faults, Kind
+from happysim.model.declared import Declared
 from happysim.model.network import Delivery, Inbox
 from happysim.model.node import Node
 from happysim.model.program_node import ProgramNode
@@ -61,6 +62,8 @@ class Tables(LocalSteps):
     ) -> None:
         super().__init__(processes, network, faults)
         self.topology = Network(delivery=network) if topology is None else topology
+        # Unlike `faults`, this stays as it is in tables with other budgets; see `with_faults`.
+        self.declared = Declared(faults, network)
         slots = range(len(processes))
         # The numbers of the local states of each process, in the order in which the search visited
         # them, if random runs have added others. Otherwise None.
