@@ -16,6 +16,7 @@ from happysim.search.liveness.dispatch import Job, jobs_for, merged, sharing_tim
 from happysim.search.liveness.recovery_runs import with_undecided_recoveries
 from happysim.search.programs.sampling import with_samples
 from happysim.search.vacuity.witnesses import Witnesses
+from happysim.search.validation import validate
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
@@ -93,7 +94,11 @@ def run_job(scenario: Scenario, job: Job, progress: Progress | None) -> Report:
             report: Report = bounds.by.explore(scenario, properties, bounds, progress)
             if not capabilities(bounds.by).confirms_schedules:
                 _confirm_all(scenario, report)
-            return _with_merges_audited(scenario, with_samples(report, bounds, progress))
+            report = _with_merges_audited(scenario, with_samples(report, bounds, progress))
+            for verdict in report.verdicts.values():
+                if isinstance(verdict, Broken):
+                    validate(verdict, bounds.by, scenario)
+            return report
         except WrongMerge as error:
             name, how = error.args
             if name in scenario.kept_apart:

@@ -149,21 +149,30 @@ class ScriptedSimulation(Simulation):
         where = f"step {number} at {seconds_text(wanted.at)} s, {wanted}"
         if wanted.at < self.now:
             raise ScheduleError(f"{where}: the time is already {self.seconds} s")
-        self.event_queue.run_until(wanted.at)
         try:
-            self._check_due(wanted.at)
-            if wanted.crashing:
-                self._do_and_crash(wanted)
-            else:
-                self._do(wanted)
+            self.execute(wanted)
         except Impossible as error:
             raise ScheduleError(f"{where}, cannot happen: {error}{self._possible()}") from None
+        except ScheduleError as error:
+            raise ScheduleError(f"{where}, {error}") from None
+
+    def execute(self, wanted: Choice) -> None:
+        """Take the step `wanted` at its time.
+
+        Raises `Impossible` if it cannot happen, and `ScheduleError` if it happens differently.
+        """
+        self.event_queue.run_until(wanted.at or 0)
+        self._check_due(wanted.at or 0)
+        if wanted.crashing:
+            self._do_and_crash(wanted)
+        else:
+            self._do(wanted)
         self._update_broken()
         made = self.recorder.last() if self.recorder is not None else None
         if made is not None and made.reading and not wanted.reading:
             made = replace(made, reading="")
         if made != wanted:
-            raise ScheduleError(f"{where}, happened differently: {made}")
+            raise ScheduleError(f"happened differently: {made}")
 
     def _check_due(self, now: int) -> None:
         for live in self.processes.values():
@@ -252,7 +261,7 @@ class ScriptedSimulation(Simulation):
         self, wanted: Choice, live: Process, route: ScriptedRoute, pending: PendingMessage
     ) -> None:
         if pending.lost or pending.held:
-            raise Impossible("it is lost" if pending.lost else "a clog holds it back")
+            raise Impossible("it is lost" if pending.lost else "a clog or a cut holds it back")
         if self.cluster.are_partitioned(wanted.source, wanted.node):
             raise Impossible("a partition holds it back")
         if isinstance(live, ScriptedNode):

@@ -152,6 +152,18 @@ class Course:
     healed_at: int | None = field(default=None, compare=False, repr=False)
 
 
+@dataclass(frozen=True)
+class ForbiddenStep:
+    """The step `choice` of a run, with its `number` from 1, and `why` the scenario forbids it."""
+
+    number: int
+    choice: Choice
+    why: str
+
+    def __str__(self) -> str:
+        return f"Step {self.number:,}, `{self.choice}`: {self.why}"
+
+
 @dataclass(frozen=True, repr=False)
 class Broken(Verdict):
     """The property is violated. `show` draws the counterexample, and `shrink` minimizes it.

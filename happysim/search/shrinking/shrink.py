@@ -20,6 +20,7 @@ from happysim.search.shrinking.local_search import EFFORT_MAX, suits_local_searc
 from happysim.search.shrinking.programs import script_of, simplified
 from happysim.search.shrinking.shortest import shortest
 from happysim.search.shrinking.step_cost import state_weight
+from happysim.search.validation import first_valid
 from happysim.spec.policy import Policy
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken, Verdict
@@ -82,15 +83,16 @@ def shrink(
         )
     deadline = Deadline(seconds)
     if broken.cycle is not None:
-        return deadline.noted(shrink_lasso(broken, effort_max, deadline, prove_worlds > 0))
+        lasso = shrink_lasso(broken, effort_max, deadline, prove_worlds > 0)
+        return deadline.noted(first_valid(lasso, broken))
     if broken.of.sort is Sort.EVENTUALLY:
         raise ValueError(
             f"{broken.of.name} is a liveness property that missed its deadline; a shorter untimed "
             "run would not show that, so there is nothing to shrink"
         )
-    is_of_run, broken = script_of(broken) is not None, simplified(broken, deadline)
+    found, is_of_run, broken = broken, script_of(broken) is not None, simplified(broken, deadline)
     search = DeltaDebugger(broken, progress, effort_max, deadline)
-    best = search.shrunk(reorders=False)
+    best = deleted = search.shrunk(reorders=False)
     is_proved = best.shortest and len(best.schedule) == len(broken.schedule)
     if (best.minimal or is_of_run) and not is_proved:
         states = ceil(prove_worlds / state_weight(best.of, search.best.world))
@@ -103,4 +105,5 @@ def shrink(
     if prove_worlds > 0 and may_be_longer and suits_local_search(search.world, best.schedule):
         search.search_locally(min(EFFORT_MAX, effort_max - search.effort))
     last = search.shrunk()
-    return deadline.noted(replace(last, shortest=best.shortest or len(last.schedule) <= 1))
+    last = replace(last, shortest=best.shortest or len(last.schedule) <= 1)
+    return deadline.noted(first_valid(last, deleted, found))

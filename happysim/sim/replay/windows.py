@@ -13,7 +13,7 @@ from functools import partial
 from typing import Any, NamedTuple, Protocol
 
 from happysim.content.freeze import freeze
-from happysim.model.choice import Choice, Kind
+from happysim.model.choice import Kind
 from happysim.model.script import Operation, Request, Response, Sleep
 from happysim.sim.replay.guided import (
     GuidedClient,
@@ -226,7 +226,6 @@ class WindowClient(GuidedClient):
     """A client script that sleeps for as long as it may, unless it is pulled."""
 
     _window: Window | None = None
-    _is_silent = False
 
     def _schedule_request(self) -> None:
         request, now = self.script.request, self.event_queue.now
@@ -237,18 +236,6 @@ class WindowClient(GuidedClient):
         last = now + max(request.low_ns, request.high_ns - 1)
         self._window = Window("sleep", now + request.low_ns, last, self._pull)
         self._pull(last)
-
-    def _put_off(self, due: float) -> None:
-        self._is_silent = True
-
-    def held_call(self, at: int) -> Choice | None:
-        """Return the call that it has put off, if any, as a step at the time `at`."""
-        request = self.script.request
-        if not (self._is_silent and isinstance(request, Request)):
-            return None
-        text = message_text(freeze(request.message), Operation(self.name, self.script.number))
-        choosing = ", ".join(self.next_picks)
-        return Choice(Kind.INVOKE, self.name, "", f"{request.to} {text}", choosing, at=at)
 
     def _set_timeout(self) -> None:
         request = self.script.request

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
@@ -141,29 +140,6 @@ class Candidates:
         if self._words is None and site_of(reason) == self._site:
             self._words = words
         return (site_of(reason), words) == (self._site, self._words)
-
-    def needs_the_calls(self, found: Failure) -> bool:
-        """Return whether a run without faults fails only because it puts off the calls of `found`.
-
-        That would not be the bug. It is what happens if a client has to renew a lease, say.
-        """
-        calls = [each for each in found.ends if each.kind is Kind.INVOKE]
-        course = self._course
-        if not self.is_of_liveness:
-            # With other delays it may take longer to show.
-            course = Course(2 * found.now)
-            calls = [replace(each, at=course.until + 1) for each in calls]
-
-        def fails(later: Sequence[Choice]) -> bool:
-            guide = Guide((), later=later, is_open_ended=True)
-            made = guided_replay(self._world, self._broken.of, guide, course)
-            self.effort += len(made.schedule)
-            return made.wrong is not None
-
-        try:
-            return bool(calls) and fails(calls) and not fails(())
-        except (ProtocolError, PropertyError):
-            return True
 
     def continuation(self, prefix: Failure) -> tuple[Choice, ...]:
         """Return the steps that follow the stuck run `prefix`, up to `horizon`."""

@@ -16,7 +16,6 @@ from collections.abc import Callable, Iterator, Sequence
 from copy import copy
 from dataclasses import dataclass, replace
 from heapq import merge
-from math import inf
 from typing import Any, NamedTuple
 
 from happysim.model.choice import Choice, Kind
@@ -66,15 +65,13 @@ Order = Sequence[Step]
 class Rules:
     """What a run may do. It may lose `losses_max` messages on lossy links.
 
-    Unless `loses_freely`, only the `drop` steps of the order lose one. `silent` has pairs of a
-    client and the number of its first call that does not happen before the end of the run.
+    Unless `loses_freely`, only the `drop` steps of the order lose one.
     """
 
     links: Links
     faults: FaultLimits
     losses_max: float
     loses_freely: bool
-    silent: tuple[tuple[str, int], ...] = ()
 
 
 class _Picks(Guide):
@@ -82,14 +79,11 @@ class _Picks(Guide):
 
     def __init__(self, order: Order, rules: Rules) -> None:
         super().__init__((), slow_syncs=rules.faults.slow_syncs)
-        self.place, self._silent = 0, dict(rules.silent)
+        self.place = 0
         self._left: dict[str, deque[tuple[int, str]]] = {}
         for at, (choice, _) in enumerate(order):
             if choice.choosing:
                 self._left.setdefault(choice.node, deque()).append((at, choice.choosing))
-
-    def time_of_call(self, client: str, number: int) -> float | None:
-        return inf if self._silent.get(client) == number else None
 
     def picks(self, node: str, now: int) -> str:
         left = self._left.get(node)
@@ -403,14 +397,9 @@ class OrderedRun(GuidedSimulation):
             yield Trip(*ends, each.text, each.sent, None if each.is_lost else came)
 
     def ends(self) -> tuple[Choice, ...]:
-        """Return the next event of each fault that is in force, at its latest time.
-
-        Before these come the calls that the silent clients make right after the end.
-        """
+        """Return the next event of each fault that is in force, at its latest time."""
         clocks = {key: copy(clock) for key, clock in self._clocks.items()}
-        clients = (each for each in self.processes.values() if isinstance(each, WindowClient))
-        calls = [each.held_call(self.now + GAP_MIN) for each in clients]
-        return tuple(filter(None, calls)) + tuple(
+        return tuple(
             replace(e.choice, at=at, what=e.clock.apply(clocks, at) if e.clock else e.choice.what)
             for e, at in sorted(self._due.items(), key=lambda each: each[1])
             if not e.is_start

@@ -24,9 +24,9 @@ from happysim.model.note import info
 from happysim.search.schedule import follow, initial_world
 from happysim.search.shrinking.deadline import Deadline, survives_memory_error
 from happysim.search.shrinking.shrink import shrink
+from happysim.search.validation import first_valid
 from happysim.sim.lost_messages import losses
 from happysim.sim.replay.fault_events import FAULT_KINDS, crashes_apart
-from happysim.sim.replay.guide import call_number
 from happysim.sim.runtime.event_queue import seconds_text
 from happysim.spec.verdict import Broken, Verdict
 from happysim.trace.timed import order_edits as edits
@@ -64,10 +64,10 @@ def shrink_in_time(
 ) -> Broken:
     """Shrink the counterexample of a simulation to a shorter run that is possible in virtual time.
 
-    Faults, operations of clients, steps of needless processes and idle time are removed. Timers,
-    sleeps and messages get other delays from their ranges. Faults of `randomly` are moved and
-    shortened, while faults of `at` and user-defined faults keep their times. If the run cannot be
-    repeated, it is returned as it is, with a note that says why.
+    Faults, steps of needless processes and idle time are removed. Timers, sleeps and messages get
+    other delays from their ranges, and clients call when their scripts say. Faults of `randomly`
+    are moved and shortened, while faults of `at` and user-defined faults keep their times. If the
+    run cannot be repeated, it is returned as it is, with a note that says why.
 
     The counterexample to a liveness property ends at its cause. A note says that the goal then
     stays unmet until the deadline, and a replay goes on to that deadline.
@@ -94,7 +94,7 @@ def shrink_in_time(
             broken = replace(broken, schedule=run.schedule, reason=run.wrong)
     if not broken.schedule:
         return broken
-    return deadline.noted(_Shrinker(broken, progress, deadline).run())
+    return deadline.noted(first_valid(_Shrinker(broken, progress, deadline).run(), broken))
 
 
 class _Shrinker:
@@ -149,7 +149,6 @@ class _Shrinker:
         """Run the passes until none gains anything. One that did not is left out for a while."""
         passes: list[Callable[[], None]] = [
             self.remove_the_middle,
-            self.silence_clients,
             partial(self.remove_faults, is_loss=False),
             partial(self.remove_groups, edits.processes),
             partial(self.remove_groups, edits.sorts),
@@ -209,10 +208,7 @@ class _Shrinker:
         self.candidates.required = frozenset(
             seen - set(map(edits.sort_of, best.schedule)) - {(Kind.INVOKE, "")}
         )
-        callers = {each.node for each in later[:size] if each.kind is Kind.INVOKE}
-        silent = tuple(each for each in best.rules.silent if each[0] not in callers)
-        rules = replace(best.rules, silent=silent)
-        if found := self.candidates.failure(order, rules, self.first_cost - 1):
+        if found := self.candidates.failure(order, best.rules, self.first_cost - 1):
             self.effort_max, self.tried = self.candidates.effort + _EFFORT_MIN // 4, set()
             self.cost_wanted = inf
             self.keep(found)
@@ -224,13 +220,11 @@ class _Shrinker:
         order = order_of(self.schedule, keeps_drops=kind == "unordered")
         # A duplicating network records no losses.
         drops = inf if kind == "duplicating" else sum(e.kind is Kind.DROP for e in self.schedule)
-        calls = (each for each in self.course.ends if each.kind is Kind.INVOKE)
-        silent = tuple((each.node, call_number(each) or 0) for each in calls)
         for has_tails in (False, True):
             links = Links(self.broken, self.world, self.course, has_tails)
             # Losses that the order does not name would stand in for those that are removed from it.
             loses_freely = not is_of_liveness or kind != "unordered"
-            rules = Rules(links, self.faults, drops, loses_freely, silent)
+            rules = Rules(links, self.faults, drops, loses_freely)
             for each in self.prefixes(order) if is_of_liveness else [order]:
                 if self.may_go_on():
                     yield self.candidates.failure(each, rules, 2 * self.first_cost)
@@ -264,27 +258,6 @@ class _Shrinker:
         while self.best.cost < 0.9 * cost:
             cost = self.best.cost
             any(self.attempt(e) and self.best.cost < cost for e in edits.long_cuts(self.best.order))
-
-    def silence_clients(self) -> None:
-        """Put off the last calls of each client, or all of them, until after the end."""
-        if self.candidates.needs_quiescence:
-            return
-        calls = [(e.node, call_number(e)) for e in self.best.schedule if e.kind is Kind.INVOKE]
-        counts = Counter(client for client, number in calls if number is not None)
-        for client, count in counts.most_common():
-            # A binary search for the fewest calls, which starts with none.
-            low, high, kept = -1, count, 0
-            while low + 1 < high:
-                silent = {**dict(self.best.rules.silent), client: kept + 1}
-                rules = replace(self.best.rules, silent=tuple(sorted(silent.items())))
-                low, high = (low, kept) if self.attempt(self.best.order, rules) else (kept, high)
-                kept = (
-                    (low + high + 1) // 2
-                    if (high - low) * _SHARE_MIN > len(self.best.order)
-                    else high
-                )
-                if kept == high:
-                    break
 
     def remove_faults(self, is_loss: bool) -> None:
         """Remove the faults, or else the losses, that are not needed, by delta debugging."""
@@ -378,13 +351,11 @@ class _Shrinker:
         if rules.loses_freely:
             # A message that is not lost at once may still be in flight at the end.
             order = [each for each in order if each.choice.kind is not Kind.DROP]
-        if (key := (rules.silent, rules.loses_freely, *order)) in self.tried:
+        if (key := (rules.loses_freely, *order)) in self.tried:
             return False
         self.tried.add(key)
         found = self.candidates.failure(order, rules, best.cost)
-        if found is None or (
-            rules.silent != best.rules.silent and self.candidates.needs_the_calls(found)
-        ):
+        if found is None:
             return False
         self.keep(found)
         return True

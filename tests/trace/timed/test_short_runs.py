@@ -128,18 +128,16 @@ def used_within_the_lease(world: World) -> bool:
 
 
 @pytest.mark.parametrize("is_ordered", [False, True][:: sized(2, 1)])
-def test_needless_clients_and_operations_go_and_the_delays_stay_in_range(is_ordered: bool) -> None:
+def test_needless_operations_go_and_the_delays_stay_in_range(is_ordered: bool) -> None:
     prop = used_within_the_lease.over(leased, is_ordered=is_ordered)
     short = shrunk(prop, simulated(1, runs=5, until=200, workers=1))
     # Two calls, the response to the first, and the expiry.
-    assert [each.kind.value for each in short.schedule] == [
-        "invoke",
-        "deliver",
-        "deliver",
-        "invoke",
-        "fire",
-        "deliver",
-    ]
+    own = [each for each in short.schedule if {each.node, each.source}.isdisjoint("ab")]
+    kinds = ["invoke", "deliver", "deliver", "invoke", "fire", "deliver"]
+    assert [each.kind.value for each in own] == kinds
+    # The onlookers call at once, as their scripts say, and have at most one response each.
+    assert {each.node for each in short.schedule if each.at == 0} == {"holder", "a", "b"}
+    assert len(short.schedule) <= len(own) + 2 * 4
     steps = (each for each in trace_of(short).steps if each.sent is not None)
     assert all(10 * MS <= (each.at or 0) - (each.sent or 0) <= 50 * MS for each in steps)
 
@@ -156,7 +154,8 @@ def test_a_longer_timeout_makes_the_short_trace_pass(
 
 def test_a_swarm_may_delay_any_message_instead_of_injecting_a_fault() -> None:
     short = shrunk(used_within_the_lease, swarm(1, runs=50, until=5, workers=1))
-    assert len(short.schedule) == 6
+    # The six steps of the cause, and the onlookers' first calls, which are still in flight.
+    assert len(short.schedule) == 6 + 2
 
 
 class Watchdog(Lessor):
@@ -181,7 +180,7 @@ def renewed() -> World:
     return World.of(Watchdog("lessor"), Script("c", renewer), network=network)
 
 
-def test_a_client_is_not_silenced_if_its_silence_would_be_the_cause() -> None:
+def test_a_client_makes_every_call_of_its_script() -> None:
     prop = used_within_the_lease.over(renewed)
     short = shrunk(prop, simulated(1, runs=20, until=200, workers=1))
     # The calls at 0, 0.2 and 0.4 s are all made, and are all lost.

@@ -1,0 +1,308 @@
+"""Checks a simulated counterexample against its links, its fault plans and its clients' scripts.
+
+It extends the strict replay, which checks handlers, timers and the order of links, and which
+neither a strategy nor a shrinker uses. If it is not known what a run may do, as with a user-defined
+fault or the links of a saved trace, that part is accepted.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from heapq import heappop, heappush
+from math import inf
+from typing import Any
+
+from happysim.errors import HappysimError, ScheduleError
+from happysim.model.choice import Choice, Kind
+from happysim.model.link import Link
+from happysim.sim.faults import Fault, disk, network, node
+from happysim.sim.nemesis import At
+from happysim.sim.replay.scripted_client import ScriptedClient
+from happysim.sim.replay.scripted_cluster import ScriptedCluster
+from happysim.sim.replay.scripted_node import Impossible, ScriptedNode
+from happysim.sim.replay.scripted_route import PendingMessage, ScriptedRoute
+from happysim.sim.runtime.event_queue import ns_of, seconds_text
+from happysim.sim.scripted import ScriptedSimulation
+from happysim.spec.verdict import Course, ForbiddenStep
+from happysim.step.local_step import FAILING
+from happysim.worlds.program_forms import in_form
+from happysim.worlds.world import World
+
+# The kinds of step with which each built-in fault begins.
+_BEGINS: dict[type, Kind] = {
+    **dict.fromkeys([node.Crash, node.Upgrade], Kind.CRASH),
+    **dict.fromkeys([disk.Wipe, disk.RollBack, disk.Rot, disk.Misdirect], Kind.CRASH),
+    **dict.fromkeys([disk.LoseUnsynced, disk.TearWrites, disk.LyingSync], Kind.DISK),
+    **dict.fromkeys([disk.FillDisk, disk.SlowDisk], Kind.DISK),
+    **dict.fromkeys([node.Skew, node.Drift, node.Jump, node.FreezeClock], Kind.CLOCK),
+    **dict.fromkeys([network.Partition, network.Bridge, network.Ring], Kind.CUT),
+    **dict.fromkeys([network.Clog, network.Swizzle], Kind.CLOG),
+    **dict.fromkeys([network.Echo, network.Degrade], Kind.LINK),
+    node.Pause: Kind.PAUSE,
+    node.Slow: Kind.SLOW,
+}
+_BEGINNINGS = frozenset(_BEGINS.values())
+
+
+def forbidden_in_time(
+    world: World, schedule: Sequence[Choice], course: Course
+) -> ForbiddenStep | None:
+    """Return the first step of the timed `schedule` that `world` or `course` forbids, or None."""
+    run = _CheckedRun(in_form(world), schedule, course)
+    for number, choice in enumerate(schedule, 1):
+        try:
+            run.take(choice)
+        except (Impossible, ScheduleError) as error:
+            return ForbiddenStep(number, choice, str(error))
+        except HappysimError:
+            if number < len(schedule) and schedule[number].at != choice.at:
+                raise
+            break  # The user's code fails in the last step, which is the violation.
+    return None
+
+
+def undeclared_fault(
+    world: World, schedule: Sequence[Choice], course: Course
+) -> ForbiddenStep | None:
+    """Return the first crash of the untimed `schedule` that `course` has no plan for, or None."""
+    can_fail = world.tables.declared.faults.fills
+    for number, choice in enumerate(schedule, 1):
+        if choice.is_crash and not can_fail and not _is_planned(choice, course, 0):
+            return ForbiddenStep(number, choice, "no declared fault does that")
+    return None
+
+
+# -- faults ----------------------------------------------------------------------------------------
+
+
+def _is_planned(choice: Choice, course: Course, down: int) -> bool:
+    """Return whether a plan of `course` can begin the fault `choice` while `down` nodes are."""
+    kind = Kind.CRASH if choice.is_crash else choice.kind
+    if kind not in _BEGINNINGS or course.plans is None:
+        return True
+    for plan in course.plans:
+        fault = plan.fault
+        if type(fault) not in _BEGINS:
+            return True
+        is_alike = _BEGINS[type(fault)] is kind and _has_its_names(fault, choice)
+        if is_alike and down < getattr(fault, "down_max", inf) and _is_due(plan, choice, course):
+            return True
+    return False
+
+
+def _has_its_names(fault: Fault, choice: Choice) -> bool:
+    if isinstance(fault, network.Partition):
+        is_one_way = " -> " in choice.what
+        return choice.what.startswith(str(fault)) if fault.sides else is_one_way == fault.one_way
+    if isinstance(fault, network.OfRoute | network.Degrade) and fault.source:
+        return f"{choice.what} ".startswith(f"{fault.source} -> {fault.target} ")
+    # In a simulation each program is a node of its own.
+    return getattr(fault, "node", "") in ("", "programs", choice.node)
+
+
+def _is_due(plan: Any, choice: Choice, course: Course) -> bool:
+    if not isinstance(plan, At) or isinstance(plan.fault, network.Swizzle) or choice.at is None:
+        return True
+    start = ns_of(plan.seconds)
+    if choice.is_crash or choice.kind in (Kind.PAUSE, Kind.CLOG):
+        return choice.at == start
+    # A step of the same kind ends the fault, or continues it in the fault-free period.
+    end = None if plan.lasting is None else start + ns_of(plan.lasting)
+    return choice.at in (start, end, course.calm, course.healed_at)
+
+
+# -- links -----------------------------------------------------------------------------------------
+
+
+@dataclass(slots=True)
+class _Message(PendingMessage):
+    """A message that arrives from `first` to `last`, unless it `may_wait` or `may_vanish`."""
+
+    first: float = 0
+    last: float = inf
+    may_wait: bool = False
+    may_vanish: bool = False
+
+    def can_arrive(self, now: int) -> bool:
+        """Return whether it can be delivered at the time `now`."""
+        is_in_time = self.first <= now and (self.may_wait or now <= self.last)
+        return is_in_time and not (self.lost or self.held)
+
+
+class _Route(ScriptedRoute):
+    """A route that tells `run` of each new message. `links` are those that it may have had."""
+
+    __slots__ = ("is_echoed", "links", "run")
+
+    pending_class = _Message
+    in_flight: list[Any]
+    is_echoed: bool
+    links: list[Link] | None
+    run: _CheckedRun
+
+    def send(self, message: Any, operation: Any, now: int) -> None:
+        super().send(message, operation, now)
+        if not self.copies:
+            self.run.note_sent(self, self.in_flight[-1], now)
+
+
+class _Cluster(ScriptedCluster):
+    route_class = _Route
+    run: _CheckedRun
+
+    def _route(self, source: str, to: str) -> _Route:
+        route = super()._route(source, to)
+        assert isinstance(route, _Route)
+        route.run, route.is_echoed = self.run, False
+        route.links = self.run.links_like(route.link)
+        return route
+
+
+def _longest(link: Link, count: int) -> int:
+    """Return the most nanoseconds that message number `count` can take on `link`."""
+    parts = link.latency, link.jitter, link.held_back if link.reorder else None
+    return sum(each.max_ns for each in parts if each is not None) + count * link.occupied_ns
+
+
+class _CheckedRun(ScriptedSimulation):
+    """A strict replay whose `take` also checks a step against the links and plans of `course`."""
+
+    def __init__(self, world: World, schedule: Sequence[Choice], course: Course) -> None:
+        self._course = course
+        # The latest arrival of each message, with its ticket and its route.
+        self._deadlines: list[tuple[float, int, _Route, _Message]] = []
+        super().__init__(world, schedule, (), {}, {}, complete=True)
+
+    def _new_cluster(self, *arguments: Any) -> _Cluster:  # type: ignore[override]
+        cluster = _Cluster(*arguments)
+        cluster.run = self
+        return cluster
+
+    def links_like(self, declared: Link | None) -> list[Link] | None:
+        """Return what the run may make of the link `declared`, or None if that is not known."""
+        if declared is None or self._course.links is None:
+            return None
+        return [declared, *(used for given, used in self._course.links if given == declared)]
+
+    def take(self, choice: Choice) -> None:
+        """Take the step `choice`. Raises `Impossible` or `ScheduleError` if it is forbidden."""
+        self._check_deadlines(choice.at or 0)
+        has_failed = getattr(self.processes.get(choice.node), "status", "") == FAILING
+        down = sum(not each.is_up for each in self.nodes) if choice.is_crash else 0
+        if not (has_failed or _is_planned(choice, self._course, down)):
+            raise Impossible("no declared fault does that at this time")
+        if choice.source and not self._pick_message(choice):
+            return
+        self.execute(choice)
+        if choice.kind is Kind.LINK:
+            self._note_link_fault(choice)
+        if choice.is_crash or choice.kind in _BEGINNINGS:
+            for route in self._routes():
+                for message in route.in_flight:
+                    self._excuse(route, message)
+
+    def _routes(self) -> Iterator[_Route]:
+        return (each for each in self.routes() if isinstance(each, _Route))
+
+    def _check_deadlines(self, now: int) -> None:
+        """Raise `Impossible` if a client's call or a message is overdue at the time `now`."""
+        for client in self.processes.values():
+            is_due = isinstance(client, ScriptedClient) and (client.asks or client.is_choosing)
+            if is_due and (since := getattr(client, "since", 0) or 0) < now:
+                when = seconds_text(since)
+                raise Impossible(f"the script {client.name} takes its next step at {when} s")
+        while self._deadlines and self._deadlines[0][0] < now:
+            last, _, route, message = heappop(self._deadlines)
+            if message.may_wait or not any(each is message for each in route.in_flight):
+                continue
+            if not message.may_vanish:
+                ends, when = f"{route.source} -> {route.target.name}", seconds_text(int(last))
+                raise Impossible(f"{message.text} must arrive by {when} s on the link {ends}")
+            if not route.ordered:
+                route.drop(message)
+
+    def note_sent(self, route: _Route, message: _Message, now: int) -> None:
+        """Give `message`, which leaves at the time `now`, the limits of its `route`."""
+        if route.links is None:
+            message.may_vanish = True
+            return
+        message.first = now + min(link.latency.min_ns for link in route.links)
+        message.last = now + max(_longest(link, route.sent) for link in route.links)
+        has_drops = route.ordered and not route.is_reliable
+        message.may_vanish = has_drops or any(link.loss or link.corrupt for link in route.links)
+        self._excuse(route, message)
+        heappush(self._deadlines, (message.last, message.ticket, route, message))
+
+    def _excuse(self, route: _Route, message: _Message) -> None:
+        """Note whether a fault that is in force may delay or lose `message`."""
+        message.may_vanish |= message.lost or not route.target.is_up
+        message.may_wait |= message.held
+        for live in self.processes[route.source], route.target:
+            if isinstance(live, ScriptedNode):
+                is_busy = live.is_up and live.gate is not None
+                message.may_wait |= is_busy or live.host.lag > 0 or live.timers.may_be_late
+
+    def _note_link_fault(self, choice: Choice) -> None:
+        """Widen the limits of a link for the rest of the run, because it is echoed or degraded."""
+        source, _, target, name = choice.what.split(" ", 3)
+        route = self.route(source, target)
+        assert isinstance(route, _Route)
+        if name == "is recorded":
+            route.is_echoed = True
+        elif name not in ("comes again", "restored") and route.links is not None:
+            faults = (plan.fault for plan in self._course.plans or ())
+            links = [
+                e.link for e in faults if isinstance(e, network.Degrade) and e.link.name == name
+            ]
+            route.links = [*dict.fromkeys((*route.links, *links))] if links else None
+
+    def _pick_message(self, choice: Choice) -> bool:
+        """Check what `choice` does to its message, and move that ahead of equal ones.
+
+        Return False if the step only names a message that has long been lost.
+        """
+        route = self.route(choice.source, choice.node)
+        assert isinstance(route, _Route)
+        like = [each for each in route.in_flight if each.text == choice.what]
+        if (
+            route.copies
+            or route.links is None
+            or (route.ordered and like[:1] != route.in_flight[:1])
+        ):
+            return True
+        like = like[:1] if route.ordered else like
+        if choice.kind is Kind.DELIVER:
+            picked = _arriving(like, choice.at or 0)
+        elif choice.kind is Kind.DUPLICATE:
+            picked = _duplicated(like, route)
+        else:
+            picked = next((each for each in reversed(like) if each.may_vanish), None)
+            if picked is None and not route.ordered and (not like or choice.what in route.arrived):
+                return False
+            if picked is None:
+                raise Impossible("its link loses no messages")
+        route.in_flight.sort(key=lambda each: each is not picked)
+        return True
+
+
+def _arriving(like: list[_Message], now: int) -> _Message:
+    """Return which of the equal messages `like` arrives `now`: that with the earliest deadline."""
+    possible = [each for each in like if each.can_arrive(now)]
+    if not possible:
+        raise Impossible("no such message can arrive now, given the latency of its link")
+    picked = min(possible, key=lambda each: inf if each.may_wait else each.last)
+    # It may have been another of them, and this one was lost.
+    for each in possible:
+        each.may_vanish |= picked.may_vanish
+    return picked
+
+
+def _duplicated(like: list[_Message], route: _Route) -> _Message | None:
+    """Return which of the equal messages `like` is duplicated on `route`: the newest."""
+    duplicates = route.is_echoed or any(link.duplicate for link in route.links or ())
+    if route.ordered or not duplicates:
+        raise Impossible("its link duplicates no messages")
+    for each in like[-1:]:
+        each.may_wait |= route.is_echoed
+    return like[-1] if like else None
