@@ -106,7 +106,7 @@ ORDERS = {
     "sim": [
         "lost_messages runtime timeout_check",
         "faults run_coverage step_checker summary",
-        "fault_text nemesis",
+        "declared_faults fault_text nemesis",
         "controls",
         "simulation",
         "lasting_faults",
@@ -115,7 +115,7 @@ ORDERS = {
         "run_series",
         "simulated_strategy",
         "scripted simulate swarm",
-        "declared_swarm",
+        "declared_swarm validation",
     ],
     "trace": [
         "changes message_origins",
@@ -146,6 +146,7 @@ OFFERED = {
     ("happysim.spec.determinism.scenario_sandbox", "happysim.programs.servers.scenario_guard"),
     ("happysim.suites.crdts.suite", "happysim.front.hypothesis_strategies"),
     ("happysim.search.runs.mixed_runs", "happysim.sim.declared_swarm"),
+    ("happysim.search.validation", "happysim.sim.validation"),
     ("happysim.worlds.client_history.history", "happysim.histories.files"),
 }
 # Only `front` may import these: the test runner, command line, terminal and browser.

@@ -13,10 +13,10 @@ from happysim.invariants.accessors import Accessor, Accessors
 from happysim.model.choice import Faults, unlimited
 from happysim.model.connected import Connected
 from happysim.model.connection import Member
-from happysim.model.network import Delivery, is_delivery
+from happysim.model.network import Delivery, causal, is_delivery, reject_causal
 from happysim.model.node import Node
 from happysim.search.strategies.portfolio import portfolio
-from happysim.sim.faults.network import Degrade, Partition
+from happysim.sim.faults.network import Partition
 from happysim.sim.nemesis import randomly
 from happysim.spec.liveness.fairness import eventual_synchrony
 from happysim.spec.property_decorators import eventually
@@ -28,7 +28,7 @@ from happysim.suites.implementations.servers import Factory, Submit, make_server
 from happysim.suites.names import server_names
 from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.environment import Environment, Timing, churn, lan
-from happysim.suites.protocols.stuck import Goal, recovery_cases
+from happysim.suites.protocols.stuck import TRANSIENT, Goal, recovery_cases
 from happysim.suites.suite import Case, Check, Effort, Suite
 from happysim.worlds.world import World
 
@@ -110,12 +110,15 @@ class Implementation:
             given.get("effort", "quick"),
             given.get("seed", 1),
             nodes_max=9,
+            network=given.get("network"),
         )
         self.timeout, self.network = given.get("timeout", 1.0), given.get("network")
         if type(self.timeout) not in (int, float) or not 0 < self.timeout < inf:
             raise ScenarioError(f"{self.title}: timeout={self.timeout!r}; give seconds above 0")
         if self.network is not None and not is_delivery(self.network):
             raise ScenarioError(f"{self.title}: network={self.network!r:.60}; pass ordered()")
+        if self.network is not None and given.get("timed"):
+            reject_causal(self.network, f"{self.title}: timed=True", "pass ordered()")
         self._extend: Callable[[Node], Node] = lambda node: node
 
     def reader(self, **given: Accessor | None) -> Accessors:
@@ -151,7 +154,7 @@ class Implementation:
         # A bad factory is reported here, and not by each member.
         if all(isinstance(each, Connected) for each in self._servers(self.env.size)):
             # Not called now, because the glue may use names that are defined after the suite.
-            make = partial(self._world, self.env.size, (), False, None, Faults())
+            make = partial(self._world, self.env.size, (), False, self.network, Faults())
             preflight = FirstSteps(self.title, make, server_names(1)[0], table.reads).check
         rows: dict[str, Any] = {**table.safety, **table.goals}
         left_out = {name: each for name, each in rows.items() if isinstance(each, str)}
@@ -162,6 +165,8 @@ class Implementation:
             cases = [
                 self._simulated(table, safety | checks_of(eventually, **goals if all_end else {}))
             ]
+        elif self.network is causal():
+            cases = [*self._searches(table, safety)]
         else:
             cases = [*self._searches(table, safety), self._simulated(table, safety)]
             cases += self._recoveries(table, goals)
@@ -192,7 +197,8 @@ class Implementation:
             return Case(f"{size}_nodes{name}", make, checks, self.env.guided(runs))
 
         # An ordered link can lose a message only by a fault.
-        faults = self._faults(table, replace(_CRASHES, drops=2) if self.network else _CRASHES)
+        drops = 0 if self.network in (None, causal()) else 2
+        faults = self._faults(table, replace(_CRASHES, drops=drops))
         name = "_crashes" if self.env.faults is None else "_given_faults"
         # The steps of clients would distract a search from the bugs of elections.
         electing = {key: checks[key] for key in checks if key == "single_leader_per_term"}
@@ -233,11 +239,11 @@ class Implementation:
         timeout, sizes = self.timeout, self.env.sizes(3, 5)
         timing = Timing(2 * timeout, timeout / 100, _FAULTY * timeout, _CALM * timeout)
         faults = self._faults(table, _ALL_KINDS)
-        plans = [e for e in churn(timing) if not (self.network and isinstance(e.fault, Degrade))]
-        plans.append(randomly(Partition(one_way=True), every=10 * timeout, lasting=4 * timeout))
+        one_way = randomly(Partition(one_way=True), every=10 * timeout, lasting=4 * timeout)
+        plans, network = [*churn(timing), one_way], lan(timing.latency, self.network)
 
         def make(size: int = sizes[0]) -> World:
-            return self._world(size, table.retrying(size), True, lan(timing.latency), faults)
+            return self._world(size, table.retrying(size), True, network, faults)
 
         is_timed = self.options.get("timed")
         runs, calm = (10 * _SIMULATED_RUNS, timing.calm) if is_timed else (_SIMULATED_RUNS, None)
@@ -252,7 +258,8 @@ class Implementation:
         checks = checks_of(partial(eventually, fair=eventual_synchrony()), **goals)
         cuts = 2 if self.options.get("progress_under_cuts") and size > 2 else 0
         down, stuck = (size - 1) // 2, {"never_stuck": checks["never_stuck"]}
-        cases = [*recovery_cases(self.env, make, checks, down, cuts)]
+        transient = self._faults(table, TRANSIENT)
+        cases = [*recovery_cases(self.env, make, checks, down, cuts, transient)]
         for case, all_end in cases:
             yield case if all_end else replace(case, checks=stuck)
         if cases and down:

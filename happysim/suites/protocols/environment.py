@@ -9,6 +9,7 @@ from typing import Any
 
 from happysim.errors import ScenarioError
 from happysim.model.choice import Faults
+from happysim.model.declared import Declared
 from happysim.model.latency import exponential, uniform_latency
 from happysim.model.link import Link
 from happysim.model.network import Delivery, duplicating, unordered
@@ -17,9 +18,10 @@ from happysim.model.script import Script
 from happysim.model.topology import Network
 from happysim.search.strategies.guided import guided
 from happysim.search.strategies.portfolio import portfolio
+from happysim.sim.declared_faults import permitted
 from happysim.sim.faults import Fault
 from happysim.sim.faults.disk import LoseUnsynced
-from happysim.sim.faults.network import Cut, Degrade, Echo, Partition
+from happysim.sim.faults.network import Degrade, Echo, Partition
 from happysim.sim.faults.node import Crash
 from happysim.sim.nemesis import At, Randomly, plans_of, randomly
 from happysim.sim.simulated_strategy import Simulated
@@ -36,9 +38,10 @@ Plan = At | Randomly
 _THOROUGH = 15
 
 
-def lan(latency_max: float) -> Network:
+def lan(latency_max: float, delivery: Delivery | None = None) -> Network:
     """Return a network whose latency is at most `latency_max` seconds, also in swarm testing."""
-    return Network("lan", default=Link(uniform_latency(latency_max / 10, latency_max)))
+    link = Link(uniform_latency(latency_max / 10, latency_max))
+    return Network("lan", default=link, delivery=delivery)
 
 
 @dataclass(frozen=True)
@@ -97,6 +100,7 @@ class Environment:
     _: KW_ONLY
     nodes_min: int = 1
     nodes_max: int | None = None
+    network: Delivery | None = None
 
     def __post_init__(self) -> None:
         check_effort(self.effort)
@@ -123,6 +127,11 @@ class Environment:
     def size(self) -> int:
         """The cluster size for most of the suite's cases: the user's `nodes`, or else 3."""
         return self.nodes or 3
+
+    @property
+    def declared(self) -> Declared | None:
+        """The user's faults and network, or None if the suite may choose the faults."""
+        return None if self.faults is None else Declared(self.faults, self.network or unordered())
 
     def sizes(self, *preferred: int) -> tuple[int, ...]:
         """Return the cluster sizes to check: `preferred`, unless the user gave `nodes` or `faults`.
@@ -165,15 +174,12 @@ class Environment:
         out. All nodes recover in the fault-free period of `calm` seconds that follows. The runs
         cycle through all combinations of the scenario's `arguments`.
         """
-        faults = [
-            replace(plan, fault=fault) for plan in plans for fault in self.permitted(plan.fault)
-        ]
         choices = [[(name, each) for each in values] for name, values in (arguments or {}).items()]
         return _CyclingRuns(
             seed=1,
             runs=self.runs(runs),
             until=until,
-            faults=plans_of(faults, until),
+            faults=plans_of(self._permitted_plans(plans), until),
             calm=calm,
             core="all",
             workers=1,
@@ -198,18 +204,19 @@ class Environment:
         if not self.allows(Echo()):
             drawn = [randomly(fault, every=until / 2, lasting=until / 6) for _, fault in menu]
             return self.simulated(runs, until, [*plans, *drawn], calm, arguments)
-        return swarm(
+        made = swarm(
             1,
             self.runs(runs),
             until=until,
             calm=calm,
-            faults=plans,
+            faults=self._permitted_plans(plans),
             menu=tuple((name, each) for name, fault in menu for each in self.permitted(fault)),
             arguments=arguments,
-            loss_max=0.3 if self.faults is None or self.faults.drops else 0.0,
+            loss_max=0.3 if self.declared is None or self.declared.loses else 0.0,
             core="all",
             workers=1,
         )
+        return replace(made, forgets=self.allows(LoseUnsynced()))
 
     def guided(self, runs: int) -> Policy:
         """Return a guided search policy with `runs` runs, or more for `effort="thorough"`."""
@@ -246,36 +253,12 @@ class Environment:
         plans = [each for each in churn(timing) if self.allows(each.fault)]
         yield "churn", self.swarm(runs, timing.until, timing.calm, (), arguments, plans), True
 
-    def permitted(self, fault: Fault) -> Iterator[Fault]:
-        """Yield `fault` restricted to the user's fault budgets, or nothing if they forbid it.
+    def _permitted_plans(self, plans: Iterable[Plan]) -> list[Plan]:
+        return [replace(plan, fault=each) for plan in plans for each in self.permitted(plan.fault)]
 
-        A crash may become several, one for each node that is allowed to crash.
-        """
-        budget = self.faults
-        if budget is None:
-            yield fault
-        elif isinstance(fault, Crash):
-            # Every simulated crash is followed by a restart.
-            if budget.crashes and budget.restarts != 0:
-                down_max = min(fault.down_max, budget.down_max)
-                for name in budget.crashable or (fault.node,):
-                    if fault.node in ("", name):
-                        yield Crash(name, down_max)
-        elif isinstance(fault, Degrade):
-            link = fault.link.with_(
-                loss=fault.link.loss if budget.drops else 0.0,
-                duplicate=fault.link.duplicate if budget.duplicates else 0.0,
-            )
-            yield replace(fault, link=link)
-        elif not any(
-            isinstance(fault, kind) and not allowed
-            for kind, allowed in (
-                (Cut, budget.blocks_links),
-                (Echo, budget.duplicates),
-                (LoseUnsynced, budget.unsynced_loss),
-            )
-        ):
-            yield fault
+    def permitted(self, fault: Fault) -> Iterator[Fault]:
+        """Yield `fault` restricted to the user's fault budgets, or nothing if they forbid it."""
+        return iter([fault]) if self.declared is None else permitted(fault, self.declared)
 
 
 def churn(timing: Timing) -> list[Plan]:

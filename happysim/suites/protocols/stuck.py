@@ -27,7 +27,7 @@ Goal = Callable[[World], bool | str]
 
 # The `max_worlds` of a quick case, which also limits the search for dead states.
 _STATES = 4_000
-_TRANSIENT = Faults(
+TRANSIENT = Faults(
     crashes=2, unsynced_loss=True, partitions=1, cuts=2, drops=unlimited, duplicates=1
 )
 _RETRIED = TimedOut | NoResult | ChangeRefused | NotYet
@@ -109,15 +109,19 @@ def recovery_cases(
     checks: Mapping[str, Check],
     down: int,
     cuts: int,
+    transient: Faults = TRANSIENT,
 ) -> Iterator[tuple[Case, bool]]:
-    """Like `stuck_cases`, for any liveness `checks`. Also yield whether all faults end."""
-    budgets = {"transient_faults": _TRANSIENT}
+    """Like `stuck_cases`, for any liveness `checks`. Also yield whether all faults end.
+
+    `transient` are the faults if the user gave none.
+    """
+    budgets = {"transient_faults": transient}
     if environment.faults is not None:
         budgets = {"given_faults": environment.faults}
     else:
-        crashes = replace(_TRANSIENT, crashes=down + 1, restarts=1)
+        crashes = replace(transient, crashes=down + 1, restarts=1)
         budgets |= {"permanent_crashes": crashes} if down else {}
-        budgets |= {"permanent_cuts": replace(_TRANSIENT, cuts=cuts, mends=0)} if cuts else {}
+        budgets |= {"permanent_cuts": replace(transient, cuts=cuts, mends=0)} if cuts else {}
     for name, faults in budgets.items():
         if _is_tolerated(faults, down, cuts):
             world, states = _with_faults(make, faults), environment.runs(_STATES)

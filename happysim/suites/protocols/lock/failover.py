@@ -41,7 +41,13 @@ def failover_cases(
     crashable = tuple(each for each in servers if each in (faults.crashable or servers))
     if not (faults.crashes and crashable and len(servers) <= 3):
         return
-    crash = Faults(crashes=1, crashable=crashable, unsynced_loss=faults.unsynced_loss)
+    crash = Faults(
+        crashes=1,
+        restarts=1 if faults.restarts else 0,
+        down_max=faults.down_max,
+        crashable=crashable,
+        unsynced_loss=faults.unsynced_loss,
+    )
     lagging = heir if len(servers) == 3 else ""
     two_terms = max_term(2, heir)
 

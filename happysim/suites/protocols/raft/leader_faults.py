@@ -63,6 +63,7 @@ class LastingPartition(TargetedFault):
     """Cut a minority off, often with the leader. The fault-free period does not heal it."""
 
     cut: Partition | None = None
+    may_be_one_way: bool = True
 
     def drawn(self, simulation: FaultTarget, random: Random) -> Fault | None:
         names = [each.name for each in simulation.nodes]
@@ -72,7 +73,9 @@ class LastingPartition(TargetedFault):
         count = (len(names) - 1) // 2
         sides = [sorted(names[:count]), sorted(names[count:])]
         random.shuffle(sides)
-        return LastingPartition(Partition(*sides, one_way=bool(random.below(2))))
+        return LastingPartition(
+            Partition(*sides, one_way=bool(random.below(2)) and self.may_be_one_way)
+        )
 
     def begin(self, simulation: FaultTarget) -> End:
         assert self.cut is not None

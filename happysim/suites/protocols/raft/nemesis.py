@@ -8,8 +8,10 @@ from itertools import permutations
 
 from happysim.content.prng import Random
 from happysim.model.choice import Faults, unlimited
+from happysim.model.declared import Declared
 from happysim.model.latency import exponential, uniform_latency
 from happysim.model.link import Link
+from happysim.model.network import unordered
 from happysim.sim.faults import Fault, FaultTarget
 from happysim.sim.faults.network import Bridge, Clog, Echo, Partition
 from happysim.sim.faults.node import Crash, Pause
@@ -39,6 +41,11 @@ ALL_FAULTS = Faults(
 # A simulation ignores budgets, but a trace with lost writes needs them declared.
 DECLARED_FAULTS = Faults(crashes=1, unsynced_loss=True)
 Plan = At | Randomly
+
+
+def cuts_one_way(faults: Faults) -> bool:
+    """Return whether `faults` let a link fail in one direction."""
+    return Declared(faults, unordered()).cuts_one_way
 
 
 def _has_unsynced_writes(disk: LiveDisk | None) -> bool:
@@ -87,6 +94,7 @@ class Nemesis:
         self.pace, self.until = pace, until
         self.latency = pace * random.choice((0.02, 0.04, 0.08))
         self.may_cut = faults.partitions == faults.heals == unlimited and not faults.splits
+        self.may_cut_one_way = self.may_cut and cuts_one_way(faults)
         self.may_crash = faults.crashes == faults.restarts == unlimited
 
     def plans(self, with_crashes: bool = False) -> dict[str, list[Plan]]:
@@ -121,7 +129,9 @@ class Nemesis:
         """Draw the latency, loss, duplication and reordering of all links, with a description."""
         random, mean = self.random, self.latency
         latency = exponential(mean) if random.below(2) else uniform_latency(mean / 2, 3 * mean / 2)
-        loss = random.choice((0, 0, 0.03, 0.1)) * (self.faults.drops == unlimited)
+        loss = random.choice((0, 0, 0.03, 0.1)) * (
+            self.faults.drops == unlimited and not self.faults.droppable
+        )
         duplicate = random.choice((0, 0.03, 0.1)) * may_duplicate
         reorder = random.choice((0, 0.03, 0.1))
         late = exponential(self.pace * random.choice((0.5, 3)))
@@ -133,7 +143,8 @@ class Nemesis:
     def _churn(self, may_echo: bool) -> Fault:
         faults = self.faults
         may_crash = self.may_crash and not faults.crashable and faults.down_max == unlimited
-        means = (DELAY, *(CUT, CUT, CUT, ONE_WAY) * self.may_cut, *(CRASH,) * may_crash)
+        cuts = (CUT,) * 3 * self.may_cut + (ONE_WAY,) * self.may_cut_one_way
+        means = (DELAY, *cuts, *(CRASH,) * may_crash)
         seed = self.random.below(SEEDS)
         return DeposeLeaders(seed, means, self.latency, self.pace, may_echo and seed % 3 == 0)
 
@@ -141,7 +152,7 @@ class Nemesis:
         faults = self.faults
         if self.may_cut:
             kinds: list[Fault] = [Partition(), Partition(one_way=True), Bridge()]
-            cut = self.random.choice(kinds)
+            cut = self.random.choice(kinds if self.may_cut_one_way else kinds[:1])
             return [randomly(cut, every=2 * self.pace, lasting=1.5 * self.pace, in_turn=True)]
         cuts: list[Fault] = [
             Partition(side, [each for each in self.names if each not in side])

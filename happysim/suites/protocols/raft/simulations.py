@@ -17,7 +17,7 @@ from happysim.model.link import Link
 from happysim.model.script import Script
 from happysim.protocols.raft import ChangeMembership, TransferLeadership
 from happysim.sim.faults import Fault
-from happysim.sim.faults.network import Partition
+from happysim.sim.faults.network import Clog, Partition
 from happysim.sim.faults.node import Crash, Jump
 from happysim.sim.nemesis import at, randomly
 from happysim.sim.runtime.disk import Disk
@@ -41,6 +41,7 @@ from happysim.suites.protocols.raft.nemesis import (
     DrawnRuns,
     Nemesis,
     Plan,
+    cuts_one_way,
 )
 from happysim.suites.protocols.raft.subject import RaftUnderTest
 from happysim.suites.suite import Case, Check
@@ -181,7 +182,8 @@ class _Churn:
             # A lease must not depend on the time of day.
             named["wall-clock jumps"] = [randomly(Jump(wall=True), every=4 * pace)]
         if self.is_lasting:
-            named["a lasting partition"] = [at(self.until - pace / 100, LastingPartition())]
+            lasting = LastingPartition(may_be_one_way=nemesis.may_cut_one_way)
+            named["a lasting partition"] = [at(self.until - pace / 100, lasting)]
         link, of_link = nemesis.link(faults.duplicates == unlimited and not self.crashes)
         arguments = {
             "size": size,
@@ -293,12 +295,17 @@ class _OneFaultyServer:
         faults = self.subject.env.faults or ALL_FAULTS
         healthy, side = names[: voters - 1], names[voters - 1 :]
         menu: list[Fault] = []
-        if faults.heals and not faults.splits:
+        if faults.partitions and faults.heals and not faults.splits:
             menu += [Partition(side, healthy)] * 2
-        if faults.heals == unlimited and not faults.splits:
+        if faults.heals == unlimited and not faults.splits and cuts_one_way(faults):
             menu += [Partition(healthy, side, one_way=True)] * 2
             menu += [Partition(side, healthy, one_way=True), Partition(side, healthy[:1])]
-        if faults.restarts and faults.down_max and side[0] in (faults.crashable or side):
+        if (
+            faults.crashes
+            and faults.restarts
+            and faults.down_max
+            and side[0] in (faults.crashable or side)
+        ):
             menu.append(Crash(side[0]))
         return menu
 
@@ -352,11 +359,13 @@ class _LostElection:
     def draw(self, random: Random, seed: int) -> Knobs:
         pace, names = self.subject.pace, server_names(self.subject.env.nodes or 3)
         drawn = self.subject.draw(random, pre_vote=True, check_quorum=True, no_op=True)
-        mute = Partition(names[-1:], names[:-1], one_way=True)
+        mute: list[Fault] = [Partition(names[-1:], names[:-1], one_way=True)]
+        if not cuts_one_way(self.subject.env.faults or ALL_FAULTS):
+            mute = [Clog(names[-1], name) for name in names[:-1]]
         return Knobs(
             seed,
             8 * pace,
-            (at(4 * pace, mute, 3 * pace),),
+            tuple(at(4 * pace, each, 3 * pace) for each in mute),
             calm=_CALM * pace / 3,
             core="all",
             link=lambda _: Link(uniform_latency(pace / 300, pace / 60)),
