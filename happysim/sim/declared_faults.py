@@ -47,10 +47,13 @@ def _cuts(fault: Fault, declared: Declared) -> Iterator[Fault]:
 
 
 @dataclass(frozen=True)
-class OneOfSplits(Fault):
+class OneOfSplits(Cut):
     """A partition that cuts one of `sides` off from the other nodes."""
 
     sides: tuple[tuple[str, ...], ...]
+
+    def check(self, simulation: FaultTarget) -> None:
+        simulation.check_names([name for side in self.sides for name in side], "Faults(splits=...)")
 
     def drawn(self, simulation: FaultTarget, random: Random) -> Fault | None:
         side = random.choice(self.sides)

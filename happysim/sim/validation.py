@@ -174,7 +174,7 @@ class _CheckedRun(ScriptedSimulation):
         self._deadlines: list[tuple[float, int, _Route, _Message]] = []
         super().__init__(world, schedule, (), {}, {}, complete=True)
 
-    def _new_cluster(self, *arguments: Any) -> _Cluster:  # type: ignore[override]
+    def _new_cluster(self, *arguments: Any) -> _Cluster:
         cluster = _Cluster(*arguments)
         cluster.run = self
         return cluster
@@ -272,6 +272,7 @@ class _CheckedRun(ScriptedSimulation):
         ):
             return True
         like = like[:1] if route.ordered else like
+        picked: _Message | None
         if choice.kind is Kind.DELIVER:
             picked = _arriving(like, choice.at or 0)
         elif choice.kind is Kind.DUPLICATE:

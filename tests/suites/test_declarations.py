@@ -39,12 +39,14 @@ def kinds_of_fault(fault) -> set[str]:
         return {"cuts" if fault.may_be_one_way else "partitions"}
     if isinstance(fault, Partition):
         return {"cuts" if fault.one_way else "partitions"}
+    if isinstance(fault, OneOfSplits):
+        return {"partitions"}
     if isinstance(fault, Degrade):
         return kinds_of_link(fault.link)
     classes = {
         Crash | nemesis.CrashOneOf: "crashes",
         Cut: "cuts",
-        OneOfSplits | leader_faults.IsolateLeader: "partitions",
+        leader_faults.IsolateLeader: "partitions",
         Echo: "duplicates",
         LoseUnsynced: "unsynced_loss",
     }
