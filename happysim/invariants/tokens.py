@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import fields, is_dataclass
+from inspect import signature
 from itertools import combinations
 from typing import Any, NamedTuple
 
@@ -92,6 +93,12 @@ def fencing_monotonic(
         of: The class of the nodes to cover.
         arguments: Keyword arguments for the scenario.
     """
+    # A scenario keeps its own parameters of these names.
+    function = getattr(scenario, "function", scenario)
+    taken = signature(function).parameters if callable(function) else ()
+    own: dict[str, Any] = {"order": order, "holds": holds, "of": of}
+    arguments |= {name: own.pop(name) for name in [*own] if name in taken and own[name] is not None}
+    order, holds, of = map(own.get, ("order", "holds", "of"))
     if not (order is None and holds is None and of is None):
         optional = {"lock": lock, "order": order, "holds": holds}
         given = {role: each for role, each in optional.items() if each is not None}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random  # noqa: TID251 - seeded, so it repeats
 import sys
+import threading
 from collections.abc import Callable, Hashable, Iterable, Sized
 from contextlib import suppress
 from functools import cached_property
@@ -12,7 +13,7 @@ from typing import Any, ClassVar, NamedTuple
 
 from happysim.content.describe import digest
 from happysim.content.snapshots.snapshot import Snapshot
-from happysim.errors import DeterminismError, FreezeError
+from happysim.errors import DeterminismError, FreezeError, SearchRestart
 from happysim.model.adopted_polling import READINGS_MAX, Polling
 from happysim.model.host import Host
 from happysim.model.latency import NS_PER_S
@@ -45,6 +46,18 @@ PID_ASSUMED = "all adopted objects had the same process id"
 # A search of the stack for the handler skips their frames, because reading a frame is slow.
 PROXY_MODULES = frozenset({"happysim.model.adopted", "happysim.model.adopted_sharing"})
 _MUTED = Output()
+
+
+class ClockWasRead(SearchRestart):
+    """A connected object has read its clock, after a search had stopped such a clock."""
+
+
+class _Stopped(threading.local):
+    # Whether a search wants unread clocks to stand still, and whether a tick was left out for that.
+    is_wanted = has_skipped = False
+
+
+STOPPED = _Stopped()
 
 
 class Outside(NamedTuple):

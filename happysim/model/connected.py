@@ -12,7 +12,7 @@ from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import ProtocolError, ScenarioError
 from happysim.model import connected_calls
 from happysim.model.adopted import Adopted, adopt, constructed
-from happysim.model.adopted_outside import Outside
+from happysim.model.adopted_outside import STOPPED, ClockWasRead, Outside
 from happysim.model.adopted_sharing import on_stack
 from happysim.model.connected_calls import Effects, Sent
 from happysim.model.connected_clock import LATE_CLOCK, MOMENT_NS, has_kept_reading, may_read_clock
@@ -133,7 +133,10 @@ class Connected(Node):
 
     def _fire(self, host: Host, timer: str) -> None:
         self._timers = tuple([each for each in self._timers if each != timer])
-        if self._clock_ns is not None or may_read_clock(type(self), self.impl._happysim.snapshot):
+        runs = self._clock_ns is not None
+        if not runs and may_read_clock(type(self), self.impl._happysim.snapshot):
+            runs, STOPPED.has_skipped = not STOPPED.is_wanted, STOPPED.is_wanted
+        if runs:
             adopt.advance(self.impl, self.connection.timers[timer][1])
         self._run(host, connected_calls.fired, timer)
 
@@ -145,6 +148,8 @@ class Connected(Node):
     def _move_clock(self, host: Host, effects: Effects, is_first: bool) -> None:
         held = self.impl._happysim
         if effects.has_read_clock:
+            if STOPPED.has_skipped:
+                raise ClockWasRead
             is_unforeseen = self._clock_ns is None and self.connection.timers and not is_first
             if is_unforeseen and not may_read_clock(type(self), held.snapshot):
                 host._site.assumed.add(LATE_CLOCK)

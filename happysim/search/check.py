@@ -23,6 +23,7 @@ from happysim.search.checked_search import Progress
 from happysim.search.coverage import coverage_of, handlers_run, tracing_handlers
 from happysim.search.external_nodes import audited, errors_traced, external_nodes_used
 from happysim.search.jobs import search
+from happysim.search.stopped_clocks import StoppedClocks
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.search.vacuity.notes import is_certain, starts_of, with_vacuity_notes
@@ -249,7 +250,9 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
             raise PropertyError(
                 f"{prop.name} can only be checked in a simulation; {_simulation_advice(prop)}"
             )
-    _renew(subject, *(prop.scenario for prop in properties))
+    renew = partial(_renew, subject, *(prop.scenario for prop in properties))
+    renew()
+    clocks = StoppedClocks(bounds, progress, renew)
     traced: dict[str, Arcs] = {}
     starts: list[World] = []
     watchdog = Watchdog(bounds.seconds, bounds.memory_mib)
@@ -261,7 +264,9 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
             again = partial(search, properties=properties)
             with interruptible(math.inf), errors_traced(subject, bounds, again):
                 with external_nodes_used() as used:
-                    report = search(subject, bounds, properties, progress)
+                    for limits, listener in clocks:
+                        with clocks:
+                            report = clocks.report = search(subject, limits, properties, listener)
                 report = audited(report, used)
             starts = starts_of(report)
         except OutOfBudget:
@@ -275,6 +280,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
         ran = {name: True for name, has_run in report.handlers.items() if has_run}
         report = replace(report, handlers=handlers_run(tables) | ran, coverage=covered)
     report = _with_stop_cause(with_vacuity_notes(report, properties, bounds, starts), watchdog)
+    clocks.finish()
     if report.stopped == "memory":
         _FILLED_MEMORY.append(subject)
     _warn_if_dropped(report.verdicts.values())

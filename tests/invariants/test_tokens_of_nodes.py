@@ -126,3 +126,8 @@ def test_orders_that_cannot_be_compared_are_an_error():
 def test_the_token_has_to_be_named():
     with pytest.raises(HappysimError, match="needs token="):
         check(fencing_monotonic(holders, order="place", a=[], b=[]))
+
+
+def test_a_scenario_keeps_its_own_parameter_order():
+    prop = fencing_monotonic(lambda order: World.of(*map(Holder, order)), order="ba")
+    assert prop.scenario.arguments == (("order", "ba"),)

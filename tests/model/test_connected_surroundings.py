@@ -26,6 +26,7 @@ from happysim import (
 )
 from happysim.front.reporting.results import with_approximations
 from happysim.sans_io import PEERS, Timeout, connect
+from happysim.search.schedule import follow
 
 START = datetime(2024, 1, 1)
 
@@ -102,6 +103,20 @@ def test_a_reading_that_was_not_foreseen_is_a_gap_in_the_verdict():
     tick = Timeout("idle", when=lambda it: it.seen is None)
     verdict = check(always(World.of(connect(Late, timeouts=[look, tick])("a")))(lambda w: True))
     assert "before its first reading" in str(verdict)
+
+
+@pytest.mark.parametrize("method", ["idle", lambda it: it.ticks and it.look()])
+def test_a_clock_that_could_be_read_but_is_not_adds_no_states(method):
+    world = World.of(connect(Late, tick=method)("a"))
+    report = explore(world, max_worlds=50)
+    assert (report.worlds, report.complete) == (1, True)
+
+
+def test_a_bug_beside_an_unread_clock_has_a_trace():
+    kind = connect(Late, tick=lambda it: it.look() if it.ticks > 9 else it.tick())
+    verdict = check(always(World.of(kind("a")))(lambda world: world["a"].impl.ticks < 2))
+    last = follow(*verdict.of.scenario.worlds.values(), verdict.schedule).worlds[-1]
+    assert last["a"]._clock_ns == 2 * 10**8
 
 
 def _decorated(method):
