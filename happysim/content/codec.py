@@ -7,17 +7,17 @@ the results are the same without it.
 from __future__ import annotations
 
 import dataclasses
+import inspect
 import os
 from collections import deque
 from collections.abc import Callable
-from functools import cached_property
-from types import MemberDescriptorType
+from types import FunctionType, MemberDescriptorType
 from typing import Any
 
 from happysim.content.names import Name
 from happysim.content.stable_set import StableFrozenSet, StableSet
 from happysim.kernel.switch import VARIABLE, native
-from happysim.sandbox.cpython import base_in_c
+from happysim.sandbox.cpython import base_in_c, names_in
 
 _WORDS: dict[type, str] = {
     type(None): "atom",
@@ -40,6 +40,11 @@ _WORDS: dict[type, str] = {
 # whether its instances are mutable, and whether it is a record whose instances can be shared.
 Plan = tuple[str, tuple[str, ...], int, bool, bool]
 
+# With these names, code can change an instance of a frozen dataclass.
+_BACK_DOORS = frozenset({"__setattr__", "__delattr__", "__dict__", "vars"})
+# The methods in which a frozen dataclass uses them itself.
+_OWN_USES = _BACK_DOORS | {"__init__", "__post_init__", "__new__", "__setstate__"}
+
 _FIELD_NAMES: dict[type, tuple[str, ...]] = {}
 
 
@@ -59,6 +64,29 @@ def held_fields(kind: type) -> frozenset[str]:
     return frozenset(
         name for name in field_names(kind) if type(found.get(name)) is not MemberDescriptorType
     )
+
+
+def may_change_itself(kind: type) -> bool:
+    """Return whether an instance of the frozen class `kind` may store something after it is made.
+
+    A `cached_property` does, and so may any other descriptor, or a method that uses a back door.
+    Two states must not share such an instance.
+    """
+    for member in (each for base in kind.__mro__[:-1] for each in vars(base).values()):
+        function = member.fget if type(member) is property else member
+        if type(function) is FunctionType:
+            if has_back_door(function) or has_back_door(inspect.unwrap(function)):
+                return True
+        elif type(inspect.getattr_static(type(member), "__get__", None)) is FunctionType:
+            return True
+    return False
+
+
+def has_back_door(function: Any) -> bool:
+    """Return whether `function` could change an instance of a frozen dataclass after it is made."""
+    if type(function) is not FunctionType or function.__name__ in _OWN_USES:
+        return False
+    return bool(_BACK_DOORS & names_in(function.__code__))
 
 
 def native_part(name: str) -> Any:
@@ -93,8 +121,7 @@ def native_codec(shape: Callable[[type], str], describe: Callable[[Any], str]) -
         is_unhashable = kind.__hash__ is None and not mutable
         if base_in_c(kind) is not object or scattered or is_unhashable:
             return "unknown", (), 0, False, False
-        members = (each for base in kind.__mro__ for each in vars(base).values())
-        caches = any(isinstance(each, cached_property) for each in members)
-        return "fields", names, len(held), mutable, declared.eq and not (mutable or caches)
+        is_record = declared.eq and not (mutable or may_change_itself(kind))
+        return "fields", names, len(held), mutable, is_record
 
     return codec(plan, describe, StableSet, StableFrozenSet, Name)

@@ -8,10 +8,12 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Iterable
-from functools import cache
+from dataclasses import is_dataclass
+from functools import cache, partial
+from itertools import repeat
 from typing import Any
 
-from happysim.content.codec import native_part
+from happysim.content.codec import may_change_itself, native_part
 from happysim.content.freeze import Frozen, element_text, freeze, thaw
 from happysim.content.stable_set import StableFrozenSet, StableSet, elements_in_order
 from happysim.content.standard_values import standard_name
@@ -23,17 +25,20 @@ _DICTS_MAX, _CONSTANTS_MAX = 512, 8192
 _address = object.__hash__
 
 
-def is_constant(frozen: Frozen) -> bool:
+def is_constant(frozen: Frozen, trusts_frozen: bool = True) -> bool:
     """Return whether `frozen` is deeply immutable, so that one thawed copy can be shared.
 
     A value that holds the `Name` of a symmetric node is excluded, because dicts are reordered by
-    such keys.
+    such keys. Without `trusts_frozen`, so is one that holds a dataclass.
     """
     if type(frozen) is not tuple:
         return True
     if frozen[0] is float:
         return bool(frozen[1] != "nan")  # Containers compare a NaN by identity.
-    return _is_constant_class(frozen[0]) and all(map(is_constant, frozen[1:]))
+    kind = frozen[0]
+    if not _is_constant_class(kind) or (not trusts_frozen and is_dataclass(kind)):
+        return False
+    return all(map(is_constant, frozen[1:], repeat(trusts_frozen)))
 
 
 @cache
@@ -42,15 +47,18 @@ def _is_constant_class(kind: Any) -> bool:
         return False
     declared = getattr(kind, "__dataclass_params__", None)
     if declared is not None and not issubclass(kind, enum.Enum):
-        return bool(declared.frozen and declared.eq)
-    is_plain = kind in (bool, frozenset) or issubclass(kind, tuple | enum.Enum)
+        return bool(declared.frozen and declared.eq) and not may_change_itself(kind)
+    # A subclass of a named tuple has a `__dict__`, to which any code can write.
+    is_tuple = issubclass(kind, tuple) and not kind.__dictoffset__
+    is_plain = kind in (bool, frozenset) or is_tuple or issubclass(kind, enum.Enum)
     return is_plain or bool(standard_name(kind))
 
 
 class ValueTable:
     """An intern table that gives equal values equal numbers. Methods raise as `freeze` does."""
 
-    def __init__(self) -> None:
+    def __init__(self, trusts_frozen: bool = True) -> None:
+        self._trusts_frozen = trusts_frozen
         self._numbers: dict[Frozen, int] = {}
         self._frozen: list[Frozen] = []
 
@@ -100,7 +108,7 @@ class ValueTable:
 
     def are_constants(self, values: Iterable[Any]) -> bool:
         """Return whether all `values` are deeply immutable, as `is_constant` defines it."""
-        return all(is_constant(freeze(each)) for each in values)
+        return all(is_constant(freeze(each), self._trusts_frozen) for each in values)
 
     def in_order(self, elements: Iterable[Any]) -> list[Any]:
         """Sort `elements` in canonical set order. The native table caches their sort keys."""
@@ -114,7 +122,8 @@ class ValueTable:
 class _Thawer:
     """Thaws values for the native table. An `UnorderedDict` of constants is a cheap copy."""
 
-    def __init__(self) -> None:
+    def __init__(self, trusts_frozen: bool) -> None:
+        self._trusts_frozen = trusts_frozen
         # By the address of its frozen form, which the table keeps alive.
         self._dicts: dict[int, dict[Any, Any] | None] = {}
         self._constants: dict[Frozen, Any] = {}
@@ -136,18 +145,19 @@ class _Thawer:
         if len(known) > _CONSTANTS_MAX:
             known.clear()
         for each in set(flat).difference(known):
-            if not is_constant(each):
+            if not is_constant(each, self._trusts_frozen):
                 return None
             known[each] = thaw(each)
         items = map(known.__getitem__, flat)
         return dict(zip(items, items, strict=True))
 
 
-def value_table() -> ValueTable:
-    """Return an empty table, the native one if that is in use."""
+def value_table(trusts_frozen: bool = True) -> ValueTable:
+    """Return an empty table, the native one if that is in use. See `is_constant`."""
     native = native_part("ValueTable")
     if native is None:
-        return ValueTable()
-    functions = freeze, _Thawer().thaw, is_constant, element_text
+        return ValueTable(trusts_frozen)
+    is_shared = is_constant if trusts_frozen else partial(is_constant, trusts_frozen=False)
+    functions = freeze, _Thawer(trusts_frozen).thaw, is_shared, element_text
     table: ValueTable = native(functions, StableSet, StableFrozenSet)
     return table

@@ -10,9 +10,11 @@ A handler's syncs divide it into parts. The writes of one part are one write (se
    so this is more than a prefix of the sends, and it treats symmetric nodes alike.
 3. On an ordered network every crash breaks links, so each receiver gets a prefix in any case.
 
-Only crashes with a new outcome are explored. A crash is not new if it leaves the same state as a
-crash before the handler, or the same disk as a crash later in or after the handler: those differ
-only in messages, and the network may never deliver them.
+Only crashes with a new outcome are explored. A crash is not new if it leaves the same disk and
+history as a crash before the handler, later in it or after it. Those differ only in messages: the
+request is still in flight, or more were sent. An invariant of the fields cannot see that, because
+the network may never deliver them. Fairness, quiescence and `World.in_flight` can, so their
+searches compare the messages too (`exact`).
 
 Searches and simulations both use this module. Each describes its disks in its own values.
 """
@@ -84,12 +86,11 @@ class Stop(NamedTuple):
     """A sync or the return of a handler, at which its node may crash.
 
     `disks` has the disk contents that such a crash may leave. `sends` counts the messages sent so
-    far. `has_effects` is true if the handler has had any other visible effect, such as an entry in
-    the history.
+    far, and `effects` the handler's other visible effects, such as entries in the history.
     """
 
     sends: int
-    has_effects: bool
+    effects: int
     disks: Disks
 
 
@@ -106,26 +107,31 @@ class HandlerRun(NamedTuple):
     receivers: Sequence[str]
     is_ordered: bool
 
-    def new_crashes(self, partial: bool, omissions: Omissions) -> list[CrashPoint]:
+    def new_crashes(
+        self, partial: bool, omissions: Omissions, exact: bool = False, consumes: bool = False
+    ) -> list[CrashPoint]:
         """Return the crash points that lead to a distinct state, in execution order.
 
         If `partial` is true, a crash may also suppress sends. `omissions` enumerates the sets of
-        sends to suppress.
+        sends to suppress. With `exact`, states that differ only in messages are distinct. If the
+        handler `consumes` its cause, such as a message, no crash before it gives the same state.
         """
         found: list[CrashPoint] = []
         before = {(left, budget_of(text)) for text, left in self.before.items()}
-        later: set[tuple[Hashable, str]] = set()
+        later: set[tuple[Hashable, str, tuple[int, int]]] = set()
         for sync in (RETURN, *range(len(self.stops) - 1, 0, -1)):
             stop, here = self.stops[sync - 1], []
             links = self._links(stop)
             sent = sum(map(len, links))
+            done = stop.effects, sent if exact else 0
             for text, left in stop.disks.items():
                 # A crash that needs no disk fault makes an equal one that does redundant.
-                same = {(left, ""), (left, budget_of(text))}
-                if same & later:
+                budgets = "", budget_of(text)
+                if any((left, budget, done) in later for budget in budgets):
                     continue
-                later.add((left, budget_of(text)))
-                is_visible = stop.has_effects or not same & before
+                later.add((left, budget_of(text), done))
+                is_as_before = any((left, budget) in before for budget in budgets)
+                is_visible = stop.effects or consumes or not is_as_before
                 ways: list[tuple[int, ...]] = [()] if sync != RETURN else []
                 if (sync != RETURN) if self.is_ordered else partial:
                     ways += filter(None, omissions(links))

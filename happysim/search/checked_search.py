@@ -48,6 +48,8 @@ class CheckedSearch:
         self.starts = scenario.worlds
         self.tables = scenario.tables
         record_hidden_state(scenario, self.tables, properties)
+        if self.uses_up or bounds.all_crashes:
+            self.tables.include_all_crashes()
         # The fault budgets that may be used in steps that this search omits.
         self.unseen_faults: tuple[str, ...] = ()
         # Coverage and checkpoints are read from the tables, which must then hold every step of each

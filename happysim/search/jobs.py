@@ -84,8 +84,9 @@ def plan(scenario: Scenario, properties: Sequence[Property], bounds: Bounds) -> 
 def run_job(scenario: Scenario, job: Job, progress: Progress | None) -> Report:
     """Run the strategy of `job`, and restart it whenever its abstraction of states is too coarse.
 
-    A search starts with the coarsest states: similar states of a program are merged, and ignored
-    messages and the history are left out. Each restart undoes one of these, so the loop ends.
+    A search starts with the coarsest states: similar states of a program are merged, and the
+    history and the steps that only change the messages in flight are left out. Each restart undoes
+    one of these, so the loop ends.
     """
     properties, bounds = job
     deadline = time.perf_counter() + (bounds.seconds or 0)
@@ -109,7 +110,7 @@ def run_job(scenario: Scenario, job: Job, progress: Progress | None) -> Report:
             left = bounds.seconds and max(1e-9, deadline - time.perf_counter())
             bounds = replace(bounds, seconds=left)
         except IgnoredNotUsedUp:
-            bounds = replace(bounds, uses_up=True)
+            bounds = bounds.seeing_messages(scenario.tables)
         except HistoryNotKept:
             if bounds.history is not None:
                 raise ScenarioError(

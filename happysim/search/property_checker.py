@@ -205,8 +205,7 @@ class PropertyChecker:
         if self._within is not None:
             outside, local, reads = self._within(world)
             if not local:
-                # A constraint defines which states count, so it may read ignored messages.
-                self._check_reads("the state constraint `within`", ())
+                self._check_reads("the state constraint `within`", reads)
             self._read.append(reads)
             if outside is not None:
                 local &= self._evaluate_cut_off(self._state_checks, index, world)
@@ -380,9 +379,7 @@ class PropertyChecker:
                 "removes messages from states; search without it, or let the property read "
                 "only fields, timers and the history"
             )
-        # On a duplicating network, every message ever sent stays in flight, ignored or not.
-        leaves_out = not self.tables.uses_up and self.tables.network.kind == "unordered"
-        if leaves_out and any(what in _IN_FLIGHT for _, what, *_ in reads):
+        if self.tables.hides_messages and reads_messages(reads):
             raise IgnoredNotUsedUp
 
     def _done(self) -> int:
@@ -396,6 +393,11 @@ class PropertyChecker:
             self.raised_property in self.findings and not self._wants_no_raise
         )
         return DONE if self._requested_count and found == self._requested_count else 0
+
+
+def reads_messages(reads: Iterable[tuple[Any, ...]]) -> bool:
+    """Return whether the `reads` of an `Evaluation` include messages in flight."""
+    return any(what in _IN_FLIGHT for _, what, *_ in reads)
 
 
 def is_decided(properties: Sequence[Property], found: Collection[Property], tables: Tables) -> bool:

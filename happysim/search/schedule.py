@@ -70,7 +70,7 @@ def initial_world(scenario: Scenario, start: str) -> World:
     return worlds[start]
 
 
-def follow(  # noqa: C901 - one choice after the other, with all that may become of it
+def follow(  # noqa: C901, PLR0912 - one choice after the other, with all that may become of it
     world: World,
     schedule: Iterable[Choice | str],
     prop: Property | None = None,
@@ -82,8 +82,8 @@ def follow(  # noqa: C901 - one choice after the other, with all that may become
 ) -> Run:
     """Replay `schedule` from `world` until `prop` is violated or reached, and return the run.
 
-    Steps that exist only in a simulation are skipped. So is an ignored delivery without a
-    timestamp, if it does not matter whether it consumes its message; see `_left_in_flight`. Any
+    Steps that exist only in a simulation are skipped. So is an ignored delivery of a simulated run
+    without its timestamp, if it need not consume its message; see `_left_in_flight`. Any
     other choice that is not enabled, or that leads to a state where `within` is False, raises
     `ScheduleError`. With `skip_missing` it is skipped instead. With `similar`, a choice that is not
     enabled is replaced by a similar one if possible; see `similar_choice`. Pass `checker` to
@@ -96,7 +96,8 @@ def follow(  # noqa: C901 - one choice after the other, with all that may become
     worlds = [world]
     checker = checker or checker_of(prop)
     wrong = checker.first(world)
-    left_in_flight = _left_in_flight(world, schedule, prop)
+    is_simulated = has_times or (prop is not None and prop.scenario.loose)
+    left_in_flight = _left_in_flight(world, schedule, prop, is_simulated)
     for number, wanted in enumerate(schedule, 1):
         if wrong is not None:
             break
@@ -113,7 +114,8 @@ def follow(  # noqa: C901 - one choice after the other, with all that may become
                 continue
             raise ScheduleError(f"step {number}: {not_enabled(wanted, world)}")
         choice, slot, move = found
-        if is_ignored(move) and number in left_in_flight:
+        stays = is_ignored(move) and number in left_in_flight
+        if stays and is_simulated:
             # Keep every step of a simulation, because the message may have reset a timer.
             timed = [parsed] if parsed is not None and parsed.at is not None else []
             taken += timed
@@ -126,14 +128,16 @@ def follow(  # noqa: C901 - one choice after the other, with all that may become
             raises = prop is not None and prop.is_broken_by(move.raised)
             wrong = move.raised.reason if raises else None
             return Run(tuple(taken), tuple(worlds), wrong, judged=prop)
-        after = at_time(world.take(choice, slot, move), choice.at)
+        after = world if stays else at_time(world.take(choice, slot, move), choice.at)
         if within is not None and not within(after):
             if not skip_missing:
                 raise ScheduleError(f"step {number} leaves the state constraint `within`: {choice}")
             continue
         taken.append(choice)
         worlds.append(after)
-        wrong = checker.step(world, choice, after)
+        # As in a search, a step property does not see the delivery of an ignored message.
+        if not (is_ignored(move) and prop is not None and prop.sort is Sort.STEP_ALWAYS):
+            wrong = checker.step(world, choice, after)
         world = after
     if wrong is None:
         wrong = checker.last(world)
@@ -141,32 +145,41 @@ def follow(  # noqa: C901 - one choice after the other, with all that may become
 
 
 def _left_in_flight(
-    world: World, schedule: Sequence[Choice | str], prop: Property | None
+    world: World, schedule: Sequence[Choice | str], prop: Property | None, is_simulated: bool
 ) -> Collection[int]:
     """Return the positions in `schedule`, from 1, where an ignored message stays in flight.
 
-    That is every position if `prop` reads neither messages in flight nor quiescent states.
-    Otherwise, on a duplicating network, only a message's last delivery consumes it. For a monitor
-    there are usually none, because it sees every delivery of a search.
+    In a simulated run that is every position, if `prop` reads neither messages in flight nor
+    quiescent states. Otherwise, on a duplicating network, only a message's last delivery consumes
+    it. A monitor's search consumes none there, but its guided runs and older traces consume all.
     """
-    is_watched = prop is not None and prop.sort is Sort.MONITOR and not prop.scenario.loose
-    if is_watched and (world.tables.network.kind != "duplicating" or _is_whole(world, schedule)):
-        return ()
-    if prop is not None and prop.sort not in _SEES_MESSAGES:
-        return range(1, len(schedule) + 1)
+    everywhere = range(1, len(schedule) + 1)
+    if prop is not None and prop.sort is Sort.MONITOR and not prop.scenario.loose:
+        if world.tables.network.kind != "duplicating" or _breaks_consuming(world, schedule, prop):
+            return ()
+        return everywhere
+    if is_simulated and prop is not None and prop.sort not in _SEES_MESSAGES:
+        return everywhere
     if world.tables.network.kind != "duplicating":
         return ()
     last = {str(choice): number for number, choice in enumerate(schedule, 1)}
-    return set(range(1, len(schedule) + 1)).difference(last.values())
+    return set(everywhere).difference(last.values())
 
 
-def _is_whole(world: World, schedule: Sequence[Choice | str]) -> bool:
-    """Return whether all of `schedule` can be taken even if ignored messages are consumed."""
-    try:
-        world.after(*schedule)
-    except (ScheduleError, HandlerRaised, NoClock):
-        return False
-    return True
+def _breaks_consuming(world: World, schedule: Sequence[Choice | str], prop: Property) -> bool:
+    """Return whether `schedule` violates the monitor `prop` if ignored messages are consumed."""
+    checker = checker_of(prop)
+    wrong = checker.first(world)
+    for wanted in schedule:
+        try:
+            found = None if wrong is not None else find(world, wanted)
+            if found is None:
+                break
+            before, world = world, world.take(*found)
+        except (HandlerRaised, NoClock):
+            break
+        wrong = checker.step(before, found[0], world)
+    return wrong is not None
 
 
 def similar_choice(world: World, wanted: Choice) -> tuple[Choice, int, Move | int] | None:

@@ -55,6 +55,8 @@ class Bounds:
             checked in quiescent states.
         coverage: Whether to measure coverage.
         samples: The limit on samples of a program's large random draws.
+        all_crashes: Whether to explore crashes that differ from others only in the messages in
+            flight. `uses_up` implies it.
     """
 
     max_depth: int | None = None
@@ -69,6 +71,13 @@ class Bounds:
     uses_up: bool | None = None
     coverage: bool = False
     samples: int | None = None
+    all_crashes: bool = False
+
+    def seeing_messages(self, tables: Tables) -> Bounds:
+        """For the engine: return the bounds for a search that reads the messages in flight."""
+        # On a duplicating network, every message stays in flight, ignored or not.
+        uses_up = True if tables.network.kind == "unordered" else self.uses_up
+        return replace(self, uses_up=uses_up, all_crashes=True)
 
 
 def bounded(
@@ -165,6 +174,7 @@ class Scenario:
         old = self.tables
         made, tables = replace(self), with_faults(old, old.faults)
         tables.in_use, tables.errors, tables.hidden_state = True, old.errors, old.hidden_state
+        tables.has_all_crashes = old.has_all_crashes
         vars(made)["worlds"] = {name: renumber(each, tables) for name, each in self.worlds.items()}
         return made
 

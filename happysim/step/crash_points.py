@@ -13,25 +13,25 @@ from happysim.step.node_disk import NodeDisk
 
 
 def interrupted(
-    disk: NodeDisk, outcome: Outcome, is_ordered: bool, wanted: str = ""
+    disk: NodeDisk, outcome: Outcome, is_ordered: bool, wanted: str = "", exact: bool = False
 ) -> Iterator[tuple[CrashPoint, Outcome, list[int]]]:
     """Yield each distinct way to crash inside the handler that gave `outcome`.
 
     Each comes with its result, and with the indexes of the sends that it leaves in flight.
 
     `is_ordered` says whether the network's links are FIFO. If `wanted` is the text of a crash
-    point, yield only that one, distinct or not, if it is possible.
+    point, yield only that one, distinct or not, if it is possible. For `exact`, see `new_crashes`.
     """
     assert outcome.progress is not None
-    before, syncs, _ = outcome.progress
-    if outcome.state.status == FAILING or (not wanted and _syncs_first(disk, outcome)):
+    before, syncs, (event, *_) = outcome.progress
+    if outcome.state.status == FAILING or (not wanted and _syncs_first(disk, outcome, exact)):
         return
     synced = [each.fields for each in syncs]
     states = [disk.written(before, fields, synced[:at]) for at, fields in enumerate(synced)]
     end = Sync(outcome.state.fields, *map(len, (outcome.sends, outcome.records, outcome.forged)))
     marks = (*syncs, end)
     stops = [
-        Stop(mark.sends, bool(mark.records or mark.forged), _after_crashes(disk, state))
+        Stop(mark.sends, mark.records + mark.forged, _after_crashes(disk, state))
         for mark, state in zip(marks, (*states, outcome.state), strict=True)
     ]
     name, receivers = disk.site.name, [to for to, _, _ in outcome.sends]
@@ -40,7 +40,10 @@ def interrupted(
         point = CrashPoint.parse(wanted)
         points = [point] if point is not None and run.allows(point) else []
     else:
-        points = run.new_crashes(disk.faults.partial_sends > 0, all_omissions)
+        # A crash erases timers, and on an ordered network the inbox, so those leave no trace.
+        is_erased = event.kind in ("fire", "act") or (event.kind == "deliver" and is_ordered)
+        partial = disk.faults.partial_sends > 0
+        points = run.new_crashes(partial, all_omissions, exact, consumes=exact and not is_erased)
     for point in points:
         mark, surviving = marks[point.sync - 1], run.surviving(point)
         yield (
@@ -56,19 +59,18 @@ def interrupted(
         )
 
 
-def _syncs_first(disk: NodeDisk, outcome: Outcome) -> bool:
+def _syncs_first(disk: NodeDisk, outcome: Outcome, exact: bool) -> bool:
     """Return whether the handler behind `outcome` wrote, synced once, and only then sent.
 
-    A crash inside such a handler gives no state that a crash before or after it cannot give, unless
-    the handler writes a ghost field.
+    This is a fast path for the common handler in which `new_crashes` finds none.
     """
     assert outcome.progress is not None
     faults, syncs = disk.faults, outcome.progress.syncs
-    if len(syncs) != 1 or faults.partial_sends or faults.spoil_disks:
+    if len(syncs) != 1 or exact or faults.partial_sends or faults.spoil_disks:
         return False
     fields, *effects = syncs[0]
     first, last = outcome.progress.before.fields, outcome.state.fields
-    if any(effects) or disk.values(fields) != disk.values(last):
+    if any((*effects, outcome.records, outcome.forged)) or disk.values(fields) != disk.values(last):
         return False
     return disk.ghosts(first) == disk.ghosts(fields) == disk.ghosts(last)
 

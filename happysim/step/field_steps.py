@@ -11,11 +11,13 @@ from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from typing import Any, TypeVar
 
-from happysim.content.value_table import ValueTable
+from happysim.content.codec import has_back_door
+from happysim.content.value_table import ValueTable, value_table
 from happysim.errors import ProtocolError
 from happysim.model.actions import Action
 from happysim.model.host import Host
 from happysim.sandbox.determinism import run_shifted
+from happysim.sandbox.reachable_code import ReachableCode
 from happysim.step.action_runner import ActionRunner, action_runner
 from happysim.step.process import NodeProcess
 from happysim.step.tracked_node import Helper, fields_of, tracked_class
@@ -28,6 +30,14 @@ _NO_VALUE = (ProtocolError, KeyError, RecursionError)
 Reads = dict[int, int]
 # The reads, and for each outcome the columns that it writes, each followed by its new number.
 Result = tuple[Reads, list[list[int]]]
+
+
+def value_table_for(process: NodeProcess) -> ValueTable:
+    """Return an empty table, which shares no dataclass if the code of `process` could change it."""
+    kind = process.kind
+    roots = [each for base in kind.__mro__[:-1] for each in vars(base).values()]
+    roots += [f for each in kind.happysim_handlers.actions.values() for f in (each.when, each.over)]
+    return value_table(not any(map(has_back_door, ReachableCode(roots).functions)))
 
 
 class _Unsupported(BaseException):

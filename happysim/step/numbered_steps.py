@@ -13,14 +13,11 @@ from typing import Any, TypeVar
 from happysim.content.describe import describe
 from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.content.stable_set import COMPARABLE, StableSet, sorting_with
-from happysim.content.value_table import value_table
 from happysim.errors import HappysimError
 from happysim.model.actions import Action, BoundAction, arguments_of
 from happysim.model.host import UNNAMED, listed
-from happysim.sandbox.cpython import names_in
-from happysim.sandbox.reachable_code import ReachableCode
 from happysim.step.field_cache import FieldCache, Trees, stale_hit
-from happysim.step.field_steps import FieldSteps
+from happysim.step.field_steps import FieldSteps, value_table_for
 from happysim.step.local_step import UP, Event, NodeState, Outcome
 from happysim.step.process import CHECKED_EVERY, NodeProcess
 
@@ -28,21 +25,12 @@ _T = TypeVar("_T")
 _new, _new_node = tuple.__new__, object.__new__
 # Unique among live objects, like `id`, but it calls no audit hook.
 _address = object.__hash__
-# With these names, code can change a frozen dataclass, whose instances the states share here.
-_BACK_DOORS = frozenset({"__setattr__", "__delattr__", "__dict__"})
-# The methods in which a frozen dataclass uses them itself.
-_OWN_USES = _BACK_DOORS | {"__init__", "__post_init__", "__new__", "__setstate__"}
 
 
 def can_number(process: NodeProcess) -> bool:
     """Return whether `NumberedSteps` suits `process`, for which `can_cache` holds."""
     kind, handlers = process.kind, process.kind.happysim_handlers
-    if handlers.messages or handlers.timers or handlers.is_open or kind.happysim_adopts:
-        return False
-    roots = [each for base in kind.__mro__[:-1] for each in vars(base).values()]
-    roots += [f for each in handlers.actions.values() for f in (each.when, each.over) if f]
-    functions = (f for f in ReachableCode(roots).functions if f.__name__ not in _OWN_USES)
-    return not any(_BACK_DOORS & names_in(each.__code__) for each in functions)
+    return not (handlers.messages or handlers.timers or handlers.is_open or kind.happysim_adopts)
 
 
 class NumberedSteps(FieldSteps):
@@ -52,7 +40,7 @@ class NumberedSteps(FieldSteps):
     """
 
     def __init__(self, process: NodeProcess) -> None:
-        super().__init__(process, value_table())
+        super().__init__(process, value_table_for(process))
         self._general = FieldCache(process)
         self._actions = process.kind.happysim_handlers.actions
         self._guards = [(each, Trees()) for each in self._actions.values()]

@@ -9,8 +9,8 @@ These rules are the semantics that searching, simulation, shrinking and diagrams
    no other steps.
 3. Delay is not a choice. A message is delayed while it is not chosen, and lost if it never is.
 4. A delivery that leaves its node unchanged and has no effect only consumes the message. On an
-   unordered or duplicating network, a search omits such steps if its properties read neither the
-   messages in flight nor quiescent states, because the result is the same without them.
+   unordered or duplicating network, a search omits such steps if its properties and its bound read
+   neither the messages in flight nor quiescent states, because the result is the same without them.
 5. A crash erases the timers and the fields that are not durable. Messages to a node that is down
    wait for it, but on an ordered network a crash breaks the node's links and empties them. A
    restart runs `on_start` again.
@@ -528,5 +528,6 @@ def _started(world: World) -> World:
             continue
         may_crash = world.tables.faults.partial_sends and any(e.choice.crashing for e in faults)
         if len(free) == 1 and not may_crash:
+            world.tables.started_early.add(slot)
             world = world.take(free[0].choice, slot, free[0])
     return world

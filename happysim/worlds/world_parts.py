@@ -18,9 +18,9 @@ from happysim.worlds.tables.tables import Tables
 
 
 class IgnoredNotUsedUp(SearchRestart):
-    """For the engine: a result depends on deliveries that only consume a message.
+    """For the engine: a result depends on steps that only change the messages in flight.
 
-    The current search omits those steps, so it restarts and includes them.
+    The current search omits those deliveries or crashes, so it restarts and includes them.
     """
 
 

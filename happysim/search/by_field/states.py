@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from happysim.content.freeze import freeze, thaw
-from happysim.content.value_table import value_table
 from happysim.errors import FreezeError
 from happysim.kernel.by_field import State
 from happysim.kernel.contract import Numbers
+from happysim.step.field_steps import value_table_for
 from happysim.step.local_step import UP, NodeState
+from happysim.step.process import NodeProcess
 from happysim.worlds.tables.rows import Cell
 from happysim.worlds.tables.tables import Tables
 
@@ -29,7 +30,9 @@ class FieldStates:
     """
 
     def __init__(self, tables: Tables, starts: Sequence[Numbers]) -> None:
-        self.tables, self.values = tables, value_table()
+        process = tables.processes[0]
+        assert isinstance(process, NodeProcess)
+        self.tables, self.values = tables, value_table_for(process)
         _, self.fault_state, self.history = starts[0]
         first = [self._node_state(numbers) for numbers in starts]
         self.field_count = len(first[0].fields)

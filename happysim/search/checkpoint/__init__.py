@@ -25,7 +25,7 @@ from happysim.search import evaluation_journal
 from happysim.search.checkpoint.file import read_head
 from happysim.search.checkpoint.findings import findings_as_data, restore_findings
 from happysim.search.checkpoint.module_digests import digests_of_modules
-from happysim.search.property_checker import PropertyChecker
+from happysim.search.property_checker import PropertyChecker, reads_messages
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
 from happysim.worlds.tables.journal import (
@@ -39,8 +39,8 @@ from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 
-class LacksCrashPoints(CheckpointError):
-    """The checkpoint's release did not explore crashes inside handlers, and the model has some."""
+class LacksSteps(CheckpointError):
+    """The checkpoint's release omitted steps that this search needs. The message names them."""
 
 
 @dataclass(frozen=True)
@@ -80,6 +80,8 @@ class Checkpointer:
     search: SearchIdentity
     checker: PropertyChecker
     tables: Tables
+    # See `Bounds`.
+    all_crashes: bool = False
     # Why the last checkpoint could not be written, or empty if it was.
     trouble: str = ""
     modules: dict[str, str] = field(default_factory=lambda: digests_of_modules({}))
@@ -105,6 +107,7 @@ class Checkpointer:
             "judged": evaluation_journal.as_data(self.tables, self.checker.journaled),
             "uses_up": self.tables.uses_up,
             "crash_points": True,
+            "all_crashes": self.all_crashes,
             "quiescent": self.checker.quiescent_worlds,
             "waiting": self.checker.waiting_worlds,
         }
@@ -133,6 +136,11 @@ class Checkpoint:
         """Whether delivering an ignored message was a step. Format version 1 left it in flight."""
         return bool(self.head.get("uses_up"))
 
+    @property
+    def all_crashes(self) -> bool:
+        """See `Bounds`. A checkpoint of 0.4.0 or earlier lacks this setting."""
+        return bool(self.head.get("all_crashes"))
+
     def restore(self, to: Checkpointer) -> None:
         """Load this checkpoint's cached steps and findings into the search that `to` belongs to.
 
@@ -145,9 +153,18 @@ class Checkpoint:
         except (AttributeError, LookupError, TypeError, ValueError) as error:
             raise CheckpointError(f"{self.path}: its header is inconsistent: {error}") from None
         except CheckpointError as error:
-            if isinstance(error, HasCrashPoints) and "crash_points" not in self.head:
-                raise LacksCrashPoints from None
+            if isinstance(error, HasCrashPoints) and "all_crashes" not in self.head:
+                raise LacksSteps("the crashes inside handlers") from None
             raise CheckpointError(f"{self.path}: {error}") from None
+        if to.tables.hides_messages and self._has_read_messages(to):
+            raise LacksSteps("the steps that only change the messages in flight")
+
+    def _has_read_messages(self, to: Checkpointer) -> bool:
+        """Return whether a property or `within` has read the messages in flight."""
+        if "judged" not in self.head:  # Version 1 did not record that, so assume the worst.
+            return to.search.within is not None
+        results = (each for prop in to.checker.journaled for each in prop.results.values)
+        return any(reads_messages(each.reads) for each in results)
 
     def _compare(self, to: Checkpointer) -> None:
         """Raise `CheckpointError` for the first setting in which the two searches differ."""

@@ -94,6 +94,11 @@ class Labels:
 
         With `is_optional`, return a label to which no fairness applies.
         """
+        if choice.crashing and choice.kind is Kind.FIRE:
+            timer = self.of(Choice(Kind.FIRE, choice.node, "", choice.what))
+            if rule := self._patience.get(timer):
+                # A crash in its handler must wait as the timer does.
+                return self._number(self.values[timer]._replace(kind=Kind.CRASH), rule)
         if choice.crashing:
             # This is a fault. It is not owed, and does not count as taking the handler's event.
             choice, is_optional = Choice(Kind.CRASH, choice.node), False
@@ -211,12 +216,14 @@ class Labels:
             return next((each for each in timers if is_named(choice.what, [each])), choice.what)
         return action_name(choice.what) if choice.kind is Kind.ACT else ""
 
-    def _number(self, label: Label) -> int:
+    def _number(self, label: Label, patience: Fairness | None = None) -> int:
         if label in self._numbers:
             return self._numbers[label]
         number = self._numbers[label] = len(self.values)
         owed = OWED if not label.kind.is_fault or label.name == _FAILED else 0
         is_named_by_rule = False
+        if patience is not None:
+            self._patience[number] = patience
         for rule in filter(label.fits, self.rules):
             if rule.how != "patient":
                 owed, is_named_by_rule = _FLAGS[rule.how], bool(rule.steps)

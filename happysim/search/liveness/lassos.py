@@ -7,7 +7,7 @@ from dataclasses import replace
 from itertools import accumulate
 from typing import TypeVar
 
-from happysim.errors import NoClock
+from happysim.errors import NoClock, ScheduleError
 from happysim.model.choice import Choice
 from happysim.search.liveness.lasso_shrinkers import CycleShrinker, StallShrinker
 from happysim.search.liveness.prefix import Prefix
@@ -19,6 +19,8 @@ from happysim.search.shrinking.deadline import Deadline
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Property
 from happysim.spec.verdict import Broken, Holds
+from happysim.worlds.step_lookup import find
+from happysim.worlds.tables.rows import is_ignored
 from happysim.worlds.world import World
 from happysim.worlds.world_parts import HistoryNotKept
 
@@ -145,11 +147,29 @@ def _in_space(
             return work(ProductSpace(prop, world.tables, within, history=True))
 
 
-def _worlds(world: World, schedule: Sequence[Choice]) -> tuple[World, ...]:
+def _worlds(world: World, schedule: Sequence[Choice], cycle: int = 0) -> tuple[World, ...]:
+    """Return the states along `schedule`, whose last `cycle` steps repeat.
+
+    Saved traces show an ignored message as consumed, also on a duplicating network. It is left in
+    flight there only if the run needs it: to arrive again, or to close the cycle.
+    """
     with world.tables.using_up(True):
-        return tuple(accumulate(schedule, World.step, initial=world))
+        if world.tables.network.kind != "duplicating":
+            return tuple(accumulate(schedule, World.step, initial=world))
+        kept = tuple(accumulate(schedule, _step_keeping_messages, initial=world))
+        try:
+            consumed = tuple(accumulate(schedule, World.step, initial=world))
+        except ScheduleError:
+            return kept
+        closes = [each[-1].cells == each[-1 - cycle].cells for each in (consumed, kept)]
+        return kept if closes == [False, True] else consumed
+
+
+def _step_keeping_messages(world: World, choice: Choice) -> World:
+    found = find(world, choice)
+    return world if found and is_ignored(found[2]) else world.step(choice)
 
 
 def _run(world: World, lasso: Lasso) -> Run:
     schedule, reason, cycle, hot, stall = lasso
-    return Run(schedule, _worlds(world, schedule), reason, cycle, hot, stall=stall)
+    return Run(schedule, _worlds(world, schedule, cycle), reason, cycle, hot, stall=stall)

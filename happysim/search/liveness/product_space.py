@@ -3,6 +3,8 @@
 The extra state is that of a monitor and, on a duplicating network, the set of messages that have
 not arrived since they were last sent. Fairness applies only to those. Every message stays in flight
 on such a network, so fairness for all of them would hide a protocol's missing retries.
+An ignored delivery only takes its message out of that set, so a duplicate may still arrive. But
+ignored duplicates cannot postpone a timer forever, even if their handler resets it.
 
 "Eventually always" is reduced to weak fairness. Every state is hot, and each one in which the
 function is true is `ASKED` and offers a step that no run can take. So a fair run cannot stay in
@@ -29,7 +31,7 @@ from happysim.search.run_checker import moves_a_process
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.suite import advice
-from happysim.worlds.tables.rows import Move
+from happysim.worlds.tables.rows import Move, is_ignored
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
@@ -86,10 +88,12 @@ class ProductSpace:
         graph: Graph | None = None,
     ) -> None:
         self.prop, self.tables, self.history = prop, tables, history
+        tables.include_all_crashes()
         self.labels, self.view = Labels(tables, prop, graph), prop.liveness.view
         self.is_monitor = prop.sort is Sort.MONITOR
         is_fair = prop.is_of_liveness or bool(prop.liveness.rules)
-        self.tracks_fresh = tables.network.kind == "duplicating" and is_fair
+        self._keeps_messages = tables.network.kind == "duplicating"
+        self.tracks_fresh = self._keeps_messages and is_fair
         awaits = any(rule.awaits for rule in prop.liveness.rules)
         self.looks_into_queues = tables.network.kind == "ordered" and awaits
         self.has_piles = can_pile_up(tables) and self.view is None
@@ -152,9 +156,8 @@ class ProductSpace:
                 and choice.kind is Kind.DELIVER
                 and self._message(choice) not in state.fresh
             )
-            reset_timers = (
-                labels.reset_timers(slot, cells[slot], move) if isinstance(move, Move) else ()
-            )
+            may_reset = isinstance(move, Move) and not (is_copy and move.is_ignored)
+            reset_timers = labels.reset_timers(slot, cells[slot], move) if may_reset else ()
             label = labels.of(choice, move, is_copy or labels.stutters(slot, cells[slot], move))
             offers.append(Offer(choice, slot, move, label, reset_timers))
         for at, offer in enumerate(offers):
@@ -176,7 +179,8 @@ class ProductSpace:
         """
         before, memory, fresh = state
         choice = offer.choice
-        world = before.take(choice, offer.slot, offer.move)
+        stays = self._keeps_messages and is_ignored(offer.move)
+        world = before if stays else before.take(choice, offer.slot, offer.move)
         if not self.is_inside(world):
             return None
         if memory is not None and moves_a_process(choice):

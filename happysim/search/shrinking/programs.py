@@ -42,7 +42,7 @@ def simplified(broken: Broken, deadline: Deadline) -> Broken:
     if script is None or broken.shortest:
         return broken
     prop = broken.of
-    bounds = Bounds(within=broken.within, history=True)
+    bounds = Bounds(within=broken.within, history=True).seeing_messages(prop.scenario.tables)
     search = CheckedSearch(prop.scenario, [prop] * (prop.sort is not Sort.NO_RAISE), bounds)
     walker, findings = LiveWalker(search), search.checker.findings
     best = _Simplifier(walker, script, site_of(broken.reason), deadline).best()

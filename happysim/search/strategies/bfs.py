@@ -16,7 +16,7 @@ from happysim.kernel.switch import kernel
 from happysim.search.checkpoint import (
     Checkpoint,
     Checkpointer,
-    LacksCrashPoints,
+    LacksSteps,
     SearchIdentity,
     read,
 )
@@ -35,7 +35,7 @@ EVERY = 600.0
 # With `disk`, states spill to it once they take this share of the memory limit.
 _SHARE_TO_SPILL = 0.5
 # A search raises these if its states, or those of its checkpoint, lack something that it needs.
-TOO_COARSE = HistoryNotKept, IgnoredNotUsedUp, LacksCrashPoints
+TOO_COARSE = HistoryNotKept, IgnoredNotUsedUp, LacksSteps
 
 
 @dataclass(frozen=True)
@@ -103,8 +103,13 @@ class Bfs:
             check_writable(self.checkpoint)
         if saved is not None:
             history = saved.history if bounds.history is None else bounds.history
-            bounds = replace(bounds, history=history, uses_up=saved.uses_up)
+            bounds = replace(
+                bounds, history=history, uses_up=saved.uses_up, all_crashes=saved.all_crashes
+            )
         checkpointed = self.checkpoint is not None
+        if checkpointed and bounds.all_crashes and scenario.tables.faults.crashes:
+            # A resumed search could not repeat the numbering of the attempt without those crashes.
+            scenario.renew()
         search = Exhaustive(
             scenario, properties, bounds, progress, self.memory, self.reduce, checkpointed
         )
@@ -131,9 +136,9 @@ class Bfs:
             raise error
         whole = replace(bounds, history=True) if needs_history else bounds
         report = replace(self, resume=None).explore(scenario, properties, whole, progress)
-        if not isinstance(error, LacksCrashPoints):
+        if not isinstance(error, LacksSteps):
             return report
-        note = f"{self.resume} lacks the crashes inside handlers, so the search started over"
+        note = f"{self.resume} lacks {error}, so the search started over"
         return replace(report, held_fixed=(*report.held_fixed, note))
 
     def _plan(self, search: Exhaustive, saved: Checkpoint | None) -> Plan:
@@ -175,9 +180,8 @@ class Bfs:
             self.memory,
             search.history,
         )
-        return Checkpointer(
-            str(Path(path).resolve()), self.every, of, search.checker, search.tables
-        )
+        path, all_crashes = str(Path(path).resolve()), search.bounds.all_crashes
+        return Checkpointer(path, self.every, of, search.checker, search.tables, all_crashes)
 
 
 def report_of(search: Exhaustive, plan: Plan, exploration: Exploration) -> Report:

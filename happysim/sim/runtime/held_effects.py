@@ -90,7 +90,7 @@ class HeldEffects:
         for sync, end in (*enumerate(self._syncs, 1), (0, len(self._calls))):
             sorts = [sort for sort, _, _ in self._calls[:end]]
             disks = _after_crashes(disk.copy_at(sync), self.ghosts_at(sync), any_fault)
-            stops.append(Stop(sorts.count(SEND), VISIBLE in sorts, disks))
+            stops.append(Stop(sorts.count(SEND), sorts.count(VISIBLE), disks))
         before = _after_crashes(disk, self._ghosts[0], any_fault)
         return HandlerRun(self._name, before, stops, tuple(self._receivers), self._is_ordered)
 

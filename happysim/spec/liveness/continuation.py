@@ -403,8 +403,7 @@ class Continuation:
             return LocalWorld(tables, cells, self.fault_state, self.history)
         network, envelopes = tables.network, tables.envelopes
         if isinstance(cause, int):
-            consume = network.drop if effect.cost == IGNORED else network.take
-            inboxes[slot] = consume(inboxes[slot], cause, envelopes.values[cause].source)
+            inboxes[slot] = network.take(inboxes[slot], cause, envelopes.values[cause].source)
         for message in sent:
             source, target = envelopes.values[message][:2]
             inboxes[target] = network.put(inboxes[target], message, source, envelopes.rank)

@@ -67,7 +67,7 @@ class GuidedRunsAlong:
                 if found := confirmed(self._trace, prop, starts[0].world, schedule, cycle):
                     return found
         except IgnoredNotUsedUp:
-            self._bounds = replace(self._bounds, uses_up=True)
+            self._bounds = self._bounds.seeing_messages(scenario.tables)
             return self.run(work)
         except NoClock:
             pass  # Only a simulation can take the steps that the trace does not record.

@@ -68,6 +68,10 @@ class CausalTables(Tables):
             effects = self._without_clocks[key] = super().effects_of(*key)
         return [each if each.raised else self._stamped(slot, each, clock) for each in effects]
 
+    def _forget_steps(self, slot: int) -> None:
+        super()._forget_steps(slot)
+        self._without_clocks.clear()
+
     def _stamped(self, slot: int, effect: Effect, clock: CausalClock) -> Effect:
         """Return `effect` with the matrix `clock` added to its local state and to its messages.
 

@@ -96,6 +96,11 @@ class LocalSteps:
         # Whether consuming an ignored message is a step. A search omits those steps if none of its
         # properties depends on them; see `using_up`.
         self.uses_up = True
+        # See `include_all_crashes`, and the processes that could crash inside a cached step.
+        self.has_all_crashes = False
+        self._interruptible: set[int] = set()
+        # The nodes whose first `on_start` ran before the initial state.
+        self.started_early: set[int] = set()
         # The outcomes of each delivery that change nothing.
         self._ignored: list[dict[tuple[int, int], list[Effect]]] = [{} for _ in slots]
         self._own: list[dict[int, tuple[list[Effect], list[Effect]]]] = [{} for _ in slots]
@@ -119,9 +124,14 @@ class LocalSteps:
         """Notes on the bounds within which programs were explored, and on omitted crashes."""
         found = [text for kind in self._program_kinds() for text in kind.happysim_held_fixed()]
         if names := [name for slot, name in enumerate(self.names) if self._hides_crashes(slot)]:
+            remedy = (
+                "send from a timer that it sets"
+                if self.faults.partial_sends
+                else "Faults(partial_sends=1) includes them"
+            )
             text = (
                 f"crashes inside the first on_start of {', '.join(names)} were not explored, "
-                "because it runs before the initial state; Faults(partial_sends=1) includes them"
+                f"because it runs before the initial state; {remedy}"
             )
             found.append(unexplored(text))
         return (*found, *(self.pasts.notes() if self.pasts else ()))
@@ -130,7 +140,7 @@ class LocalSteps:
         """Return whether node `slot` could crash in its first `on_start`, which is not explored."""
         own, faults = self._own[slot].get(0, ([], []))
         starts = [each for each in faults if each.choice.kind is Kind.START]
-        return len(own) == 1 and bool(starts) and not self.faults.partial_sends
+        return len(own) == 1 and bool(starts) and slot in self.started_early
 
     @property
     def gap(self) -> str:
@@ -157,6 +167,36 @@ class LocalSteps:
             yield
         finally:
             self.uses_up = before
+
+    @property
+    def hides_messages(self) -> bool:
+        """Whether steps are omitted whose only effect is on the messages in flight."""
+        hides_crashes = bool(self.faults.crashes) and not self.has_all_crashes
+        return hides_crashes or (self.network.kind == "unordered" and not self.uses_up)
+
+    def include_all_crashes(self) -> None:
+        """From now on, list the crashes inside handlers that differ from others only in messages.
+
+        `crash_point.py` says which searches need them. Cached steps are computed again.
+        """
+        if self.has_all_crashes:
+            return
+        self.has_all_crashes, size = True, len(self.journal)
+        for slot in self._interruptible:
+            self._forget_steps(slot)
+        for what, slot, state, number in self.journal[:size]:
+            if what == DELIVER:
+                self.delivery_effects(slot, state, number)
+            elif what == OWN:
+                self.own_effects(slot, state)
+        del self.journal[size:]
+
+    def _forget_steps(self, slot: int) -> None:
+        self._deliveries[slot].clear()
+        self._own[slot].clear()
+        # Keep the stand-in for an action whose guard has failed.
+        known = self._by_event[slot]
+        self._by_event[slot] = {key: made for key, made in known.items() if _only_raises(made)}
 
     def crash_effects(self, slot: int, state: int, wanted: str | None = None) -> list[Effect]:
         """Return the possible crashes of process `slot` in `state`, if crashes have a budget.
@@ -384,7 +424,9 @@ class LocalSteps:
         assert isinstance(process, NodeProcess)
         disk, is_ordered = process.at(outcome.state).disk, self.network.kind == "ordered"
         moments: list[Moment] = []
-        for point, left, surviving in interrupted(disk, outcome, is_ordered, wanted):
+        self._interruptible.add(slot)
+        crashes = interrupted(disk, outcome, is_ordered, wanted, self.has_all_crashes)
+        for point, left, surviving in crashes:
             crash = replace(choice, crashing=point.text)
             moments = moments or self._moments(slot, outcome, left)
             sent_in = announced(moments, point.sync, surviving) if moments else None
@@ -479,3 +521,7 @@ class LocalSteps:
         sends = [(target, self.batches.number(tuple(batch))) for target, batch in batches.items()]
         made = self._posted[slot][sent, forged] = own, tuple(sends)
         return made
+
+
+def _only_raises(effects: list[Effect]) -> bool:
+    return all(each.raised is not None for each in effects)

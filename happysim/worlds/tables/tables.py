@@ -177,6 +177,11 @@ class Tables(LocalSteps):
             known = moves[cell] = self._compute_moves(slot, cell)
         return known
 
+    def _forget_steps(self, slot: int) -> None:
+        super()._forget_steps(slot)
+        for moves in self._moves.values():
+            moves[slot].clear()
+
     def message_named(self, source: int, slot: int, text: str, inbox: Inbox) -> int:
         """Return the number of the message with `text` from `source` to `slot`, or `NOWHERE`."""
         return self.envelopes.with_text(source, slot, text)

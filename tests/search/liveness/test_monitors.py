@@ -91,10 +91,10 @@ def test_a_monitor_is_not_called_for_network_faults() -> None:
     assert str(check(monitor(world)(Moves))) == "Holds (exhaustive)"
 
 
-@pytest.mark.parametrize("network", [unordered(), duplicating()])
-def test_a_monitor_is_called_for_ignored_messages_in_a_replay_too(network: Any) -> None:
+@pytest.mark.parametrize(("network", "steps"), [(unordered(), 3), (duplicating(), 2)])
+def test_a_monitor_is_called_for_ignored_messages_in_a_replay_too(network: Any, steps: int) -> None:
     world = World.of(Pinger("a", repeats=True), Hearer("b", wants=0), network=network)
-    assert len(shrink(check(monitor(world)(Moves))).schedule) == 3
+    assert len(shrink(check(monitor(world)(Moves))).schedule) == steps
 
 
 class Slotted:
