@@ -37,11 +37,14 @@ def no_command_is_dropped(
     """Check that each unanswered request is in flight, uncommitted in a log, or being answered.
 
     `log_entries` yields each entry of each server, and whether that server has committed it.
-    Returns True or the violation.
+    Returns True or the violation. After a crash, a request that is in no log is excused.
     """
 
     def is_pending(world: World, operation: Operation) -> bool:
         committed = [done for entry, done in log_entries(world) if entry.operation == operation]
-        return bool(committed) and not any(committed)
+        if committed:
+            return not any(committed)
+        # A server may have crashed while it handled the request, before the entry was on its disk.
+        return world.faults_left["crashes"] < world.tables.faults.crashes
 
     return no_request_is_dropped(world, is_pending)
