@@ -180,7 +180,7 @@ def _held_violation(first: _Held, second: _Held) -> str:
         if first.order != second.order:
             first, second = (first, second) if first.order < second.order else (second, first)
         elif first.node != second.node:
-            is_same = first.token == second.token
+            is_same = bool(first.token == second.token)
             return f"{first.node} and {second.node} both got token {shown(first.token)}" * is_same
         if first.token < second.token:
             return ""

@@ -53,4 +53,4 @@ def _tests_in_loop(code: CodeType, offset: int) -> int | None:
     start = max(each.argval for each in around)
     end = max(each.offset for each in around if each.argval == start)
     tests = [each for each in jumps if "_IF_" in each.opname or each.opname == "FOR_ITER"]
-    return sum(start <= each.offset <= end for each in tests)
+    return len([each for each in tests if start <= each.offset <= end])

@@ -12,7 +12,7 @@ outcome, the reading has left no trace, and the run is also one of a clock that 
 from __future__ import annotations
 
 import gc
-from collections.abc import Iterator
+from collections.abc import Hashable, Iterator
 from functools import lru_cache
 from types import CodeType, FunctionType
 from typing import Any
@@ -43,8 +43,8 @@ _DYNAMIC = frozenset({"getattr", "attrgetter", "methodcaller", "singledispatchme
 
 def may_read_clock(kind: Any, snapshot: Snapshot) -> bool:
     """Return whether the object `snapshot`, in a node of the class `kind`, may read a clock."""
-    held = (each for each in constants_in(snapshot.tree) if callable(each) and type(each).__hash__)
-    return _reaches_clock(kind, frozenset(held))
+    held = (each for each in constants_in(snapshot.tree) if isinstance(each, Hashable))
+    return _reaches_clock(kind, frozenset(filter(callable, held)))
 
 
 @lru_cache(maxsize=256)

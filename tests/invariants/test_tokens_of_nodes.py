@@ -73,6 +73,36 @@ def test_a_counter_that_a_crash_resets_is_found_and_late_replies_are_not_accused
     assert not any("vacuous" in each for each in verdict.notes)
 
 
+class Standby(Node):
+    """Takes over in a new view, with the last counter that has reached it."""
+
+    has_views_in_tokens: bool = False
+    view: int = 0
+    counter: int = 0
+    token: object = None
+
+    @action(when=lambda self: not self.view)
+    def take_over(self, host):
+        self.view = "ab".index(self.name) + 1
+
+    @action(when=lambda self: self.view and self.counter < 2)
+    def grant(self, host):
+        self.counter += 1
+        self.token = (self.view, self.counter) if self.has_views_in_tokens else self.counter
+        host.broadcast(Granted(self.view, self.counter))
+
+    @on(Granted)
+    def copy(self, host, sender, granted):
+        self.counter = max(self.counter, granted.token)
+
+
+@pytest.mark.parametrize("is_fixed", [False, True])
+def test_a_counter_that_lags_at_a_failover_is_found(is_fixed):
+    pair = World.of(*(Standby(name, has_views_in_tokens=is_fixed) for name in "ab"))
+    verdict = check(fencing_monotonic(pair, token="token", order="view"))
+    assert (verdict.holds, verdict.broken) == (is_fixed, not is_fixed)
+
+
 class Holder(Node):
     """Goes through its `grants`, each a (lock, order, token)."""
 

@@ -53,7 +53,7 @@ class Divergence:
     def is_permanent(self, world: Any) -> bool:
         """Return whether the replicas differ in `world`, of a search or a simulation, for good."""
         if not isinstance(world, World):
-            found = self.is_differing(world) and world.without_time()
+            found: Any = self.is_differing(world) and world.without_time()
             return bool(found) and self._of(found[0], is_live=True).is_settled(*found[1:])
         return is_eligible(world.tables) and self._is_permanent(world, self._of(world.tables))
 

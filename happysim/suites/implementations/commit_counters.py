@@ -43,7 +43,7 @@ def _names_in(code: CodeType) -> frozenset[str]:
 def _through(kind: type, names: frozenset[str]) -> tuple[frozenset[str], tuple[str, ...]]:
     """Return `names` with those in the methods of `kind` they reach; and those of data alone."""
     members = {name: getattr(kind, name, None) for name in names}
-    methods = {name: getattr(each, "fget", each) for name, each in members.items()}
+    methods: dict[str, Any] = {name: getattr(each, "fget", each) for name, each in members.items()}
     methods = {name: each for name, each in methods.items() if type(each) is FunctionType}
     more = names.union(*(_names_in(each.__code__) for each in methods.values()))
     if more != names:
