@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import ast
 import importlib
+import sys
 from functools import cached_property
 from importlib.util import find_spec
 from types import FunctionType, ModuleType
@@ -56,6 +57,11 @@ class PublicNames(Package):
             del self.__dict__[name]
 
     def __dir__(self) -> list[str]:
+        # freezegun and pyfakefs get every name that any module lists, which would load them all.
+        # So in tests, only code that has imported this package sees the names that are not loaded.
+        is_testing = not sys.modules.keys().isdisjoint(("_pytest", "freezegun", "pyfakefs"))
+        if is_testing and not any(each is self for each in sys._getframe(1).f_globals.values()):
+            return sorted(super().__dir__())
         return sorted({*super().__dir__(), "__all__", *self._homes})
 
     @cached_property

@@ -75,8 +75,8 @@ ARROWS = {
 # Inside these layers, each module or sub-package imports only those in earlier rows.
 ORDERS = {
     "sandbox": [
-        "clock_log cpython determinism elf_imports forking log_text ownership",
-        "waits",
+        "clock_log cpython determinism elf_imports forking log_text other_tools ownership",
+        "patching waits",
         "intercept internal_errors",
         "debugger finalizers",
         "current_handler early_bindings hidden_state output reachable_code stacks",

@@ -34,6 +34,8 @@ def test_the_pytest_plugin_imports_almost_nothing() -> None:
         "happysim.sandbox",
         "happysim.sandbox.clock_log",
         "happysim.sandbox.intercept",
+        "happysim.sandbox.other_tools",
+        "happysim.sandbox.patching",
         "happysim.front",
         "happysim.front.pytest_plugin",
         "happysim.front.discovery",

@@ -16,6 +16,7 @@ has only cheap imports, and loads `property_items` and `trace_items` when a file
 
 from __future__ import annotations
 
+import ast
 import inspect
 import sys
 from collections.abc import Generator
@@ -37,6 +38,7 @@ from happysim.front.discovery.source_files import (
     python_files,
     seems_to_define_properties,
 )
+from happysim.sandbox.intercept import log_clocks
 
 MARK = "every_order"
 # On the definition of a fixture: its function before any other plugin has wrapped it.
@@ -134,6 +136,26 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         type="linelist",
         default=[],
     )
+
+
+def setting_of(config: pytest.Config, name: str) -> Any:
+    """Return the setting `name`: a text, a list of lines, None, or any value of native TOML."""
+    # From pytest 9 on, `getini` rejects a TOML value of any type but the declared one.
+    found: Any = getattr(config, "_inicfg", {}).get(name)
+    return found.value if getattr(found, "mode", "") == "toml" else config.getini(name)
+
+
+def lines_of(config: pytest.Config, name: str) -> list[str]:
+    """Return the setting `name` as lines `NAME=VALUE`. It may be a text, a list or a table."""
+    value = setting_of(config, name)
+    if isinstance(value, list) and len(value) == 1 and str(value[0]).startswith("{"):
+        # `[tool.pytest.ini_options]` has turned a table into text.
+        with suppress(SyntaxError, ValueError):
+            value = ast.literal_eval(str(value[0]))
+    if isinstance(value, dict):
+        return [f"{key}={each!r}" for key, each in value.items()]
+    lines = value if isinstance(value, list) else str(value).splitlines()
+    return [str(each).strip() for each in lines if str(each).strip()]
 
 
 _folders = pytest.StashKey[dict[Path, bool]]()
@@ -284,6 +306,7 @@ def _loaded(module: str) -> Any:
 def pytest_configure(config: pytest.Config) -> None:
     """Register the plugin's marks and its other hooks."""
     config.pluginmanager.register(_loaded("plugin.unchecked"))
+    config.pluginmanager.register(_loaded("plugin.leftover_patches"))
     # It is removed because other plugins expect plain data there.
     config.stash[_to_controller] = getattr(config, "workerinput", {}).pop("happysim_channel", None)
     config.addinivalue_line(
@@ -312,7 +335,7 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
     _skip_assertion_rewriting(early_config)
     given = early_config.known_args_namespace
     if getattr(given, "every_order", False):
-        lines = [*early_config.getini("every_order_options"), *given.every_order_option]
+        lines = [*lines_of(early_config, "every_order_options"), *given.every_order_option]
         options = _loaded("plugin.every_order.order_options").of_lines(lines)
         if not _SERVERS.isdisjoint(options):
             _loaded("plugin.every_order.real_servers").redirect(options, early_config)
@@ -365,6 +388,7 @@ def _is_async(test: Any, name: str) -> bool:
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Keep `every_order` tests and ordinary tests from sharing async fixtures of wider scope."""
     if _is_checked(item):
+        log_clocks()  # Its fixtures may read them.
         plugins = item.config.pluginmanager
         if not plugins.has_plugin(MARK):
             plugins.register(
@@ -460,13 +484,15 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> Any:
     """Keep the properties of a scenario on one worker if xdist uses `--dist load`."""
     if config.getvalue("dist") != "load":
         return None
-    return _loaded("plugin.xdist_scheduler").XdistScheduler(config, log)
+    return _loaded("plugin.xdist_scheduler").LoadScheduling(config, log)
 
 
 def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
     """Print witnesses, remarks, the verdicts with a warning (all with -v), and the totals."""
     stats = terminalreporter.stats.values()
     calls = [each for reports in stats for each in reports if getattr(each, "when", "") == "call"]
+    # Another project's tests may record properties with the same names as ours.
+    calls = [each for each in calls if hasattr(each, "happysim_row") or _is_every_order(each)]
     calls.sort(key=lambda report: report.start)
     said = [dict(report.user_properties) for report in calls]
     if witnesses := [each["witness"] for each in said if "witness" in each]:
@@ -482,6 +508,10 @@ def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> Non
         terminalreporter.line(f"happysim: {note}")
     if with_rows:
         _loaded("plugin.terminal").summarize(terminalreporter, with_rows)
+
+
+def _is_every_order(report: Any) -> bool:
+    return any(each[0] == MARK for each in getattr(report, "user_properties", ()))
 
 
 def _every_order_summary(reports: list[Any], config: pytest.Config) -> list[str]:

@@ -20,9 +20,9 @@ Each entry imports only those before it:
 
 from happysim.programs import libraries  # noqa: F401 - fills the table of libraries
 from happysim.programs.program import Program, program
-from happysim.sandbox.intercept import watch
+from happysim.sandbox.intercept import log_clocks
 
 __all__ = ["Program", "program"]
 
 # So that the clock readings of the modules that are imported from now on are logged.
-watch()
+log_clocks()

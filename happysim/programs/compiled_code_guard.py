@@ -33,7 +33,8 @@ from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.cpython import mutable
 from happysim.sandbox.elf_imports import Library, imports_of, loaded_libraries, writable_slot
 from happysim.sandbox.finalizers import FINALIZERS
-from happysim.sandbox.intercept import REPLACED, here, sandboxed
+from happysim.sandbox.intercept import here, sandboxed
+from happysim.sandbox.patching import REPLACED
 
 _INSTEAD = (
     "compiled code would reach a real server, so nothing was sent. Use SQLite, a fake, or a driver "

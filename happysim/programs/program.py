@@ -27,7 +27,7 @@ from happysim.programs.shims.table import install_shims
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.cpython import dict_of
 from happysim.sandbox.early_bindings import intercepted
-from happysim.sandbox.intercept import here, sandboxed, watch
+from happysim.sandbox.intercept import here, patched, sandboxed
 from happysim.sandbox.ownership import Owner, Ownership
 
 __all__ = ["Program", "program", "recorded"]
@@ -148,10 +148,10 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
     longer = {
         key: round(seconds_pair(each, f"{where}, slow")[1] * US_PER_S) for key, each in slow.items()
     }
-    watch()
-    register_all_rules()
-    install_shims()
-    install_file_shims()
+    with patched():
+        register_all_rules()
+        install_shims()
+        install_file_shims()
     # Plain data is copied, and its sets get an order. Other objects are isolated as globals are.
     with suppress(FreezeError):
         arguments = thaw(freeze(arguments))

@@ -13,9 +13,10 @@ import sys
 import threading
 import types
 from builtins import id
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import lru_cache
+from itertools import count
 from typing import Any
 
 # Atoms are immutable and hold no other objects. The three sets differ on purpose.
@@ -32,6 +33,8 @@ _CLASS_STATEMENT = 1 << 9 | 1 << 10
 _IMMUTABLE_TYPE = 1 << 8
 # The byte offset of `tp_flags` in a type object.
 _FLAGS_OFFSET = 21 * ctypes.sizeof(ctypes.c_void_p)
+# A class stays immutable for this many changes; see `_allow_many_changes`.
+_CHANGES_MAX = 10_000
 _METHODS_IN_C = (types.WrapperDescriptorType, types.MethodDescriptorType)
 _OF_CALL = (dis.opmap["CACHE"], dis.opmap["EXTENDED_ARG"])
 
@@ -223,17 +226,34 @@ def mutable(kind: type) -> Iterator[None]:
         flags.value |= immutable
 
 
+def _allow_many_changes(kind: type) -> None:
+    # Each change costs a version tag. Immutable classes share only 131,071 of these, and when they
+    # run out, Python 3.12 confuses the classes.
+    flags = ctypes.c_ulong.from_address(id(kind) + _FLAGS_OFFSET)
+    if sys.version_info[:2] == (3, 12) and flags.value == kind.__flags__:
+        flags.value &= ~_IMMUTABLE_TYPE
+
+
+def attribute_writer(kind: type, name: str) -> Callable[[Any], None]:
+    """Return a function that sets the method `name` of `kind`, even if that is written in C."""
+    space, reference, changes = gc.get_referents(kind.__dict__)[0], ctypes.py_object(kind), count()
+
+    def write(value: Any) -> None:
+        if next(changes) == _CHANGES_MAX:
+            _allow_many_changes(kind)
+        space[name] = value
+        _forget_lookups(reference)
+
+    return write
+
+
 class ClassPatches:
     """A context manager that temporarily patches class attributes, even of classes written in C."""
 
     def __init__(self, by_class: Mapping[type, Mapping[str, Any]]) -> None:
         self._depth = 0
-        for kind in by_class if sys.version_info[:2] == (3, 12) else ():
-            # Each change costs a version tag. Immutable classes share only 131,071 of these, and
-            # when they run out, Python 3.12 confuses the classes.
-            flags = ctypes.c_ulong.from_address(id(kind) + _FLAGS_OFFSET)
-            if flags.value == kind.__flags__:
-                flags.value &= ~_IMMUTABLE_TYPE
+        for kind in by_class:
+            _allow_many_changes(kind)
         # Each class, its real namespace, and the attributes that it does not have at the moment.
         self._swapped = [
             (ctypes.py_object(kind), gc.get_referents(kind.__dict__)[0], dict(attributes))

@@ -1,27 +1,132 @@
-"""References to `time` and `random` functions that were bound before we patched them.
+"""References to `time` and `random` functions outside their modules, patched during a check.
 
-`def wait(clock=time.monotonic)` keeps the real function if its module was imported first. Such a
-reference is replaced permanently by the interceptor, which behaves the same outside a check.
+`from time import time` and `def wait(clock=time.monotonic)` keep the real function. A module that
+was imported during a check keeps the interceptor instead. Either place becomes a `Patch`.
 """
 
 from __future__ import annotations
 
 import gc
+import sys
 from builtins import id
 from collections import deque
-from collections.abc import Iterable, Iterator
-from datetime import datetime
+from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache, partial
 from itertools import islice
+from operator import is_
 from types import BuiltinFunctionType, FunctionType, MethodType, ModuleType, SimpleNamespace
 from typing import Any
 
+from happysim.sandbox import clock_log
 from happysim.sandbox.cpython import ATOMS, dict_of, is_in_c, names_in, slot_values
-from happysim.sandbox.intercept import REPLACED, is_exempt
+from happysim.sandbox.intercept import DEFINITIONS, FUNCTIONS, INTERCEPTORS, is_exempt, watch
+from happysim.sandbox.other_tools import namespace_of
+from happysim.sandbox.patching import ABSENT, CALLS, CLOCKS, ORIGINALS, PATCHES, REPLACED, Patch
 
 # Limits that keep the walk short if code names a large data structure.
 _OBJECTS_MAX, _ITEMS_MAX = 20_000, 200
 _WRAPPERS = (tuple, partial, MethodType, staticmethod, classmethod, property, type(lru_cache(len)))
+# Exempt modules that bind a clock for their users, also as a default argument.
+_BIND_CLOCKS = ("sched", "timeit")
+_OF_PATCHES = (
+    "happysim.sandbox.intercept",
+    "happysim.sandbox.waits",
+    "happysim.programs.shims.install",
+    "happysim.programs.servers.relay",
+    "happysim.programs.shims.threads",
+)
+
+
+# -- the globals of all modules ------------------------------------------------------------------
+
+
+class _ModuleSearch:
+    """Finds the intercepted functions among the globals of the modules that are new."""
+
+    def __init__(self) -> None:
+        self._modules: list[Any] = []
+        self._seen: dict[int, Any] = {}
+        self._interceptors = 0
+        # The user's modules that ran while patches were in place.
+        self._exposed: dict[int, dict[str, Any]] = {}
+
+    def __call__(self, level: int) -> None:
+        modules = list(sys.modules.values())
+        if self._interceptors != len(INTERCEPTORS):
+            self._interceptors, self._modules, self._seen = len(INTERCEPTORS), [], {}
+        if modules != self._modules:
+            seen, self._modules = self._seen, modules
+            self._seen = {id(each): each for each in modules}
+            for each in modules:
+                if id(each) not in seen and issubclass(type(each), ModuleType):
+                    self._search(namespace_of(each))
+        if level == CLOCKS and not PATCHES.level:  # The imports that are running go on.
+            frame: Any = sys._getframe()
+            while frame := frame.f_back:
+                if frame.f_code.co_name == "<module>":
+                    self._expose(frame.f_globals)
+        elif not level and self._exposed:
+            exposed, self._exposed = [*self._exposed.values()], {}
+            for space in exposed:
+                _rebind_keys(space, [*space])
+            _rebind_all(value for each in exposed for value in _own_values(each))
+
+    def _expose(self, space: dict[str, Any]) -> None:
+        if not is_exempt(space.get("__name__")) and "-packages" not in str(space.get("__file__")):
+            self._exposed[id(space)] = space
+
+    def _search(self, space: dict[str, Any]) -> None:
+        name = str(space.get("__name__"))
+        if PATCHES.level:
+            self._expose(space)
+            if not ORIGINALS.keys().isdisjoint(map(id, space.values())):
+                held = [key for key, each in space.items() if id(each) in ORIGINALS]
+                _rebind_keys(space, [key for key in held if not _is_home(name, key, space[key])])
+        if is_exempt(name) and name not in FUNCTIONS and name not in _BIND_CLOCKS:
+            return
+        for key, value in list(space.items()):
+            ours = INTERCEPTORS.get(id(value)) or (key in _NAMES and _mocked(key, value))
+            if ours and f"{name}.{key}" not in DEFINITIONS:
+                read, write = partial(space.get, key), partial(space.__setitem__, key)
+                patch = Patch(_level_of(ours), read, write, ours.__wrapped__, ours)
+                PATCHES.add((id(space), key), patch)
+        if name in _BIND_CLOCKS:
+            spaces = [space, *(vars(each) for each in space.values() if isinstance(each, type))]
+            for each in [each for held in spaces for each in held.values()]:
+                if type(each) is FunctionType:
+                    intercept_defaults(each)
+
+
+PATCHES.finders.append(_ModuleSearch())
+_NAMES = {
+    name: f"{module}.{name}"
+    for module in ("time", "os", "uuid", "random")
+    for names in FUNCTIONS[module].values()
+    for name in names.split()
+}
+
+
+def _mocked(name: str, value: Any) -> Any:
+    """Return the interceptor for the global `name`, if its `value` may be a mock that will end."""
+    is_fake = type(value) is FunctionType and value.__name__ != name
+    patch = DEFINITIONS.get(_NAMES[name])
+    return patch and (is_fake or _is_mock(value)) and INTERCEPTORS.get(id(patch.real))
+
+
+def _is_mock(value: Any) -> bool:
+    return any(each.__name__ == "NonCallableMock" for each in type(value).__mro__)
+
+
+def _is_home(module: str, name: str, ours: Any) -> bool:
+    """Return whether `module.name` is the place for which the replacement `ours` was made."""
+    return getattr(ours, "__module__", None) == module and name == getattr(ours, "__name__", None)
+
+
+def _own_values(space: dict[str, Any]) -> list[Any]:
+    return [each for name, each in space.items() if not str(name).startswith(("__", "@"))]
+
+
+# -- what user code can reach --------------------------------------------------------------------
 
 
 def rebind_from(root: Any) -> None:
@@ -29,14 +134,26 @@ def rebind_from(root: Any) -> None:
 
     `root` is a class or a function. Its code is followed by the names that it uses.
     """
+    watch()
     if isinstance(root, type | FunctionType):
         _rebind_once(root)
     elif isinstance(root, partial | MethodType):
-        _rebind_all(root)
+        _rebind_all([root])
 
 
-def _rebind_all(root: Any) -> None:
-    pending, seen = deque([root]), dict[int, Any]()
+def _rebind_in_fake(fake: Any) -> None:
+    """Patch the real function that a test's `fake` calls, as `Mock(wraps=time.time)` does."""
+    if _is_mock(fake):
+        _rebind_keys(vars(fake), ["_mock_wraps", "_mock_side_effect"])
+    elif type(fake) is FunctionType and not is_exempt(fake.__globals__.get("__name__")):
+        list(_rebind_in_function(fake))
+
+
+PATCHES.on_fake = _rebind_in_fake
+
+
+def _rebind_all(roots: Iterable[Any]) -> None:
+    pending, seen = deque(roots), dict[int, Any]()
     while pending and len(seen) < _OBJECTS_MAX:
         value = pending.popleft()
         if type(value) not in ATOMS and id(value) not in seen:
@@ -44,12 +161,16 @@ def _rebind_all(root: Any) -> None:
             pending += _rebind_in(value)
 
 
-_rebind_once = lru_cache(maxsize=1024)(_rebind_all)
+@lru_cache(maxsize=1024)
+def _rebind_once(root: Any) -> None:
+    _rebind_all([root])
 
 
 def _rebind_in(value: Any) -> Iterable[Any]:
     """Patch the real functions that `value` holds directly, and return the objects to visit."""
     kind = type(value)
+    if id(value) in ORIGINALS:
+        return ()
     if kind is FunctionType:
         return _rebind_in_function(value)
     if issubclass(kind, type):
@@ -60,8 +181,8 @@ def _rebind_in(value: Any) -> Iterable[Any]:
             for name, each in vars(value).items()
             if type(each) is FunctionType or not name.startswith(("__", "happysim_"))
         }
-        for name, interceptor in _replacements(held.items()):
-            type.__setattr__(value, name, interceptor)
+        for name in [name for name, each in held.items() if _may_bind(each)]:
+            _bind(value, name, vars(value).get, partial(type.__setattr__, value))
         return [*value.__bases__, *held.values()]
     if kind in (dict, list):
         return _rebind_items(value)
@@ -73,59 +194,129 @@ def _rebind_in(value: Any) -> Iterable[Any]:
 
 
 def _rebind_in_function(function: FunctionType) -> Iterator[Any]:
+    module = str(function.__globals__.get("__name__"))
+    if module in _OF_PATCHES:  # Its closure holds the original, and must keep it.
+        return
     # Also for a library's decorator, whose closure holds the user's function.
     for cell in function.__closure__ or ():
         for held in gc.get_referents(cell):
-            cell.cell_contents = intercepted(held)
+            if _may_bind(held):
+                _bind(cell, "cell_contents", partial(_content, cell), partial(setattr, cell))
             yield held
     yield from vars(function).values()
-    if is_exempt(function.__globals__.get("__name__")):
+    if is_exempt(module):
         return
     intercept_defaults(function)
     yield from (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values())
     names = sorted(names_in(function.__code__))
     spaces = [function.__globals__]
     for space in spaces:
-        held = [(name, space[name]) for name in names if name in space]
-        space.update(_replacements(held))
-        for _, each in held:
+        for each in _rebind_keys(space, names):
             if type(each) is not ModuleType:
                 yield each
             elif not is_exempt(each.__name__) and id(vars(each)) not in map(id, spaces):
                 spaces.append(vars(each))
 
 
+def _content(cell: Any, name: str) -> Any:
+    return next(iter(gc.get_referents(cell)), ABSENT)
+
+
 def _rebind_items(container: Any) -> list[Any]:
-    pairs = container.items() if type(container) is dict else enumerate(container)
-    held = list(islice(pairs, _ITEMS_MAX))
-    for key, interceptor in _replacements(held):
-        container[key] = interceptor
+    if type(container) is dict:
+        return _rebind_keys(container, [*islice(container, _ITEMS_MAX)])
+    held: list[Any] = container[:_ITEMS_MAX]
+    for at in [at for at, each in enumerate(held) if _may_bind(each)]:
+        _bind(container, at, partial(_item, container), container.__setitem__)
+    return held
+
+
+def _item(items: list[Any], at: int) -> Any:
+    return items[at] if at < len(items) else ABSENT
+
+
+def _rebind_keys(space: dict[Any, Any], keys: Iterable[Any]) -> list[Any]:
+    held = [(key, space[key]) for key in keys if key in space]
+    for key, each in held:
+        if _may_bind(each):
+            _bind(space, key, space.get, space.__setitem__)
     return [each for _, each in held]
 
 
-def _replacements(pairs: Iterable[tuple[Any, Any]]) -> list[tuple[Any, Any]]:
-    return [(key, made) for key, held in pairs if (made := intercepted(held)) is not held]
-
-
 def intercept_defaults(function: FunctionType) -> None:
-    """Replace real `time` and `random` functions in the defaults of `function` by interceptors."""
-    if function.__defaults__:
-        function.__defaults__ = tuple(map(intercepted, function.__defaults__))
+    """Patch the real `time` and `random` functions in the defaults of `function`."""
+    if _may_bind(function.__defaults__):
+        _bind(function, "__defaults__", partial(getattr, function), partial(setattr, function))
     if named := function.__kwdefaults__:
-        named.update({name: intercepted(each) for name, each in named.items()})
+        _rebind_keys(named, [*named])
+
+
+# -- one reference -------------------------------------------------------------------------------
+
+
+def _may_bind(value: Any) -> bool:
+    """Return whether `value` is a patched function or its replacement, or a tuple with one."""
+    if type(value) is tuple:
+        return len(value) <= _ITEMS_MAX and any(map(_may_bind, value))
+    return callable(value) and intercepted(value) is not original(value)
+
+
+def _bind(
+    holder: Any, key: Any, read: Callable[[Any], Any], write: Callable[[Any, Any], object]
+) -> None:
+    """Add the patch for the function at `key` in `holder`, which `read` and `write` access."""
+    found = read(key)
+    real = _converted(original, found)
+    ours = _converted(intercepted, found) if real is found else found
+    patch = Patch(_level_of(ours), partial(read, key), partial(write, key), real, ours)
+    PATCHES.add((id(holder), key), patch)
+
+
+def _converted(convert: Callable[[Any], Any], value: Any) -> Any:
+    if type(value) is not tuple:
+        return convert(value)
+    made = tuple(_converted(convert, each) for each in value)
+    return value if all(map(is_, made, value)) else made
+
+
+def _level_of(ours: Any) -> int:
+    held = ours if type(ours) is tuple else [ours]
+    calls = (dict_of(each).get("_reach") for each in held)
+    return CLOCKS if any(each and each.name in clock_log.CLOCKS for each in calls) else CALLS
 
 
 def intercepted(value: Any) -> Any:
     """Return happysim's replacement for the clock or random function `value`, or else `value`."""
     if not callable(value):
         return value
-    kind = type(value)
     if id(value) in REPLACED:
         return intercepted(REPLACED[id(value)])
-    if kind is BuiltinFunctionType and value.__self__ is datetime and "now" in value.__name__:
-        return getattr(datetime, value.__name__)
-    if kind is staticmethod and (interceptor := intercepted(value.__func__)) is not value.__func__:
-        return staticmethod(interceptor)
-    if kind is partial and (interceptor := intercepted(value.func)) is not value.func:
-        return partial(interceptor, *value.args, **value.keywords)
+    if type(value) is BuiltinFunctionType and (patch := _datetime_patch(value)):
+        return patch.ours.__get__(None, patch.owner)
+    return _rewrapped(intercepted, value)
+
+
+def original(value: Any) -> Any:
+    """Return the function that happysim's `value` replaces, or else `value`."""
+    if id(value) in ORIGINALS:
+        return original(ORIGINALS[id(value)])
+    if type(value) is MethodType and (patch := _datetime_patch(value)):
+        return patch.real.__get__(None, patch.owner)
+    return _rewrapped(original, value)
+
+
+def _datetime_patch(method: Any) -> Any:
+    """Return the patch of `method` if that is `datetime.now` or `datetime.utcnow`, or else None."""
+    if type(method.__self__) is not type:
+        return None
+    patch = DEFINITIONS.get(f"datetime.{getattr(method, '__name__', '')}")
+    return patch if patch and method.__self__ is patch.owner else None
+
+
+def _rewrapped(convert: Callable[[Any], Any], value: Any) -> Any:
+    kind = type(value)
+    if kind is staticmethod and (inner := convert(value.__func__)) is not value.__func__:
+        return staticmethod(inner)
+    if kind is partial and (inner := convert(value.func)) is not value.func:
+        return partial(inner, *value.args, **value.keywords)
     return value

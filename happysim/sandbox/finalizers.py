@@ -11,6 +11,7 @@ whenever such a finalizer may be running on it:
 
 from __future__ import annotations
 
+import atexit
 import gc
 import sys
 import threading
@@ -20,7 +21,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from happysim.sandbox.intercept import BEFORE_NETWORK
+from happysim.sandbox.intercept import BEFORE_NETWORK, intercept_sockets
 
 _OLDEST_GENERATION = 2
 _THREADING: Any = threading
@@ -76,6 +77,7 @@ class _Finalizers:
             self._is_installed = True
             gc.callbacks.append(ON_COLLECTION)
             BEFORE_NETWORK.append(self.check)
+            atexit.register(intercept_sockets)
 
     def watch(self, holder: object) -> None:
         """Once `holder` is collected, block the network for the finalizers of its objects.
@@ -117,7 +119,7 @@ class _Finalizers:
             self._undo = self._cut()
 
     def _cut(self) -> list[Callable[[], None]]:
-        return [_Silence().end, *(each() for each in self.of_compiled_code)]
+        return [_Silence().end, intercept_sockets(), *(each() for each in self.of_compiled_code)]
 
     @contextmanager
     def discarding(self) -> Iterator[None]:

@@ -1,7 +1,8 @@
 """Interception of clocks, randomness, files, the network, processes and threads.
 
-`watch` permanently replaces each function in `FUNCTIONS` and `METHODS` with an interceptor, in
-every module that holds it. The interceptor consults its thread's `Sandbox`. If there is none, the
+During a check (`patching.py`), an interceptor replaces each function in `FUNCTIONS` and `METHODS`,
+in every module that holds it.
+The interceptor consults its thread's `Sandbox`. If there is none, the
 call is real. Inside `sandboxed`, that sandbox handles the call: a handler's sandbox rejects it
 (`rejecting_sandbox.py`), and others emulate it (`virtual_system.py`).
 
@@ -11,17 +12,18 @@ reject a call but not answer it.
 
 from __future__ import annotations
 
-import gc
 import importlib
 import sys
 import threading
 from builtins import id
-from collections.abc import Callable
-from functools import lru_cache, update_wrapper
-from types import FunctionType, ModuleType
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from functools import cache, lru_cache, partial, reduce, update_wrapper, wraps
+from types import ModuleType
 from typing import Any, NamedTuple, TypeVar
 
-from happysim.sandbox import clock_log, waits
+from happysim.sandbox import clock_log, other_tools, waits
+from happysim.sandbox.patching import CALLS, CLOCKS, PATCHES, Replacement, register
 
 _T = TypeVar("_T")
 
@@ -62,6 +64,8 @@ here = _Here()
 
 def sandboxed(sandbox: Sandbox | None, function: Callable[..., _T], *args: Any) -> _T:
     """Return `function(*args)`, run in the sandbox `sandbox`, or unsandboxed for None."""
+    if PATCHES.level < CALLS and sandbox is not None:
+        apply_patches()
     outer = here.sandbox
     try:
         here.sandbox = sandbox
@@ -163,9 +167,8 @@ _EXEMPT = sys.stdlib_module_names | {
     "hypothesis",
     "pygments",
     "rich",
+    *other_tools.PACKAGES,
 }
-# The exceptions, which bind a clock for their users, also as a default argument.
-_BIND_CLOCKS = ("sched", "timeit")
 
 
 def is_exempt(module: object) -> bool:
@@ -197,8 +200,18 @@ class _Interceptor:
     def __repr__(self) -> str:
         return repr(self._real)
 
-    def __reduce__(self) -> str:
-        return self._real.__name__
+    def __deepcopy__(self, memo: object = None) -> _Interceptor:
+        return self
+
+    __copy__ = __deepcopy__
+
+    def __reduce__(self) -> Any:
+        return by_name(self.__module__, self._reach.name.rpartition(".")[2])
+
+
+def by_name(module: str, name: str) -> Any:
+    """Return the `__reduce__` value of the function `module.name`, whether patched or not."""
+    return importlib.import_module("pkgutil").resolve_name, (f"{module}:{name}",)
 
 
 def _method_interceptor(method: Any, reach: InterceptedCall, is_of_class: bool) -> Any:
@@ -234,28 +247,72 @@ def _has_time_or_seed(reach: InterceptedCall, args: tuple[Any, ...]) -> bool:
     return number is not None and len(args) >= number and args[number - 1] is not None
 
 
-# The interceptor of each patched function, by the `id` of the original, which it keeps alive.
-REPLACED: dict[int, Any] = {}
-# The modules that are not patched yet, because they were not loaded.
-_missing = {*FUNCTIONS, *METHODS}
-_lock = threading.RLock()
+# -- installation --------------------------------------------------------------------------------
+
+# The modules that have no patches yet, because they were not loaded.
+_missing = {*FUNCTIONS, *METHODS, *other_tools.ENTRIES}
+# The globals of some modules, from before a test could mock them.
+_AT_IMPORT = {name: {**vars(sys.modules[name])} for name in FUNCTIONS.keys() & sys.modules.keys()}
+# The interceptor of each function in `FUNCTIONS`, by the `id` of the original.
+INTERCEPTORS: dict[int, Any] = {}
+# The patches of `FUNCTIONS`, `METHODS` and `waits.py`, by the name of the call.
+DEFINITIONS: dict[str, Replacement] = {}
+_OF_SOCKETS: list[Replacement] = []
+
+
+@contextmanager
+def patched() -> Iterator[None]:
+    """Intercept calls during this block, which is a check. The outermost one undoes all patches."""
+    watch()
+    try:
+        PATCHES.begin_check()
+        yield
+    finally:
+        PATCHES.end_check()
+
+
+def apply_patches(level: int = CALLS) -> None:
+    """Apply the patches up to `level`. Outside a check they stay until `PATCHES.release`."""
+    watch()
+    PATCHES.require(level)
+
+
+def log_clocks() -> None:
+    """Log the clock readings of user code from now on, until `PATCHES.drop(CLOCKS)`."""
+    watch()
+    if not PATCHES.is_kept(CLOCKS):
+        PATCHES.keep(CLOCKS)
+
+
+def intercept_sockets() -> Callable[[], None]:
+    """Patch the methods of sockets alone, even between checks. Return a function that undoes it."""
+    patches = _OF_SOCKETS[:] if PATCHES.level < CALLS else []
+    for each in patches:
+        each.apply()
+
+    def undo() -> None:
+        for each in patches if PATCHES.level < CALLS else ():
+            each.undo()
+
+    return undo
 
 
 def watch() -> None:
-    """Install any missing interceptors. Only the first call takes noticeable time."""
-    if sys.modules.keys().isdisjoint(_missing):
-        return
-    with _lock:
-        if len(_missing) == len({*FUNCTIONS, *METHODS}):
-            sys.addaudithook(_audit_hook)
-            for owner, name, made in waits.replacements(_block):
-                (vars(owner) if owner is threading else gc.get_referents(vars(owner))[0])[name] = (
-                    made
-                )
-            (getattr(sys, "_clear_internal_caches", None) or sys._clear_type_cache)()
-        found = [sys.modules[name] for name in sorted(_missing & sys.modules.keys())]
-        _missing.difference_update(module.__name__ for module in found)
-        _patch_modules(found)
+    """Create the interceptors for the modules that are loaded now, without applying them."""
+    _start()
+    if not sys.modules.keys().isdisjoint(_missing):
+        with other_tools.real_modules():
+            for name in sorted(_missing & sys.modules.keys()):
+                _missing.discard(name)
+                _add_patches(name, sys.modules[name])
+
+
+@cache
+def _start() -> None:
+    PATCHES.finders.insert(0, lambda level: watch())
+    sys.addaudithook(_audit_hook)
+    for owner, name, make in waits.replacements(_block):
+        _define(f"{owner.__name__}.{name}", owner, name, make)
 
 
 def _block(wait: str) -> None:
@@ -263,65 +320,74 @@ def _block(wait: str) -> None:
         here.sandbox.block(wait)
 
 
-def _patch_modules(modules: list[ModuleType]) -> None:
-    interceptors = {}
-    for module in modules:
-        for kind, names in FUNCTIONS.get(module.__name__, {}).items():
+def _add_patches(title: str, module: ModuleType | None) -> None:
+    for kind, names in FUNCTIONS.get(title, {}).items():
+        for name in filter(partial(hasattr, module), names.split()):
+            make = partial(_function_interceptor, title, kind)
+            _define(f"{title}.{name}", module, name, make, _AT_IMPORT.get(title, {}).get(name))
+    for of, methods in METHODS.get(title, {}).items() if module else ():
+        owner = getattr(module, of)
+        while owner.__name__ != of and owner.__base__.__name__ == of:  # a fake's subclass
+            owner = owner.__base__
+        for kind, names in methods.items():
             for name in names.split():
-                real = getattr(module, name, None)
-                if real is not None:
-                    interceptors[real] = REPLACED[id(real)] = _Interceptor(
-                        real, module.__name__, kind
-                    )
-        for owner, methods in METHODS.get(module.__name__, {}).items():
-            for kind, names in methods.items():
-                _patch_methods(getattr(module, owner), kind, names.split())
-    kinds = {type(real) for real in interceptors}
-
-    def intercepted(value: Any) -> Any:
-        return interceptors.get(value, value) if type(value) in kinds else value
-
-    # Also patch the modules that did `from time import time`.
-    for name, each in list(sys.modules.items()) if interceptors else ():
-        is_searched = name in FUNCTIONS or name in _BIND_CLOCKS or not is_exempt(name)
-        if is_searched and isinstance(each, ModuleType):
-            held = [(name, value) for name, value in vars(each).items() if type(value) in kinds]
-            vars(each).update(
-                {name: interceptors[value] for name, value in held if value in interceptors}
-            )
-            for function in _functions_of(each) if name in _BIND_CLOCKS else ():
-                function.__defaults__ = tuple(map(intercepted, function.__defaults__ or ())) or None
+                reach = InterceptedCall(kind, f"{of}.{name}")
+                make = partial(_method_interceptor, reach=reach, is_of_class=of == "datetime")
+                _define(reach.name, owner, name, make)
+                _OF_SOCKETS.extend([DEFINITIONS[reach.name]] * (kind == "network"))
+    for path in other_tools.ENTRIES.get(title, ()):
+        *owners, name = path.split(".")
+        if hasattr(owner := reduce(lambda a, b: getattr(a, b, None), owners, module), name):
+            PATCHES.add((title, path), Replacement(CLOCKS, owner, name, _unpatched))
 
 
-def _functions_of(module: ModuleType) -> list[FunctionType]:
-    owners = [module, *(each for each in vars(module).values() if isinstance(each, type))]
-    return [each for owner in owners for each in vars(owner).values() if type(each) is FunctionType]
+def _define(call: str, owner: Any, name: str, make: Callable[[Any], Any], real: Any = None) -> None:
+    level = CLOCKS if call in clock_log.CLOCKS else CALLS
+    patch = DEFINITIONS[call] = Replacement(level, owner, name, make)
+    if call.startswith(("datetime.", "SimpleQueue.")):  # These classes are written in C.
+        cpython = importlib.import_module("happysim.sandbox.cpython")
+        patch.write = cpython.attribute_writer(owner, name)
+    if real is None or not patch.adopt(real):
+        patch.adopt(patch.read())
+    PATCHES.add(call, patch)
 
 
-def _patch_methods(owner: type, kind: str, names: list[str]) -> None:
-    # A class written in C rejects `setattr`, but its namespace is an ordinary dict. The
-    # interceptors keep the old methods alive, because the interpreter's caches may still point to
-    # them.
-    (namespace,) = gc.get_referents(owner.__dict__)[:1]
-    for name in names:
-        method = next(vars(base)[name] for base in owner.__mro__ if name in vars(base))
-        is_of_class = owner.__module__ == "datetime"
-        interceptor = _method_interceptor(
-            method, InterceptedCall(kind, f"{owner.__name__}.{name}"), is_of_class
-        )
-        if is_of_class:
-            namespace[name] = interceptor
-        else:
-            setattr(owner, name, interceptor)
-    if owner.__module__ == "datetime":
-        (getattr(sys, "_clear_internal_caches", None) or sys._clear_type_cache)()
+def _function_interceptor(module: str, kind: str, real: Any) -> _Interceptor:
+    made = INTERCEPTORS[id(real)] = _Interceptor(real, module, kind)
+    register(real, made)
+    return made
+
+
+def _unpatched(real: Callable[..., _T]) -> Callable[..., _T]:
+    """Wrap the function `real` of another tool, so that it finds none of our patches."""
+
+    @wraps(real)
+    def call(*args: Any, **kwargs: Any) -> _T:
+        return sandboxed(None, _lifted, partial(real, *args, **kwargs))
+
+    return call
+
+
+def _lifted(function: Callable[[], _T]) -> _T:
+    with PATCHES.lifted():
+        return function()
+
+
+def _import_tool(name: str) -> None:
+    """Import the module `name` of another tool, which stores the originals, without our patches."""
+    with PATCHES.lifted(), suppress(ImportError):  # The import that follows raises it again.
+        importlib.import_module(name)
 
 
 def _audit_hook(event: str, args: tuple[Any, ...]) -> None:
     if event in LISTENERS and here.sandbox is not None:
         LISTENERS[event](here.sandbox, args)
     if event == "import":
-        if args[0] in _missing:
+        if not PATCHES.level:
+            return
+        if args[0].partition(".")[0] in other_tools.PACKAGES:
+            sandboxed(None, _import_tool, args[0])
+        elif args[0] in _missing:
             # Patch the module before the importer can bind its functions.
             importlib.import_module(args[0])
             watch()

@@ -14,8 +14,9 @@ from happysim.errors import DeterminismError, HappysimError, ProtocolError
 from happysim.sandbox.current_handler import node_name_in
 from happysim.sandbox.debugger import DebuggerQuit
 from happysim.sandbox.finalizers import ON_COLLECTION
-from happysim.sandbox.intercept import KINDS, InterceptedCall, Sandbox, here
+from happysim.sandbox.intercept import KINDS, InterceptedCall, Sandbox, apply_patches, here
 from happysim.sandbox.ownership import Owner, owner_of_file
+from happysim.sandbox.patching import CALLS, PATCHES
 
 _T = TypeVar("_T")
 _F = TypeVar("_F", bound=Callable[..., Any])
@@ -70,6 +71,8 @@ class RejectingSandbox(Sandbox):
         Raises `DeterminismError` if a call was rejected, even if `function` caught that error.
         """
         # `sandboxed`, inlined because this runs at every step.
+        if PATCHES.level < CALLS:
+            apply_patches()
         outer = here.sandbox
         here.sandbox = self
         try:

@@ -21,12 +21,10 @@ _CONDITION_WAIT = threading.Condition.wait.__code__
 
 
 def replacements(block: Callable[[str], None]) -> list[tuple[Any, str, Any]]:
-    """Return the owner, the name and the replacement of each function that has to be patched.
+    """Return the owner, the name and a function that wraps it, for each function to patch.
 
-    They call `block` with the name of a wait that cannot end at once, unless happysim itself waits.
+    The wrappers call `block` with the name of a wait that cannot end at once, unless it is our own.
     """
-    allocate, join = vars(threading)["_allocate_lock"], threading.Thread.join
-    get = _queue.SimpleQueue.get
 
     def check(name: str, timeout: float | None) -> None:
         frame: FrameType = sys._getframe(2)
@@ -36,25 +34,34 @@ def replacements(block: Callable[[str], None]) -> list[tuple[Any, str, Any]]:
         if not is_own and (timeout is None or timeout > 0):
             block(name)
 
-    def allocate_lock() -> Any:
-        if (caller := sys._getframe(1)).f_code is _CONDITION_WAIT:
-            check("", caller.f_locals["timeout"])
-        return allocate()
+    def of_allocate(allocate: Any) -> Any:
+        def allocate_lock() -> Any:
+            if (caller := sys._getframe(1)).f_code is _CONDITION_WAIT:
+                check("", caller.f_locals["timeout"])
+            return allocate()
 
-    @wraps(join)
-    def checked_join(thread: threading.Thread, timeout: float | None = None) -> None:
-        if thread.is_alive():
-            check("Thread.join", timeout)
-        join(thread, timeout)
+        return allocate_lock
 
-    @wraps(get)
-    def checked_get(queue: Any, block: bool = True, timeout: float | None = None) -> Any:
-        if block and queue.empty():
-            check("SimpleQueue.get", timeout)
-        return get(queue, block, timeout)
+    def of_join(join: Any) -> Any:
+        @wraps(join)
+        def checked_join(thread: threading.Thread, timeout: float | None = None) -> None:
+            if thread.is_alive():
+                check("Thread.join", timeout)
+            join(thread, timeout)
+
+        return checked_join
+
+    def of_get(get: Any) -> Any:
+        @wraps(get)
+        def checked_get(queue: Any, block: bool = True, timeout: float | None = None) -> Any:
+            if block and queue.empty():
+                check("SimpleQueue.get", timeout)
+            return get(queue, block, timeout)
+
+        return checked_get
 
     return [
-        (threading, "_allocate_lock", allocate_lock),
-        (threading.Thread, "join", checked_join),
-        (_queue.SimpleQueue, "get", checked_get),
+        (threading, "_allocate_lock", of_allocate),
+        (threading.Thread, "join", of_join),
+        (_queue.SimpleQueue, "get", of_get),
     ]

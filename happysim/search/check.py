@@ -18,6 +18,7 @@ from happysim.content.freeze import Frozen, freeze
 from happysim.errors import FreezeError, HappysimError, ScenarioError
 from happysim.model.external_control import children_stopped
 from happysim.model.note import Note, NoteKind
+from happysim.sandbox.intercept import patched
 from happysim.sandbox.watchdog import Hang, OutOfBudget, Watchdog, interruptible
 from happysim.search.checked_search import Progress
 from happysim.search.coverage import coverage_of, handlers_run, tracing_handlers
@@ -28,7 +29,7 @@ from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.search.vacuity.notes import is_certain, starts_of, with_vacuity_notes
 from happysim.spec.coverage.branches import Arcs
-from happysim.spec.declarations.call_sites import warn_if_dropped
+from happysim.spec.declarations.call_sites import caller_of, warn_if_dropped
 from happysim.spec.determinism.hidden_state import ownership_of
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, PropertyError, Sort, check_property
@@ -46,6 +47,7 @@ _FILLED_MEMORY: list[Scenario] = []
 _FIRST_DEPTH, _FIRST_STATES = 3, 1000
 
 
+@patched()
 def check(prop: Property | type | Suite, **options: Any) -> Verdict:
     """Check one property, and return its verdict: `Holds`, `Broken` or `Unknown`.
 
@@ -75,7 +77,7 @@ def _warn_if_dropped(verdicts: Iterable[Verdict]) -> None:
     """Warn if the user's code discards a violated verdict, as if it expected an exception."""
     for each in [each for each in verdicts if each.broken and not each.of.must_break][:1]:
         text = f"{each.of.name} is violated, but the verdict is dropped; assert that it `holds`"
-        warn_if_dropped(sys._getframe(2), text)
+        warn_if_dropped(caller_of(sys._getframe(1)), text)
 
 
 def preflight(
@@ -174,6 +176,7 @@ def group_by_scenario(
     return list(groups.values())
 
 
+@patched()
 def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     scenario: Scenario | World | Callable[..., Any],
     *properties: Property,

@@ -18,6 +18,7 @@ from happysim.model.external_control import children_stopped
 from happysim.model.note import NoteKind, as_notes, info, vacuous
 from happysim.model.raised import is_deadlock
 from happysim.sandbox.hidden_state import HiddenState
+from happysim.sandbox.intercept import patched
 from happysim.sandbox.watchdog import interruptible
 from happysim.sim.lost_messages import losses
 from happysim.sim.run_coverage import RunCoverage, actions_taken
@@ -137,6 +138,7 @@ class RunSeries:
         seconds = self.bounds.seconds
         return None if seconds is None else seconds - (time.perf_counter() - self.began)
 
+    @patched()
     @children_stopped()
     def job(self, number: int) -> RunResult:
         """Simulate run `number`, and return its picklable result."""

@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from happysim.model.external_control import children_stopped
+from happysim.sandbox.intercept import patched
 from happysim.sim.nemesis import At, Randomly, plans_of
 from happysim.sim.simulated_strategy import check_time
 from happysim.sim.simulation import Simulation
@@ -17,6 +18,7 @@ from happysim.spec.scenario import Scenario, scenario_of
 from happysim.worlds.world import World
 
 
+@patched()
 @children_stopped()
 def simulate(
     scenario: Scenario | World | Callable[..., Any],

@@ -29,6 +29,7 @@ from happysim.model.link import Link
 from happysim.model.network import reject_causal
 from happysim.model.program_node import ProgramNode
 from happysim.model.script import Response
+from happysim.sandbox.intercept import patched
 from happysim.sandbox.rejecting_sandbox import RejectingSandbox
 from happysim.sim.controls import Controls
 from happysim.sim.nemesis import At, Nemesis, Randomly, plans_of
@@ -308,6 +309,7 @@ class Simulation(Controls):
         self._update_broken()
         return True
 
+    @patched()
     def _run_to(self, limit: int) -> Simulation:
         if self.broken is None:
             with rare_collection(_GC_THRESHOLD):

@@ -13,6 +13,7 @@ from typing import Any
 from happysim.errors import ScenarioError
 from happysim.model.external_control import children_stopped
 from happysim.model.note import NoteKind, as_notes
+from happysim.sandbox.intercept import patched
 from happysim.search.external_nodes import audited, external_nodes_used
 from happysim.smt.runs.encoding import CLOCKS
 from happysim.smt.runs.smt_prover import SmtProver
@@ -114,6 +115,7 @@ def smt(
     return Smt(seconds, layers_max, steps_max, clock, least, effort, search)
 
 
+@patched()
 @children_stopped()
 def prove(prop: Property, **options: float | int | str | bool) -> Verdict:
     """Check one property with the SMT solver, and return the verdict.

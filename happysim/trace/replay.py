@@ -10,6 +10,7 @@ from pathlib import Path
 from happysim.errors import NoClock, ProtocolError
 from happysim.model.choice import Choice
 from happysim.model.external_control import children_stopped
+from happysim.sandbox.intercept import patched
 from happysim.search.liveness.lassos import follow_lasso, follow_stall, stuttering_step
 from happysim.search.liveness.piled_messages import can_pile_up
 from happysim.search.schedule import Run, follow
@@ -103,6 +104,7 @@ class Replayed:
         return self.trace.start if found is None else found.start
 
 
+@patched()
 @children_stopped()
 def replay(
     trace: Trace, root: Path, effort: Effort = Effort.MATCH, shared: SharedSearch | None = None

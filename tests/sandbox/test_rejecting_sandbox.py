@@ -47,7 +47,7 @@ from happysim import (
     simulated,
     swarm,
 )
-from happysim.sandbox.intercept import InterceptedCall, Sandbox, sandboxed, watch
+from happysim.sandbox.intercept import InterceptedCall, Sandbox, patched, sandboxed, watch
 from tests.support.nodes import Ping, one_node
 
 RUNNING = ThreadPoolExecutor(1)
@@ -249,9 +249,8 @@ def test_another_sandbox_can_emulate_calls() -> None:
     assert min(asked()) > 1970
 
 
+@patched()
 def test_a_program_finds_its_functions_as_they_were() -> None:
-    watch()
-
     class Timer:
         clock = time.perf_counter
 

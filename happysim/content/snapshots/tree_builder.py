@@ -37,7 +37,7 @@ from happysim.sandbox.cpython import (
     suspended_state,
 )
 from happysim.sandbox.early_bindings import intercepted
-from happysim.sandbox.intercept import REPLACED
+from happysim.sandbox.patching import REPLACED
 
 # No object lies below this address.
 _ADDRESS_MIN = 1 << 32
@@ -281,7 +281,7 @@ class TreeBuilder:
         owner = value.__self__
         if owner is None or isinstance(owner, types.ModuleType):
             # Look it up by name, because it may be patched by now: `clock=time.monotonic`.
-            return Constant(getattr(owner, value.__name__, value), value.__name__)
+            return Constant(intercepted(getattr(owner, value.__name__, value)), value.__name__)
         if _id(value) in REPLACED:  # `random.random`, a method of a hidden generator
             return self.take(intercepted(value))
         return tree.METHOD, self.take(owner), value.__name__

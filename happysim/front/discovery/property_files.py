@@ -17,7 +17,7 @@ from happysim.front.discovery.marks import Expectation, expectation_of
 from happysim.front.discovery.property_cases import cases_of
 from happysim.front.discovery.source_files import DECORATORS, FOLDER, files_of
 from happysim.front.reporting.errors_as_text import short_path
-from happysim.sandbox.intercept import watch
+from happysim.sandbox.intercept import log_clocks
 from happysim.spec.declarations.discovery import Unnamed, unnamed_in
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
@@ -60,7 +60,7 @@ def import_file(path: Path, root: Path) -> ModuleType:
     path, root = path.resolve(), root.resolve()
     if path.suffix != ".py":
         raise CollectError(f"{short_path(path)}: properties must be in a Python file (.py)")
-    watch()  # So that the clock readings of the import are logged.
+    log_clocks()  # So that the clock readings of the import are logged.
     try:
         parts = path.relative_to(root).with_suffix("").parts
     except ValueError:

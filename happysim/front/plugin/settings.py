@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import os
+import re
 from typing import Any, NoReturn
 
 import pytest
@@ -11,10 +12,11 @@ import pytest
 from happysim.errors import HappysimError
 from happysim.front.options import UsageError
 from happysim.front.policy_options import PolicyOptions, add_search, budgets_of
-from happysim.front.pytest_plugin import SETTINGS
+from happysim.front.pytest_plugin import SETTINGS, lines_of, setting_of
 
-# The values that turn off a setting which is a flag on the command line. Any other turns it on.
-_OFF = ("", "0", "false", "no", "off")
+# The values of a setting that is a flag on the command line.
+_OFF, _ON = ("", "0", "false", "no", "off"), ("1", "true", "yes", "on", "y", "t")
+_TEXTS = ("by", "executor", "memory", "disk")
 
 
 class _Parser(argparse.ArgumentParser):
@@ -29,27 +31,37 @@ def search_settings(config: pytest.Config) -> tuple[PolicyOptions, dict[str, Any
 
     Raises `pytest.UsageError` for an invalid setting.
     """
-    given = {name: config.getini(f"happysim_{name}") for name in SETTINGS}
+    given = {name: setting_of(config, f"happysim_{name}") for name in SETTINGS}
     if os.environ.get("CI"):
-        given.update(map(_name_and_value, config.getini("happysim_ci")))
+        given.update(map(_name_and_value, lines_of(config, "happysim_ci")))
     if (seed := config.getoption("happysim_seed")) is not None:
         given["seed"] = seed
     parser = _Parser(add_help=False)
     add_search(parser)
-    words = []
-    for name, value in given.items():
-        if value is None:
-            continue
-        option = f"--{name.replace('_', '-')}"
-        if name != "reduce":
-            words += [f"{option}={value}"]
-        elif str(value).lower() not in _OFF:
-            words += [option]
+    options, where = parser.parse_args([]), ""
     try:
-        options = parser.parse_args(words)
+        for name, value in given.items():
+            where = f"happysim_{name} = {value!r}: "
+            if value is not None:
+                parser.parse_args(_arguments(name, value), options)
+        where = ""
         return PolicyOptions.of(options), budgets_of(options)
     except HappysimError as error:
-        raise pytest.UsageError(f"happysim settings: {error}") from error
+        raise pytest.UsageError(f"happysim settings: {where}{error}") from error
+
+
+def _arguments(name: str, value: object) -> list[str]:
+    """Return the command-line arguments for the setting `name`."""
+    option, text = f"--{name.replace('_', '-')}", str(value)
+    if name == "reduce":
+        if text.lower() not in _OFF + _ON:
+            raise UsageError("write true or false")
+        return [option] * (text.lower() in _ON)
+    if name not in _TEXTS:
+        text = re.sub(r"(?<=\d)_(?=\d)", "", text)
+    elif not isinstance(value, str):
+        raise UsageError("write a string")
+    return [f"{option}={text}"]
 
 
 def _name_and_value(line: str) -> tuple[str, str]:
@@ -59,4 +71,5 @@ def _name_and_value(line: str) -> tuple[str, str]:
         raise pytest.UsageError(
             f"happysim_ci: {line!r}: write NAME = VALUE, with one of {', '.join(SETTINGS)}"
         )
-    return name, value.strip()
+    quoted = re.fullmatch(r"""(["'])(.*)\1""", value.strip())
+    return name, quoted[2] if quoted else value.strip()

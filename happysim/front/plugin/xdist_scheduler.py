@@ -9,13 +9,14 @@ from __future__ import annotations
 from functools import cached_property
 from typing import Any
 
-from xdist.scheduler import LoadScheduling
+from xdist import scheduler
 
 # An xdist worker starts a test only once it knows the next one, so it needs at least two.
 _TESTS_MIN = 2
 
 
-class XdistScheduler(LoadScheduling):  # type: ignore[misc]
+# It has the name of its base, because xdist prints that name in projects without properties too.
+class LoadScheduling(scheduler.LoadScheduling):  # type: ignore[misc]
     """Distributes tests, and keeps the properties of one scenario on one worker."""
 
     def _send_tests(self, node: Any, num: int) -> None:
@@ -27,12 +28,12 @@ class XdistScheduler(LoadScheduling):  # type: ignore[misc]
                 break
             taken.append(each)
             searched.add(self._searches[each])
-        known = {*taken}
-        rest = [each for each in self.pending if each not in known]
-        shared = [each for each in rest if self._searches[each] in searched - {None}]
-        known.update(shared)
-        self.pending[:] = [*taken, *shared, *(each for each in rest if each not in known)]
-        super()._send_tests(node, len(known))
+        searched.remove(None)
+        if searched:
+            rest = self.pending[len(taken) :]
+            taken += [each for each in rest if self._searches[each] in searched]
+            self.pending[:] = [*taken, *(e for e in rest if self._searches[e] not in searched)]
+        super()._send_tests(node, len(taken))
 
     @cached_property
     def _searches(self) -> list[int | None]:

@@ -14,6 +14,7 @@ from happysim.content.plain_text import plain
 from happysim.content.styled_text import clip
 from happysim.front.reporting.errors_as_text import short_path
 from happysim.model.external_control import children_stopped
+from happysim.sandbox.intercept import patched
 from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import Run
 from happysim.spec.verdict import Broken, Holds, Verdict
@@ -57,6 +58,7 @@ def show(verdict: Verdict, *, fold: bool = True, **look: Any) -> str:
     return drawing(verdict, is_whole=not fold, fold=fold, **look)
 
 
+@patched()
 @children_stopped()
 def drawing(verdict: Verdict, *, is_whole: bool, **look: Any) -> str:
     """Draw `verdict` with the options `look` of `diagram`, and with all steps if `is_whole`."""

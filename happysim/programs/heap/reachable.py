@@ -24,6 +24,7 @@ from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from contextvars import ContextVar
+from functools import partial
 from importlib.util import resolve_name
 from operator import is_
 from typing import Any
@@ -63,6 +64,7 @@ from happysim.sandbox.cpython import (
 )
 from happysim.sandbox.early_bindings import intercept_defaults, intercepted
 from happysim.sandbox.ownership import Owner, Ownership
+from happysim.sandbox.patching import PATCHES
 
 _CONSTANT = (
     *(logging.Logger, asyncio.AbstractEventLoop, type(os.environ)),
@@ -341,8 +343,15 @@ def _rebind(place: Place) -> None:
     """
     held = place.first and tuple(map(intercepted, place.first))
     if held and not all(map(is_, held, place.first)):
+        pairs = zip(held, place.first, strict=True)
+        PATCHES.undo_later(partial(_unbind, place, {id(a): (a, b) for a, b in pairs if a is not b}))
         place.write(held)
         place.first = place.read()
+
+
+def _unbind(place: Place, real: dict[int, tuple[Any, Any]]) -> None:
+    """Undo `_rebind`. `real` has each replacement and its original, by the replacement's `id`."""
+    place.write(tuple(real[id(each)][1] if id(each) in real else each for each in place.read()))
 
 
 def _is_large(value: Any) -> bool:

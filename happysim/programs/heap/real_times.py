@@ -9,7 +9,7 @@ Numbers do not say where they came from. One counts as a time if, in this order:
 1. a statement of a module or class has assigned it after a logged reading, and it is near that;
 2. it differs from a logged reading by whole seconds, which is unlikely for a constant;
 3. it lies within the life of this process, or has digits below a second and is a round duration
-   away from the time before readings were logged.
+   away from a period in which readings were not logged: before this import, or in this test.
 """
 
 from __future__ import annotations
@@ -32,6 +32,7 @@ from happysim.programs.heap.copies import parts_of, rebuilt
 from happysim.programs.heap.places import Entries, Generator, Held, Items, Place
 from happysim.sandbox import clock_log
 from happysim.sandbox.intercept import sandboxed
+from happysim.sandbox.patching import PATCHES
 from happysim.sandbox.virtual_system import WALL_START_NS
 
 # All times and durations here are in nanoseconds.
@@ -40,6 +41,8 @@ _DAY = 86_400 * _S
 _FARTHEST = 400 * _DAY
 # Round durations, the roundest first: a unit, and the largest multiple of it that people write.
 _ROUND = ((_DAY, 400), (3600 * _S, 240), (60 * _S, 180), (10 * _S, 30), (5 * _S, 24), (_S, 30))
+# A round duration is at least this many times the period in which its reading may lie.
+_MARGIN = 20
 # A naive `datetime` is on a clock of its own, because its time zone is unknown.
 _WALL, _NAIVE, _MONOTONIC = "wall", "naive", "monotonic"
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -130,6 +133,9 @@ class RealTimes:
 
     def __init__(self, words: Container[str], monotonic_start_ns: int) -> None:
         self._words, self._now = words, _now()
+        # For how long readings have not been logged, as in the body of a test.
+        since = PATCHES.released_ns
+        self._unlogged = self._now[_MONOTONIC] - since if since else 0
         self._starts = {_WALL: WALL_START_NS, _NAIVE: WALL_START_NS, _MONOTONIC: monotonic_start_ns}
         self._zone = time.localtime(self._now[_WALL] // _S).tm_gmtoff * _S
         # The logged readings: by clock and microsecond of the second, and by clock and the id of
@@ -276,13 +282,16 @@ class RealTimes:
         if found.step > _S or (clock == _MONOTONIC and not self._may_be_monotonic(value)):
             return None
         last, first = _LOGGED_FROM[clock], _LOGGED_FROM[clock] - _AGE
+        now, unlogged = self._now[clock], self._unlogged
         for ns in (found.ns - self._zone, found.ns) if found.clock == _NAIVE else (found.ns,):
-            if first - found.step <= ns <= self._now[clock] + found.step:
+            # A short period seldom fits by accident.
+            units = [each for each in _ROUND if each[0] >= unlogged * _MARGIN]
+            if (offset := _round_offset(found, ns, now - unlogged, now, units)) is not None:
+                return offset
+            if first - found.step <= ns <= now + found.step:
                 return 0
-            for unit, most in _ROUND if found.step < _MS else ():
-                offset = (ns - first) // unit * unit
-                is_possible = offset >= ns - last and (clock == _WALL or offset > 0)
-                if is_possible and abs(offset) <= unit * most:
+            for period in (first, last), (now - unlogged, now):
+                if (offset := _round_offset(found, ns, *period, _ROUND)) is not None:
                     return offset
         return None
 
@@ -296,6 +305,21 @@ class RealTimes:
             return False
         is_short = abs(round(value, 9) - value) <= 2 * math.ulp(value)
         return type(value) is int or (is_short and round(value, 5) != value)
+
+
+def _round_offset(
+    found: _Time, ns: int, first: int, last: int, units: Iterable[tuple[int, int]]
+) -> int | None:
+    """Return a round duration by which `ns` is after a reading between `first` and `last`.
+
+    `ns` is the time `found` on the clock of those two. `units` are entries of `_ROUND`.
+    """
+    for unit, most in units if found.step < _MS else ():
+        offset = (ns - first) // unit * unit
+        is_possible = offset >= ns - last and (found.clock != _MONOTONIC or offset >= 0)
+        if is_possible and abs(offset) <= unit * most:
+            return offset
+    return None
 
 
 def _multiples(ns: int, readings: list[int], unit: int, error: int) -> list[int]:

@@ -16,6 +16,16 @@ def _reject(sandbox: ProgramSandbox, *args: Any, **kwargs: Any) -> None:
 
 
 DECLARED = [
-    Library("freezegun", shims={"freezegun.api:_freeze_time.start": _reject}),
+    Library(
+        "freezegun",
+        shims={
+            f"freezegun.api:{each}": _reject
+            for each in (
+                "_freeze_time.start",
+                "FrozenDateTimeFactory.tick",
+                "FrozenDateTimeFactory.move_to",
+            )
+        },
+    ),
     Library("time_machine", shims={"time_machine:travel.start": _reject}),
 ]

@@ -34,7 +34,8 @@ from happysim.programs.servers.private_server import PrivateServer
 from happysim.programs.shims.table import install_shims
 from happysim.programs.states import late_imports
 from happysim.sandbox.finalizers import FINALIZERS
-from happysim.sandbox.intercept import BEFORE_NETWORK, here, sandboxed, watch
+from happysim.sandbox.intercept import BEFORE_NETWORK, here, patched, sandboxed, watch
+from happysim.sandbox.patching import PATCHES, SHIMS
 from happysim.sandbox.virtual_system import WALL_START_NS
 
 _CHUNK_BYTES = 1 << 16
@@ -188,6 +189,9 @@ def redirected(kinds: Sequence[type[Engine]], real_clock: bool) -> Iterator[None
         for kind in kinds:
             if why := missing(kind):
                 raise ServerError(why)
+            stack.callback(PATCHES.drop, SHIMS)
+            watch()
+            PATCHES.keep(SHIMS)
             patch_sockets()
             _ACTIVE.append(kind)
             stack.callback(_ACTIVE.remove, kind)
@@ -243,7 +247,8 @@ def watch_sockets() -> None:
 
 def guard_drivers(kind: type[Engine]) -> None:
     """Keep the drivers of `kind` from connecting to real servers in scenarios and properties."""
-    sandboxed(None, patch_sockets)
+    with patched():
+        sandboxed(None, patch_sockets)
     sandboxed(None, GUARD.guard_entries)
     driver_outside_program.declare(kind)
 
@@ -278,7 +283,7 @@ def _wrap(real: Any, context: Any, sock: socket.socket, *more: Any, **how: Any) 
 
 @cache
 def patch_sockets() -> None:
-    """Patch the socket functions permanently, so that drivers connect to a private server."""
+    """Add the patches of socket functions by which drivers connect to a private server."""
     watch_sockets()
     install_shims()
     _patch(socket.socket, "connect", _connect)
@@ -302,8 +307,10 @@ def _empty_pools() -> None:
 
 
 def _patch(owner: Any, name: str, instead: Callable[..., Any]) -> None:
-    real = getattr(owner, name)
+    PATCHES.replace(owner, name, partial(_redirecting, instead))
 
+
+def _redirecting(instead: Callable[..., Any], real: Any) -> Any:
     @wraps(real)
     def call(*args: Any, **how: Any) -> Any:
         is_watched = _ACTIVE or _REDIRECTED or late_imports.importer()
@@ -311,4 +318,4 @@ def _patch(owner: Any, name: str, instead: Callable[..., Any]) -> None:
             return real(*args, **how)
         return instead(real, *args, **how)
 
-    setattr(owner, name, call)
+    return call

@@ -11,16 +11,29 @@ from typing import Any
 
 from happysim.programs.shims.shim_errors import reject_if_accident
 from happysim.programs.shims.time_and_random import ProgramSandbox
-from happysim.sandbox.intercept import REPLACED, here
+from happysim.sandbox.intercept import by_name, here
+from happysim.sandbox.patching import PATCHES, SHIMS, Patch, register
+
+_SUPPORTS = (
+    os.supports_fd,
+    os.supports_dir_fd,
+    os.supports_follow_symlinks,
+    os.supports_effective_ids,
+)
 
 
 def install_shim(owner: Any, name: str, instead: Callable[..., Any]) -> None:
-    """Permanently replace the function `owner.name` by one that calls `instead` inside a program.
+    """Replace the function `owner.name`, during checks, by one that calls `instead` in a program.
 
     The call is `instead(sandbox, real, *args, **kwargs)`, and `real` is the original function.
     Outside a program, the original is called directly.
     """
-    real = getattr(owner, name)
+    PATCHES.replace(owner, name, partial(_shim, owner, name, instead))
+
+
+def _shim(owner: Any, name: str, instead: Callable[..., Any], real: Any) -> Any:
+    if isinstance(real, staticmethod | classmethod):
+        real = real.__get__(None, owner)
 
     def call(*args: Any, **kwargs: Any) -> Any:
         sandbox = here.sandbox
@@ -37,19 +50,23 @@ def install_shim(owner: Any, name: str, instead: Callable[..., Any]) -> None:
             raise
 
     made = update_wrapper(call if isinstance(owner, type) else _Function(call), real, updated=())
-    setattr(owner, name, made)
-    for able in (
-        os.supports_fd,
-        os.supports_dir_fd,
-        os.supports_follow_symlinks,
-        os.supports_effective_ids,
-    ):
+    for able in _SUPPORTS:
         if real in able:
-            able.add(made)
+            PATCHES.add((id(able), made), _membership(able, made))
     if not isinstance(owner, type):
         made.__module__ = owner.__name__
         if not isinstance(real, type):
-            REPLACED[id(real)] = made
+            register(real, made)
+    return made
+
+
+def _membership(able: set[Any], shim: Any) -> Patch:
+    """Return the patch that makes `shim` a member of `able`, a set such as `os.supports_fd`."""
+
+    def write(is_member: bool) -> None:
+        able.add(shim) if is_member else able.discard(shim)
+
+    return Patch(SHIMS, partial(able.__contains__, shim), write, False, True)
 
 
 def _accepts(function: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
@@ -71,5 +88,10 @@ class _Function(partial[Any]):
     def __get__(self, *owner: Any) -> _Function:
         return self
 
-    def __reduce__(self) -> str:
-        return self.__name__
+    def __deepcopy__(self, memo: object = None) -> _Function:
+        return self
+
+    __copy__ = __deepcopy__
+
+    def __reduce__(self) -> Any:
+        return by_name(self.__module__, self.__name__)

@@ -23,7 +23,9 @@ from happysim.programs.net.socket_api import Socket, socket_pair
 from happysim.programs.net.tls_terms import LACKS_FILES
 from happysim.programs.net.transports import Wire
 from happysim.programs.shims.time_and_random import ProgramSandbox
+from happysim.sandbox.early_bindings import intercepted
 from happysim.sandbox.intercept import here, sandboxed
+from happysim.sandbox.patching import PATCHES
 
 _PUBLIC_BUNDLE_BYTES = 50_000
 
@@ -178,19 +180,25 @@ def _without_buffer(protocol: Any) -> dict[str, Any]:
     return {name: each for name, each in vars(protocol).items() if "_ssl_buffer" not in name}
 
 
+def _select_shim(real: Any) -> Any:
+    """Return the shim of `real`, if that is a function or class of the module `select`."""
+    shim = getattr(select, getattr(real, "__name__", ""), None)
+    return shim if getattr(shim, "__wrapped__", None) is real else intercepted(real)
+
+
 def install() -> None:
     """Patch asyncio and `selectors` for emulated sockets. Call once, after installing `SHIMS`."""
     replace_identity_hash(asyncio.StreamWriter, _hash_of_writer)
     loops: Any = selector_events.BaseSelectorEventLoop
     loops.__new__ = staticmethod(_new_selector_loop)
-    for name, attribute, function in (
-        ("SelectSelector", "_select", "select"),
-        ("PollSelector", "_selector_cls", "poll"),
-        ("EpollSelector", "_selector_cls", "epoll"),
+    for name, attribute in (
+        ("SelectSelector", "_select"),
+        ("PollSelector", "_selector_cls"),
+        ("EpollSelector", "_selector_cls"),
     ):
-        kind = getattr(selectors, name, None)
-        if kind and getattr(kind, attribute) is getattr(select, function).__wrapped__:
-            setattr(kind, attribute, getattr(select, function))
+        if kind := getattr(selectors, name, None):
+            PATCHES.replace(kind, attribute, _select_shim)
+    # Permanent, because a discarded run may be collected after its check.
     transport: Any = sslproto._SSLProtocolTransport
     warn = transport.__del__
 

@@ -16,6 +16,9 @@ from happysim.programs.loop import OWN_LOOP
 from happysim.programs.shims import captures, compression, exit_callbacks, sockets, threads
 from happysim.programs.shims.install import install_shim
 from happysim.programs.shims.time_and_random import ProgramSandbox
+from happysim.sandbox.intercept import apply_patches
+from happysim.sandbox.other_tools import real_modules
+from happysim.sandbox.patching import SHIMS
 
 
 def _reject_multiprocessing(sandbox: ProgramSandbox, *args: Any, **kwargs: Any) -> None:
@@ -75,8 +78,15 @@ def _pending() -> dict[str, Mapping[str, Shim]]:
 
 
 def install_shims() -> None:
-    """Permanently install the shims of all modules and libraries that have been imported by now."""
-    for package in [each for each in _pending() if each in sys.modules]:
+    """Apply the shims of all modules and libraries that have been imported by now."""
+    apply_patches(SHIMS)
+    if packages := [each for each in _pending() if each in sys.modules]:
+        with real_modules():
+            _add_shims(packages)
+
+
+def _add_shims(packages: list[str]) -> None:
+    for package in packages:
         if package == "asyncio":
             threads.install()
         for module in library_of(package).optional_modules:

@@ -21,6 +21,7 @@ from happysim.programs.threads.reductions import jobs_of_map, note_identity
 from happysim.programs.threads.switching import ThreadScheduler
 from happysim.programs.threads.thread import Wait
 from happysim.sandbox.intercept import here, sandboxed
+from happysim.sandbox.patching import PATCHES
 from happysim.sandbox.stacks import keeping_on_stack
 
 _WORKERS_TO_JOIN: Any = vars(concurrent.futures.thread)["_threads_queues"]
@@ -295,4 +296,4 @@ def install() -> None:
     for kind in (threading.Thread, Future):
         replace_identity_hash(kind, _hash)
     for module, name in (threading, "_time"), (queue, "time"):
-        setattr(module, name, _timeout_clock(getattr(module, name)))
+        PATCHES.replace(module, name, _timeout_clock)

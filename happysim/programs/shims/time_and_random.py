@@ -10,7 +10,7 @@ from typing import Any, NoReturn
 from weakref import WeakSet
 
 from happysim.errors import DeterminismError
-from happysim.model.note import assumption, sampled
+from happysim.model.note import approximation, assumption, sampled
 from happysim.programs.frames import callers, is_aside, own_caller, package_of, place
 from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.heap.patches import Patches
@@ -18,7 +18,9 @@ from happysim.programs.net.network_loop import ProgramLoop
 from happysim.programs.shims.files.virtual_disk import VirtualDisk
 from happysim.programs.shims.shim_errors import reject_if_accident, watch_accidents
 from happysim.programs.threads.locks import Locks
+from happysim.sandbox.clock_log import WALL_CLOCKS
 from happysim.sandbox.intercept import InterceptedCall, Sandbox, here
+from happysim.sandbox.other_tools import is_time_faked
 from happysim.sandbox.output import Output
 from happysim.sandbox.virtual_system import FIRST_PID, OUTCOMES_MAX, VirtualSystem
 
@@ -27,6 +29,10 @@ from happysim.sandbox.virtual_system import FIRST_PID, OUTCOMES_MAX, VirtualSyst
 _WIDE_DRAWS_MAX = 3
 # Its workers start by `Thread.start`, which is emulated.
 _SUBMIT = "ThreadPoolExecutor.submit"
+_IGNORES_FAKE_TIME = approximation(
+    "the program read its virtual clock, and not the time that freezegun or time-machine has set",
+    "frozen time ignored",
+)
 _INSTEAD = {
     "time": "time.monotonic() and time.time() read the virtual clock",
     "chance": "use the functions of `random`, whose outcomes are explored, or a seeded "
@@ -93,6 +99,8 @@ class ProgramSandbox(VirtualSystem, Sandbox):
     ) -> Any:
         if is_aside():
             return real(*args, **kwargs)
+        if reach.name in WALL_CLOCKS and is_time_faked():
+            self.loop.note(_IGNORES_FAKE_TIME)
         # Two frames up, behind the interceptor, is the caller.
         try:
             found = self.emulate(reach, real, sys._getframe(2), args, kwargs)

@@ -46,6 +46,7 @@ from happysim.programs.threads.switching import NeedsThread
 from happysim.sandbox.finalizers import FINALIZERS
 from happysim.sandbox.intercept import here, sandboxed
 from happysim.sandbox.output import mute_streams
+from happysim.sandbox.patching import PATCHES, SHIMS
 
 _T = TypeVar("_T")
 # The kinds of input. Their arguments are, in order: the disk; the key of the due event; a packet;
@@ -113,6 +114,7 @@ class Instance:
         self.proxies = WeakValueDictionary[int, Any]()
 
     def __enter__(self) -> Instance:
+        PATCHES.require(SHIMS)
         hooks = sys.get_asyncgen_hooks()
         self._outer = here.sandbox, events._get_running_loop(), hooks, gc.isenabled()
         # Finalizers would run at moments that differ from run to run.

@@ -44,6 +44,7 @@ from happysim.programs.heap.real_times import RealTimes
 from happysim.programs.net import hidden_mocks
 from happysim.programs.shims import repeatable
 from happysim.programs.shims.files.preopened import FILE_TYPES, Preopened
+from happysim.programs.shims.table import install_shims
 from happysim.programs.shims.time_and_random import program_id
 from happysim.programs.states import late_imports
 from happysim.programs.threads.thread import is_pooled
@@ -86,6 +87,7 @@ class Isolation:
             "arguments": self.arguments,
             "patches": tuple(patched_values()),
         }
+        install_shims()
         repeatable.install()
         hidden_mocks.reveal_all(config.ownership)
         # Why an import cannot be checked. The module may have caught this error.

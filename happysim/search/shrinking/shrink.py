@@ -13,6 +13,7 @@ from math import ceil
 
 from happysim.model.choice import Choice
 from happysim.model.external_control import children_stopped
+from happysim.sandbox.intercept import patched
 from happysim.search.liveness.lassos import shrink_lasso
 from happysim.search.shrinking.deadline import Deadline, survives_memory_error
 from happysim.search.shrinking.delta_debugger import DeltaDebugger
@@ -30,6 +31,7 @@ _EFFORT_MAX = 2_000_000
 
 
 @survives_memory_error
+@patched()
 @children_stopped()
 def shrink(
     broken: Verdict,

@@ -21,6 +21,7 @@ from happysim.errors import HappysimError
 from happysim.model.choice import Choice, Kind
 from happysim.model.external_control import children_stopped
 from happysim.model.note import info
+from happysim.sandbox.intercept import patched
 from happysim.search.schedule import follow, initial_world
 from happysim.search.shrinking.deadline import Deadline, survives_memory_error
 from happysim.search.shrinking.shrink import shrink
@@ -57,6 +58,7 @@ _SHORTCUT = 10
 Progress = Callable[[tuple[Choice, ...]], None]
 
 
+@patched()
 @children_stopped()
 @survives_memory_error
 def shrink_in_time(

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from happysim.front.pytest_plugin import MARK
+from happysim.front.pytest_plugin import MARK, lines_of
 from happysim.programs.program import program
 from happysim.programs.server import ENGINES
 from happysim.search.check import explore
@@ -31,7 +31,7 @@ def of_mark(mark: pytest.Mark) -> dict[str, Any]:
 def of_flag(config: pytest.Config) -> dict[str, Any]:
     """Return the options for tests that `--every-order` checks. Raises `pytest.UsageError`."""
     return of_lines(
-        [*config.getini("every_order_options"), *config.getoption("every_order_option")]
+        [*lines_of(config, "every_order_options"), *config.getoption("every_order_option")]
     )
 
 

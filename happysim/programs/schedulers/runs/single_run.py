@@ -12,6 +12,7 @@ from happysim.programs.schedulers.node import Program
 from happysim.programs.schedulers.runs.server_run import ServerRun
 from happysim.programs.states.instance import TURNS_MAX, Instance
 from happysim.programs.states.isolation import Isolation
+from happysim.sandbox.intercept import patched
 
 
 def run_programs(*programs: Program, seed: int = 0, seconds: float = 86_400) -> dict[str, Any]:
@@ -39,6 +40,7 @@ def run_muted(*programs: Program, seed: int, seconds: float = 86_400) -> dict[st
     return _run(programs, seed, seconds, shows_output=False)
 
 
+@patched()
 def _run(
     programs: tuple[Program, ...], seed: int, seconds: float, shows_output: bool
 ) -> dict[str, Any]:

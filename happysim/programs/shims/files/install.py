@@ -11,7 +11,6 @@ import io
 import os
 import sqlite3
 import stat
-import sys
 import tempfile
 from collections.abc import Callable
 from contextlib import suppress
@@ -30,51 +29,39 @@ from happysim.programs.shims.install import install_shim
 from happysim.programs.shims.sqlite import connection as sqlite
 from happysim.programs.shims.sqlite.cursor import Cursor
 from happysim.programs.shims.time_and_random import ProgramSandbox
-from happysim.sandbox.early_bindings import intercept_defaults
+from happysim.sandbox.early_bindings import intercept_defaults, intercepted
 from happysim.sandbox.intercept import LISTENERS, Sandbox, sandboxed
+from happysim.sandbox.other_tools import real_modules
+from happysim.sandbox.patching import PATCHES
 
 _Shim = tuple[Any, str, Callable[..., Any]]
 # Modules of the standard library that keep `open` under another name.
 _OPEN_ALIASES = {"bz2": "_builtin_open", "tarfile": "bltn_open"}
 
 
+@cache
 def install_file_shims() -> None:
-    """Permanently install the shims for files and SQLite.
-
-    A function that is mocked at the moment is skipped, and gets its shim in a later call.
-    """
-    pending = _pending()
-    if not pending:
-        return
-    for shim in list(pending):
-        owner, name, instead = shim
-        real = inspect.unwrap(getattr(owner, name), stop=_is_mock)
-        if inspect.isbuiltin(real) or getattr(real, "__module__", "") == "tempfile":
-            pending.remove(shim)
+    """Add the shims for files and SQLite to the patches. Call `install_shims` first."""
+    with real_modules():
+        for owner, name, instead in _shims():
             install_shim(owner, name, instead)
-    for module, name in _OPEN_ALIASES.items():
-        if module in sys.modules:
-            setattr(sys.modules[module], name, builtins.open)
-    for method in filter(inspect.isfunction, vars(_closer()).values()):
-        intercept_defaults(method)
-    # Since Python 3.13 `pathlib` holds these itself.
-    if globber := getattr(importlib.import_module("glob"), "_StringGlobber", None):
-        for name in vars(globber).keys() & {"scandir", "lstat"}:
-            if inspect.isbuiltin(getattr(globber, name)):
-                setattr(globber, name, getattr(os, name))
-
-
-def _is_mock(function: Any) -> bool:
-    return hasattr(function, "mock_calls")
+        for module, name in _OPEN_ALIASES.items():
+            with suppress(ImportError):
+                PATCHES.replace(importlib.import_module(module), name, intercepted)
+        for method in filter(inspect.isfunction, vars(_closer()).values()):
+            intercept_defaults(method)
+        # Since Python 3.13 `pathlib` holds these itself.
+        if globber := getattr(importlib.import_module("glob"), "_StringGlobber", None):
+            for name in vars(globber).keys() & {"scandir", "lstat"}:
+                if inspect.isbuiltin(getattr(globber, name)):
+                    PATCHES.replace(globber, name, intercepted)
 
 
 def _closer() -> Any:
     return vars(tempfile)["_TemporaryFileCloser"]
 
 
-@cache
-def _pending() -> list[_Shim]:
-    """Return the list of the shims that are not installed yet."""
+def _shims() -> list[_Shim]:
     register_rules(
         {
             # `VirtualDisk.descriptors` has their state.
