@@ -31,7 +31,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    if not config.getoption("every_order"):  # Under the checker a test has no real network.
+    # Under the checker a test has no real network.
+    if not config.getoption("every_order", False):
         sys.addaudithook(_stay_on_this_machine)
 
 

@@ -11,7 +11,7 @@ import _queue
 import sys
 import threading
 from collections.abc import Callable
-from functools import wraps
+from functools import partial, wraps
 from types import FrameType
 from typing import Any
 
@@ -26,13 +26,7 @@ def replacements(block: Callable[[str], None]) -> list[tuple[Any, str, Any]]:
     The wrappers call `block` with the name of a wait that cannot end at once, unless it is our own.
     """
 
-    def check(name: str, timeout: float | None) -> None:
-        frame: FrameType = sys._getframe(2)
-        while frame.f_back and owner_of_file(frame.f_code.co_filename) is Owner.PYTHON:
-            name, frame = frame.f_code.co_qualname, frame.f_back
-        is_own = owner_of_file(frame.f_code.co_filename) is Owner.ENGINE
-        if not is_own and (timeout is None or timeout > 0):
-            block(name)
+    check = partial(_check, block)
 
     def of_allocate(allocate: Any) -> Any:
         def allocate_lock() -> Any:
@@ -65,3 +59,12 @@ def replacements(block: Callable[[str], None]) -> list[tuple[Any, str, Any]]:
         (threading.Thread, "join", of_join),
         (_queue.SimpleQueue, "get", of_get),
     ]
+
+
+def _check(block: Callable[[str], None], name: str, timeout: float | None) -> None:
+    frame: FrameType = sys._getframe(2)
+    while frame.f_back and owner_of_file(frame.f_code.co_filename) is Owner.PYTHON:
+        name, frame = frame.f_code.co_qualname, frame.f_back
+    is_own = owner_of_file(frame.f_code.co_filename) is Owner.ENGINE
+    if not is_own and (timeout is None or timeout > 0):
+        block(name)

@@ -119,3 +119,42 @@ fine = always(World.of(Starter("a"), faults=Faults(crashes=1)))(lambda world: Tr
     result.assert_outcomes(passed=1)
     result.stdout.fnmatch_lines(["    warning: *first on_start of a were not explored*"])
     run("--happysim-strict").assert_outcomes(failed=1)
+
+
+_NATIVE = pytest.mark.skipif(pytest.version_tuple < (9,), reason="pytest 9 added native TOML")
+
+
+@pytest.mark.parametrize(
+    ("file", "text"),
+    [
+        pytest.param("pyproject.toml", "[tool.pytest]\nhappysim_max_worlds = 2", marks=_NATIVE),
+        pytest.param("pytest.toml", "[pytest]\nhappysim_ci = { max_worlds = 2 }", marks=_NATIVE),
+        ("pyproject.toml", "[tool.pytest.ini_options]\nhappysim_ci = { max_worlds = 2 }"),
+        ("pytest.ini", "[pytest]\nhappysim_ci =\n  max_worlds = 0_2\n  by = 'bfs'"),
+    ],
+)
+def test_a_setting_may_be_written_as_in_toml(
+    project: Project, run: Runner, monkeypatch: pytest.MonkeyPatch, file: str, text: str
+) -> None:
+    monkeypatch.setenv("CI", "1")
+    project.count("properties/p.py", PROPERTIES)
+    project.write(file, f"{text}\nhappysim_reduce = false\n")
+    run("-c", file, "-k", "small").stdout.fnmatch_lines(["*state budget ran out after 2 states"])
+
+
+@_NATIVE
+@pytest.mark.parametrize(
+    ("line", "error"),
+    [
+        ("max_worlds = 1.5", "happysim_max_worlds = 1.5: *not a whole number*"),
+        ("reduce = 'flase'", "happysim_reduce = 'flase': write true or false"),
+        ("disk = true", "happysim_disk = True: write a string"),
+    ],
+)
+def test_a_value_of_the_wrong_type_is_named(
+    project: Project, run: Runner, line: str, error: str
+) -> None:
+    project.count("properties/p.py", PROPERTIES)
+    project.write("pytest.toml", f"[pytest]\nhappysim_{line}\n")
+    result = run("-c", "pytest.toml")
+    pytest.LineMatcher(result.outlines + result.errlines).fnmatch_lines([f"*{error}"])
