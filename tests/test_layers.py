@@ -80,7 +80,7 @@ ORDERS = {
         "intercept internal_errors",
         "debugger finalizers",
         "current_handler early_bindings hidden_state output reachable_code stacks",
-        "rejecting_sandbox virtual_system",
+        "logged_imports rejecting_sandbox virtual_system",
         "type_calls watchdog",
     ],
     "programs": [

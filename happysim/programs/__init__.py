@@ -18,11 +18,15 @@ Each entry imports only those before it:
 - `program`, `server`: the public entry points.
 """
 
+import sys
+
 from happysim.programs import libraries  # noqa: F401 - fills the table of libraries
 from happysim.programs.program import Program, program
 from happysim.sandbox.intercept import log_clocks
+from happysim.sandbox.logged_imports import LoggedImports
 
 __all__ = ["Program", "program"]
 
 # So that the clock readings of the modules that are imported from now on are logged.
 log_clocks()
+sys.meta_path.insert(0, LoggedImports())

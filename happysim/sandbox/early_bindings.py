@@ -64,21 +64,22 @@ class _ModuleSearch:
             frame: Any = sys._getframe()
             while frame := frame.f_back:
                 if frame.f_code.co_name == "<module>":
-                    self._expose(frame.f_globals)
+                    self.expose(frame.f_globals)
         elif not level and self._exposed:
             exposed, self._exposed = [*self._exposed.values()], {}
             for space in exposed:
                 _rebind_keys(space, [*space])
             _rebind_all(value for each in exposed for value in _own_values(each))
 
-    def _expose(self, space: dict[str, Any]) -> None:
+    def expose(self, space: dict[str, Any]) -> None:
+        """Record that the module with the globals `space` may have stored interceptors."""
         if not is_exempt(space.get("__name__")) and "-packages" not in str(space.get("__file__")):
             self._exposed[id(space)] = space
 
     def _search(self, space: dict[str, Any]) -> None:
         name = str(space.get("__name__"))
         if PATCHES.level:
-            self._expose(space)
+            self.expose(space)
             if not ORIGINALS.keys().isdisjoint(map(id, space.values())):
                 held = [key for key, each in space.items() if id(each) in ORIGINALS]
                 _rebind_keys(space, [key for key in held if not _is_home(name, key, space[key])])
@@ -97,7 +98,8 @@ class _ModuleSearch:
                     intercept_defaults(each)
 
 
-PATCHES.finders.append(_ModuleSearch())
+MODULES = _ModuleSearch()
+PATCHES.finders.append(MODULES)
 _NAMES = {
     name: f"{module}.{name}"
     for module in ("time", "os", "uuid", "random")

@@ -22,7 +22,7 @@ from functools import cache, lru_cache, partial, reduce, update_wrapper, wraps
 from types import ModuleType
 from typing import Any, NamedTuple, TypeVar
 
-from happysim.sandbox import clock_log, other_tools, waits
+from happysim.sandbox import clock_log, other_tools
 from happysim.sandbox.patching import CALLS, CLOCKS, PATCHES, Replacement, register
 
 _T = TypeVar("_T")
@@ -311,6 +311,7 @@ def watch() -> None:
 def _start() -> None:
     PATCHES.finders.insert(0, lambda level: watch())
     sys.addaudithook(_audit_hook)
+    waits = importlib.import_module("happysim.sandbox.waits")  # The plugin does not need it.
     for owner, name, make in waits.replacements(_block):
         _define(f"{owner.__name__}.{name}", owner, name, make)
 

@@ -57,7 +57,7 @@ def _frozen_globals() -> Iterator[_Swap]:
         if name.startswith("fake_") and f"real{name[4:]}" in api:
             reals[id(fake)] = api[f"real{name[4:]}"]
     for name, module in list(sys.modules.items()):
-        if isinstance(module, ModuleType) and name.partition(".")[0] not in PACKAGES:
+        if issubclass(type(module), ModuleType) and name.partition(".")[0] not in PACKAGES:
             space = namespace_of(module)
             if not reals.keys().isdisjoint(map(id, space.values())):
                 yield from [

@@ -189,13 +189,14 @@ class _Patches:
         """Return whether `keep(level)` is in effect."""
         return level in self._floors
 
-    def release(self) -> None:
+    def release(self, is_between_tests: bool = True) -> None:
         """Undo the patches that are not kept, unless a check is running."""
         if self._checks:
             return
         if self.level or self._applied:
             self._move_to(max(self._floors))
-        self.released_ns = 0 if self.level else _REAL[0]()
+        if is_between_tests:
+            self.released_ns = 0 if self.level else _REAL[0]()
 
     def _move_to(self, level: int) -> None:
         with self._lock:

@@ -247,6 +247,20 @@ def test_a_module_that_a_check_imports_gets_the_real_functions_afterwards(
         del sys.modules["imported_late"]
 
 
+def test_a_module_that_a_later_test_imports_notices_nothing(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "imported_later.py").write_text(
+        "import warnings\nfrom time import time\nwarnings.warn('old', stacklevel=2)\n"
+    )
+    monkeypatch.syspath_prepend(tmp_path)
+    before = process_state()
+    with pytest.warns(UserWarning, match="old") as caught:
+        __import__("imported_later")
+    assert sys.modules.pop("imported_later").time is time.time
+    assert (caught[0].filename, process_state()) == (__file__, before)
+
+
 def test_a_spy_does_not_hide_the_clock_from_a_check() -> None:
     class Spied(Node):
         @action()

@@ -45,7 +45,9 @@ def recording(function: Callable[..., Any], stacks: list[list[str]]) -> Callable
 
     def recorded(*arguments: Any) -> Any:
         codes = [frame.f_code for frame, _ in traceback.walk_stack(sys._getframe())]
-        stacks.append([each.co_name for each in codes[codes.index(explore.__code__) :: -1]])
+        stacks.append(
+            [each.co_name for each in codes[codes.index(explore.__wrapped__.__code__) :: -1]]
+        )
         return function(*arguments)
 
     return recorded

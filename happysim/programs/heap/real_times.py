@@ -197,7 +197,8 @@ class RealTimes:
         if self._estimated:
             yield approximation(
                 f"the distance of {_listed(self._estimated)} from its clock reading was estimated; "
-                "read the clock in the scenario, or in a module that is imported after `program`",
+                "read the clock in the scenario, or import `program` from happysim before the "
+                "module that reads it",
                 "estimated import times",
             )
         if missed := self._missed(classes):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import inspect
 from typing import Any
 
 import pytest
@@ -13,7 +14,7 @@ from happysim.programs.server import ENGINES
 from happysim.search.check import explore
 
 OF_PROGRAM, OF_WORLD = tuple(program.__kwdefaults__ or ()), ("faults", "allows")
-_NAMES = sorted({*OF_PROGRAM, *OF_WORLD, *ENGINES, *(explore.__kwdefaults__ or ())})
+_NAMES = sorted({*OF_PROGRAM, *OF_WORLD, *ENGINES, *inspect.unwrap(explore).__kwdefaults__})
 # Existing tests rely on what one machine nearly always does: a packet or a job takes much less time
 # than their shortest sleep, and timers with one deadline fire in the order in which they were set.
 # The budget counts states, so results are reproducible; the time limit is only a backstop.
