@@ -77,9 +77,10 @@ def may_change_itself(kind: type) -> bool:
         if type(function) is FunctionType:
             if has_back_door(function) or has_back_door(inspect.unwrap(function)):
                 return True
-        elif type(inspect.getattr_static(type(member), "__get__", None)) is FunctionType:
+        elif hasattr(type(member), "__get__") and type(member).__module__ != "builtins":
             return True
-    return False
+    # A frozen dataclass lets a plain subclass assign any attribute other than its fields.
+    return "__dataclass_params__" not in vars(kind)
 
 
 def has_back_door(function: Any) -> bool:
@@ -118,6 +119,8 @@ def native_codec(shape: Callable[[type], str], describe: Callable[[Any], str]) -
         declared = kind.__dataclass_params__  # type: ignore[attr-defined]
         mutable = not declared.frozen
         scattered = len(held) not in (0, len(names))
+        # It looks for extra attributes only in a `__dict__` that holds fields.
+        scattered |= not held and bool(kind.__dictoffset__) and may_change_itself(kind)
         is_unhashable = kind.__hash__ is None and not mutable
         if base_in_c(kind) is not object or scattered or is_unhashable:
             return "unknown", (), 0, False, False

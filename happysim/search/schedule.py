@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import accumulate
 from typing import Any
 
 from happysim.errors import HandlerRaised, NoClock, ScenarioError, ScheduleError
@@ -180,6 +181,29 @@ def _breaks_consuming(world: World, schedule: Sequence[Choice | str], prop: Prop
             break
         wrong = checker.step(before, found[0], world)
     return wrong is not None
+
+
+def worlds_along(world: World, schedule: Sequence[Choice], cycle: int = 0) -> tuple[World, ...]:
+    """Return the states along `schedule`, whose last `cycle` steps repeat.
+
+    Saved traces show an ignored message as consumed, also on a duplicating network. It is left in
+    flight there only if the run needs it: to arrive again, or to close the cycle.
+    """
+    with world.tables.using_up(True):
+        if world.tables.network.kind != "duplicating":
+            return tuple(accumulate(schedule, World.step, initial=world))
+        kept = tuple(accumulate(schedule, _step_keeping_messages, initial=world))
+        try:
+            consumed = tuple(accumulate(schedule, World.step, initial=world))
+        except ScheduleError:
+            return kept
+        closes = [each[-1].cells == each[-1 - cycle].cells for each in (consumed, kept)]
+        return kept if closes == [False, True] else consumed
+
+
+def _step_keeping_messages(world: World, choice: Choice) -> World:
+    found = find(world, choice)
+    return world if found and is_ignored(found[2]) else world.step(choice)
 
 
 def similar_choice(world: World, wanted: Choice) -> tuple[Choice, int, Move | int] | None:

@@ -7,7 +7,7 @@ path. So no rule and no message of `process.py` is repeated here.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterator
 from contextlib import suppress
 from typing import Any, TypeVar
 
@@ -37,7 +37,15 @@ def value_table_for(process: NodeProcess) -> ValueTable:
     kind = process.kind
     roots = [each for base in kind.__mro__[:-1] for each in vars(base).values()]
     roots += [f for each in kind.happysim_handlers.actions.values() for f in (each.when, each.over)]
-    return value_table(not any(map(has_back_door, ReachableCode(roots).functions)))
+    code = ReachableCode(roots, set(_classes_in(process.made_with)))
+    return value_table(trusts_frozen=not any(map(has_back_door, code.functions)))
+
+
+def _classes_in(frozen: Any) -> Iterator[type]:
+    if type(frozen) is tuple:
+        yield from (kind for part in frozen for kind in _classes_in(part))
+    elif isinstance(frozen, type):
+        yield frozen
 
 
 class _Unsupported(BaseException):

@@ -175,12 +175,15 @@ class World(WorldParts, NodesByName):
     def after(self, *schedule: Choice | str) -> World:
         """Return the state after all the steps of `schedule`. Raises the same errors as `step`.
 
-        A scenario can use this to start the search from a later state.
+        A scenario can use this to start the search from a later state. On a duplicating network, an
+        ignored message stays in flight if `schedule` delivers it again.
         """
-        world = self
+        world, is_duplicating = self, self.tables.network.kind == "duplicating"
+        last = {str(each): at for at, each in enumerate(schedule, 1)} if is_duplicating else {}
         for number, choice in enumerate(schedule, 1):
             try:
-                world = world.step(choice)
+                again = find(world, choice) if last.get(str(choice), 0) > number else None
+                world = world if again and is_ignored(again[2]) else world.step(choice)
             except (ScheduleError, HandlerRaised) as error:
                 error.add_note(f"at step {number} of {len(schedule)}")
                 raise
@@ -528,6 +531,7 @@ def _started(world: World) -> World:
             continue
         may_crash = world.tables.faults.partial_sends and any(e.choice.crashing for e in faults)
         if len(free) == 1 and not may_crash:
-            world.tables.started_early.add(slot)
+            if outcome := world.tables.interruptible.get(slot):
+                world.tables.early_starts[slot] = outcome
             world = world.take(free[0].choice, slot, free[0])
     return world

@@ -6,6 +6,7 @@ import itertools
 import runpy
 from collections import Counter
 from dataclasses import dataclass
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
@@ -24,8 +25,9 @@ from happysim import (
     guided,
     message,
     on,
+    uniform,
 )
-from happysim.errors import DeterminismError, HappysimError
+from happysim.errors import DeterminismError, HappysimError, ProtocolError
 from happysim.search import exhaustive
 from happysim.step.field_cache import FieldCache
 from happysim.step.numbered_steps import NumberedSteps
@@ -232,3 +234,63 @@ def test_a_run_of_a_model_in_one_node_calls_only_the_guards_whose_fields_changed
         state = tables.event_effects(0, state, events[0])[0].state
     assert CALLS["guard"] < 10
     assert CALLS.keys() == {"guard", "walk 1"}
+
+
+class Lazy:
+    """A descriptor that stores a list in its instance, as other libraries' cached properties do."""
+
+    def __get__(self, instance: Any, kind: type) -> Any:
+        return self if instance is None else vars(instance).setdefault("made", [])
+
+
+@dataclass(frozen=True)
+class Cached:
+    @cached_property
+    def notes(self) -> list[int]:
+        return []
+
+
+@dataclass(frozen=True)
+class Described:
+    notes = Lazy()
+
+
+def notes_of(instance: Any) -> list[int]:
+    return vars(instance).setdefault("made", [])
+
+
+@dataclass(frozen=True)
+class Helped:
+    number: int = 0
+
+    @property
+    def notes(self) -> list[int]:
+        return notes_of(self)
+
+
+class Derived(Token):
+    @property
+    def notes(self) -> list[int]:
+        self.made = getattr(self, "made", [])
+        return self.made
+
+
+class Noting(Node):
+    record: Any
+    count: int = 0
+
+    # The first note comes after both kinds of fast path have begun.
+    @action(when=lambda self: self.count < 310)
+    def advance(self, host: Host) -> None:
+        self.count += 1
+        if self.count > 300 and self.count & 1:
+            self.record.notes.append(self.count)
+
+
+@pytest.mark.parametrize("record", [Cached(), Described(), Helped(), Derived(0)])
+@pytest.mark.parametrize("by", [bfs(), uniform(runs=1, steps=400, workers=1)])
+def test_a_frozen_dataclass_that_stores_more_is_rejected_late_in_a_search(
+    record: Any, by: Any
+) -> None:
+    with pytest.raises(ProtocolError, match="record"):
+        explore(World.of(Noting("node", record)), by=by)

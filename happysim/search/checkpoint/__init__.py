@@ -156,8 +156,9 @@ class Checkpoint:
             if isinstance(error, HasCrashPoints) and "all_crashes" not in self.head:
                 raise LacksSteps("the crashes inside handlers") from None
             raise CheckpointError(f"{self.path}: {error}") from None
-        if to.tables.hides_messages and self._has_read_messages(to):
-            raise LacksSteps("the steps that only change the messages in flight")
+        with to.tables.using_up(self.uses_up):
+            if to.tables.hides_messages and self._has_read_messages(to):
+                raise LacksSteps("the steps that only change the messages in flight")
 
     def _has_read_messages(self, to: Checkpointer) -> bool:
         """Return whether a property or `within` has read the messages in flight."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Hashable, Iterator, Sequence
-from itertools import accumulate, combinations
+from itertools import combinations
 
 from happysim.errors import NotReproduced
 from happysim.model.choice import Choice
@@ -16,7 +16,7 @@ from happysim.search.liveness.prefix import Prefix
 from happysim.search.liveness.product_space import ProductSpace
 from happysim.search.liveness.stalls import QUICK_RUNS, Stalls
 from happysim.search.liveness.walk import Lasso, Walk
-from happysim.search.schedule import Run
+from happysim.search.schedule import Run, worlds_along
 from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.local_search import EFFORT_MAX, WholeRunSearch, suits_local_search
 from happysim.spec.liveness.dead_states import RUNS
@@ -112,8 +112,7 @@ class _Shrinker(ABC):
             pass  # `evaluate` has kept it.
 
     def _run_of(self, lasso: Lasso) -> Run:
-        worlds = accumulate(lasso.schedule, World.step, initial=self.world)
-        return Run(lasso.schedule, tuple(worlds))
+        return Run(lasso.schedule, worlds_along(self.world, lasso.schedule))
 
 
 class CycleShrinker(_Shrinker):

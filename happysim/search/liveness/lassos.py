@@ -4,23 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from itertools import accumulate
 from typing import TypeVar
 
-from happysim.errors import NoClock, ScheduleError
+from happysim.errors import NoClock
 from happysim.model.choice import Choice
 from happysim.search.liveness.lasso_shrinkers import CycleShrinker, StallShrinker
 from happysim.search.liveness.prefix import Prefix
 from happysim.search.liveness.product_space import ProductSpace
 from happysim.search.liveness.stalls import Stalls
 from happysim.search.liveness.walk import HOT_STEPS, Lasso, Walk
-from happysim.search.schedule import Run, follow, initial_world
+from happysim.search.schedule import Run, follow, initial_world, worlds_along
 from happysim.search.shrinking.deadline import Deadline
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Property
 from happysim.spec.verdict import Broken, Holds
-from happysim.worlds.step_lookup import find
-from happysim.worlds.tables.rows import is_ignored
 from happysim.worlds.world import World
 from happysim.worlds.world_parts import HistoryNotKept
 
@@ -56,7 +53,7 @@ def follow_lasso(
         found = walk.lasso(cycle) or walk.along([*schedule[len(schedule) - cycle :]] * 2)
         found = found or walk.continue_fairly(hot or HOT_STEPS)
         if found is None or found.hot > hot:
-            return Run(taken, _worlds(world, taken))
+            return Run(taken, worlds_along(world, taken))
         return _run(world, found)
 
     return _in_space(prop, world, None, again)
@@ -78,7 +75,7 @@ def follow_stall(
             prefix = prefix.then(choice) or prefix
         if found := Stalls(space).replayed(prefix, is_thorough):
             return _run(world, found[0])
-        return Run(prefix.schedule, _worlds(world, prefix.schedule))
+        return Run(prefix.schedule, worlds_along(world, prefix.schedule))
 
     return _in_space(prop, world, prop.scenario.bounds.within, again)
 
@@ -147,29 +144,6 @@ def _in_space(
             return work(ProductSpace(prop, world.tables, within, history=True))
 
 
-def _worlds(world: World, schedule: Sequence[Choice], cycle: int = 0) -> tuple[World, ...]:
-    """Return the states along `schedule`, whose last `cycle` steps repeat.
-
-    Saved traces show an ignored message as consumed, also on a duplicating network. It is left in
-    flight there only if the run needs it: to arrive again, or to close the cycle.
-    """
-    with world.tables.using_up(True):
-        if world.tables.network.kind != "duplicating":
-            return tuple(accumulate(schedule, World.step, initial=world))
-        kept = tuple(accumulate(schedule, _step_keeping_messages, initial=world))
-        try:
-            consumed = tuple(accumulate(schedule, World.step, initial=world))
-        except ScheduleError:
-            return kept
-        closes = [each[-1].cells == each[-1 - cycle].cells for each in (consumed, kept)]
-        return kept if closes == [False, True] else consumed
-
-
-def _step_keeping_messages(world: World, choice: Choice) -> World:
-    found = find(world, choice)
-    return world if found and is_ignored(found[2]) else world.step(choice)
-
-
 def _run(world: World, lasso: Lasso) -> Run:
     schedule, reason, cycle, hot, stall = lasso
-    return Run(schedule, _worlds(world, schedule, cycle), reason, cycle, hot, stall=stall)
+    return Run(schedule, worlds_along(world, schedule, cycle), reason, cycle, hot, stall=stall)

@@ -96,11 +96,11 @@ class LocalSteps:
         # Whether consuming an ignored message is a step. A search omits those steps if none of its
         # properties depends on them; see `using_up`.
         self.uses_up = True
-        # See `include_all_crashes`, and the processes that could crash inside a cached step.
         self.has_all_crashes = False
-        self._interruptible: set[int] = set()
-        # The nodes whose first `on_start` ran before the initial state.
-        self.started_early: set[int] = set()
+        # By slot: the last computed step inside which a node may crash, and such a first
+        # `on_start` that ran before the initial state.
+        self.interruptible: dict[int, Outcome] = {}
+        self.early_starts: dict[int, Outcome] = {}
         # The outcomes of each delivery that change nothing.
         self._ignored: list[dict[tuple[int, int], list[Effect]]] = [{} for _ in slots]
         self._own: list[dict[int, tuple[list[Effect], list[Effect]]]] = [{} for _ in slots]
@@ -138,9 +138,11 @@ class LocalSteps:
 
     def _hides_crashes(self, slot: int) -> bool:
         """Return whether node `slot` could crash in its first `on_start`, which is not explored."""
-        own, faults = self._own[slot].get(0, ([], []))
-        starts = [each for each in faults if each.choice.kind is Kind.START]
-        return len(own) == 1 and bool(starts) and slot in self.started_early
+        process, outcome = self.processes[slot], self.early_starts.get(slot)
+        if outcome is None or not isinstance(process, NodeProcess):
+            return False
+        is_ordered = self.network.kind == "ordered"
+        return any(interrupted(process.disk, outcome, is_ordered, exact=self.has_all_crashes))
 
     @property
     def gap(self) -> str:
@@ -182,7 +184,7 @@ class LocalSteps:
         if self.has_all_crashes:
             return
         self.has_all_crashes, size = True, len(self.journal)
-        for slot in self._interruptible:
+        for slot in self.interruptible:
             self._forget_steps(slot)
         for what, slot, state, number in self.journal[:size]:
             if what == DELIVER:
@@ -424,7 +426,7 @@ class LocalSteps:
         assert isinstance(process, NodeProcess)
         disk, is_ordered = process.at(outcome.state).disk, self.network.kind == "ordered"
         moments: list[Moment] = []
-        self._interruptible.add(slot)
+        self.interruptible[slot] = outcome
         crashes = interrupted(disk, outcome, is_ordered, wanted, self.has_all_crashes)
         for point, left, surviving in crashes:
             crash = replace(choice, crashing=point.text)

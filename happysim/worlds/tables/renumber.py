@@ -86,6 +86,8 @@ def with_faults(tables: Tables, faults: Faults) -> Tables:
     ]
     made = type(tables)(processes, tables.network, faults, tables.topology, tables.symmetric)
     made.in_form, made.declared = tables.in_form, tables.declared
+    if faults == tables.faults:
+        made.early_starts = tables.early_starts
     if tables.pasts is not None:
         made.pasts = PastUpdater(tables.pasts.pasts, made.processes, made.states)
     return made
