@@ -281,8 +281,6 @@ class Hasty(Late):
 
 def test_a_patient_timer_does_not_fire_early_for_a_crash_in_its_handler() -> None:
     world = World.of(Hasty("node"), faults=Faults(crashes=1, restarts=0))
-    for progress, is_reached in ("begun", True), ("begun too early", False):
-        prop = eventually_always(world, fair=patient())(
-            lambda w, p=progress: w["node"].progress != p
-        )
-        assert check(prop).broken == is_reached
+    in_the_end = eventually_always(world, fair=patient())
+    assert check(in_the_end(lambda world: world["node"].progress != "begun")).broken
+    assert check(in_the_end(lambda world: world["node"].progress != "begun too early")).holds
