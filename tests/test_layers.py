@@ -136,7 +136,7 @@ ORDERS = {
 # Allowed lazy imports of a higher layer or module, for names that the higher one implements.
 OFFERED = {
     ("happysim.front.reporting.counterexamples", "happysim.front.debugging.step_notes"),
-    ("happysim.front.commands.hosted_traces", "happysim.front.plugin.every_order.replay_host"),
+    ("happysim.front.commands.hosted_traces", "happysim.front.plugin.property_host"),
     ("happysim.front.commands.try_app.options", "happysim.front.commands.try_app.command"),
     (
         "happysim.programs.schedulers.search.control",

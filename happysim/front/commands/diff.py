@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Iterator, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from rich.console import Console
 
+from happysim.front.commands.hosted_traces import add_host_options, in_host
 from happysim.front.reporting.replay_text import summary_of
 from happysim.search.schedule import Run
 from happysim.trace.changes import changes, raised
@@ -27,13 +29,14 @@ def add_diff(commands: Any) -> None:
         epilog="Exit codes: 0 the runs are the same, 1 they differ, 2 bad usage or input.",
     )
     command.add_argument("traces", nargs=2, type=Path, metavar="TRACE", help="a saved trace")
+    add_host_options(command)
     command.set_defaults(run=_diff)
 
 
 def _diff(options: argparse.Namespace, console: Console) -> int:
     runs = []
     for path in options.traces:
-        replayed = replay(read(path), Path.cwd())
+        replayed = in_host(read(path), options, partial(replay, root=Path.cwd()))
         console.out(f"{path}: {summary_of(replayed)}", highlight=False)
         if replayed.drift:
             console.out(replayed.drift, highlight=False)

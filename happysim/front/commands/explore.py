@@ -4,18 +4,21 @@ from __future__ import annotations
 
 import argparse
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from rich.console import Console
 
 from happysim.errors import HappysimError
+from happysim.front.commands.hosted_traces import add_host_options, in_host
 from happysim.front.discovery.property_files import cases_in, import_file, parse_target
 from happysim.front.options import UsageError, positive
 from happysim.front.web.explorer_model import ExplorerModel, Subject, properties_over
 from happysim.search.check import group_by_scenario
 from happysim.spec.property import Property
 from happysim.spec.scenario import scenario_of
+from happysim.trace.file.format import Trace
 from happysim.trace.file.storage import is_trace, read
 from happysim.trace.replay import replay
 
@@ -56,6 +59,7 @@ def add_explore(commands: Any) -> None:
         default=_SECONDS,
         help=f"wall-clock limit for each search started from the page (default: {_SECONDS:g})",
     )
+    add_host_options(command)
     command.set_defaults(run=_explore)
 
 
@@ -66,7 +70,14 @@ def _port(text: str) -> int:
 
 
 def _explore(options: argparse.Namespace, console: Console) -> int:
-    subject = subject_of(options.target, Path.cwd())
+    path = parse_target(options.target).path
+    if is_trace(path) and (trace := read(path)).test:
+        return in_host(trace, options, partial(_serve, options, console))
+    return _serve(options, console, None)
+
+
+def _serve(options: argparse.Namespace, console: Console, bound: Trace | None) -> int:
+    subject = _of_trace(bound, Path.cwd()) if bound else subject_of(options.target, Path.cwd())
     try:
         from happysim.front.web.explorer_server import serve  # noqa: PLC0415 - optional
     except ModuleNotFoundError as error:
@@ -74,7 +85,7 @@ def _explore(options: argparse.Namespace, console: Console) -> int:
             f"`happysim explore` needs starlette and uvicorn ({error.name} is missing): "
             "pip install starlette uvicorn"
         ) from None
-    explored = ExplorerModel(subject, options.save, options.seconds)
+    explored = ExplorerModel(subject, options.save, options.seconds, bound)
     explored.look("", None, 0)  # Report errors here, not in the browser.
 
     def announce(address: str) -> None:
@@ -87,6 +98,13 @@ def _explore(options: argparse.Namespace, console: Console) -> int:
     return 0
 
 
+def _of_trace(trace: Trace, root: Path) -> Subject:
+    replayed = replay(trace, root)
+    prop, schedule = replayed.prop, replayed.run.schedule
+    checked = properties_over(prop.scenario, [prop])
+    return Subject(prop.scenario, checked, replayed.start, [*map(str, schedule)])
+
+
 def subject_of(target: str, root: Path) -> Subject:
     """Resolve `target` (`FILE::NAME`) to a scenario and the properties to check in it.
 
@@ -95,10 +113,7 @@ def subject_of(target: str, root: Path) -> Subject:
     """
     parsed = parse_target(target)
     if parsed.name is None and is_trace(parsed.path):
-        replayed = replay(read(parsed.path), root)
-        prop, schedule = replayed.prop, replayed.run.schedule
-        checked = properties_over(prop.scenario, [prop])
-        return Subject(prop.scenario, checked, replayed.start, [*map(str, schedule)])
+        return _of_trace(read(parsed.path), root)
     if parsed.name is None:
         raise UsageError(f"{target}: name a property or a scenario in this file: {target}::NAME")
     module = import_file(parsed.path, root)

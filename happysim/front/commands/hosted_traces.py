@@ -1,10 +1,12 @@
-"""Replays the traces of `every_order` tests and of `happysim try`, which need their setup."""
+"""Replays the traces of pytest tests and of `happysim try`, which need their setup."""
 
 from __future__ import annotations
 
 import argparse
+import shlex
 from collections.abc import Callable
 from importlib import import_module
+from pathlib import Path
 from typing import TypeVar
 
 from happysim.front.options import UsageError
@@ -22,20 +24,33 @@ def add_host_options(command: argparse.ArgumentParser) -> None:
         "--pytest",
         default="",
         metavar="OPTIONS",
-        help="for the trace of an every_order test: the options that pytest needs to run the "
-        "test, as in --pytest='-c ci.ini'",
+        help="for the trace of a pytest test: the options that pytest needs to run the test, "
+        "as in --pytest='-c ci.ini'",
     )
 
 
 def in_host(trace: Trace, options: argparse.Namespace, use: Callable[[Trace], _T]) -> _T:
     """Return `use(trace)`. If `trace` is from a pytest test, call it with the fixtures set up."""
-    if trace.scenario != TEST:
+    if trace.scenario != TEST and not trace.test:
         return use(trace)
-    host = import_module("happysim.front.plugin.every_order.replay_host").ReplayHost(
-        trace, use
-    )  # It needs pytest.
-    result: _T = host.run(options.pytest)
+    hosts, here = import_module("happysim.front.plugin.property_host"), Path.cwd()  # Needs pytest.
+
+    def bound(trace: Trace) -> _T:
+        if Path.cwd() != here:  # A fixture has changed it.
+            given = vars(options)
+            given |= {name: here / each for name, each in given.items() if isinstance(each, Path)}
+        return use(trace)
+
+    host = hosts.PropertyHost if trace.test else hosts.ReplayHost
+    result: _T = host(trace, bound).run(options.pytest)
     return result
+
+
+def check_options(trace: Trace, options: argparse.Namespace) -> None:
+    """Raise `TraceError` if `trace`, which has passed, needs a pytest option that is not given."""
+    if trace.options:
+        hosts = import_module("happysim.front.plugin.property_host")
+        hosts.check_options(trace, shlex.split(options.pytest))
 
 
 def replay_trial(trace: Trace, options: argparse.Namespace, reporter: Reporter) -> Outcome:

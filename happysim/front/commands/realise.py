@@ -8,11 +8,13 @@ from __future__ import annotations
 import argparse
 from dataclasses import dataclass, replace
 from fractions import Fraction
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from rich.console import Console
 
+from happysim.front.commands.hosted_traces import add_host_options, in_host
 from happysim.front.options import (
     add_timers,
     check_timers,
@@ -21,8 +23,8 @@ from happysim.front.options import (
     range_text,
     seconds_range,
 )
-from happysim.front.reporting.counterexamples import save_trace
 from happysim.front.reporting.results import ResultStatus
+from happysim.front.reporting.trace_commands import Origin, saved_trace
 from happysim.sim.scripted import replay_in_time
 from happysim.sim.simulation import Simulation
 from happysim.smt.realise import Realisation, Realised, Undecided, Unrealisable, realise_schedule
@@ -142,25 +144,32 @@ def add_realise(commands: Any) -> None:
         help="time limit for the solver (default: 60)",
     )
     add("--save", type=Path, metavar="FOLDER", help="save the timed trace in FOLDER")
+    add_host_options(command)
     command.set_defaults(run=_realise)
 
 
 def _realise(options: argparse.Namespace, console: Console) -> int:
-    (path,) = options.traces
-    trace = read(path)
+    trace, use = read(*options.traces), partial(_realise_trace, options, console)
+    return in_host(trace, options, use) if trace.test else use(trace)
+
+
+def _realise_trace(options: argparse.Namespace, console: Console, trace: Trace) -> int:
+    path = trace.source
     timing = _timing(options, start_of(trace, resolve(trace, Path.cwd())))
     limits = {"seconds": options.seconds, "reorder": options.reorder}
     made = realise_trace(trace, Path.cwd(), timing, **limits)
     console.out(f"{path}: {_summary_of(made)}", highlight=False)
-    timers = " ".join(f"--timer {name}={range_text(each)}" for name, each in options.timer)
     is_witness = made.prop.sort is Sort.REACHABLE
     console.out(str(made.found), highlight=False)
     if made.verdict is None:
         ruled_out = isinstance(made.found, Unrealisable) and not is_witness
         return ResultStatus.PASSED.value if ruled_out else ResultStatus.UNDECIDED.value
     if options.save is not None:
-        text = save_trace(made.verdict, options.save, f"--in-time {timers}".strip())
-        console.out(text, highlight=False)
+        words = ["--in-time", *[f"--pytest={options.pytest}"] * bool(options.pytest)]
+        for name, each in options.timer:
+            words += ["--timer", f"{name}={range_text(each)}"]
+        origin = Origin(words=words, test=trace.test, options=trace.options)
+        console.out(saved_trace(made.verdict, options.save, origin).text, highlight=False)
     return int(not is_witness)
 
 

@@ -13,7 +13,12 @@ from typing import Any
 
 from rich.console import Console
 
-from happysim.front.commands.hosted_traces import add_host_options, in_host, replay_trial
+from happysim.front.commands.hosted_traces import (
+    add_host_options,
+    check_options,
+    in_host,
+    replay_trial,
+)
 from happysim.front.debugging.output_tap import OutputTap
 from happysim.front.debugging.step_notes import StepNotes, notes_on
 from happysim.front.discovery.source_files import trace_files
@@ -47,7 +52,7 @@ from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.verdict import Broken, Holds
 from happysim.trace.bug_search import Effort
-from happysim.trace.file.format import Trace, TraceError
+from happysim.trace.file.format import Trace, TraceError, TraceSkipped
 from happysim.trace.file.hosted import TRIAL
 from happysim.trace.file.resolve import resolve, start_of
 from happysim.trace.file.storage import read
@@ -183,9 +188,16 @@ def _replay(options: argparse.Namespace, console: Console) -> int:
     for path in paths:
         if (trace := read(path)).scenario == TRIAL:
             outcomes.append(replay_trial(trace, options, reporter))
-        else:
-            use = partial(_replay_one, path, options, reporter, shared, groups)
+            continue
+        # With other fixtures, the same scenario may behave differently.
+        own = SharedSearch(Path.cwd()) if trace.test else shared
+        use = partial(_replay_one, path, options, reporter, own, groups)
+        try:
             result = in_host(trace, options, use)
+        except TraceSkipped as why:
+            reporter.write([f"{path}: {why}"])
+            outcomes.append(Outcome.INCONCLUSIVE)
+        else:
             outcomes.append(result.outcome)
             warned += bool(result.warning)
     reporter.totals(outcomes, f"{warned} with a warning" * bool(warned))
@@ -220,6 +232,8 @@ def _replay_one(
             result = _replay_timed(trace, dict(options.timer), shared)
         else:
             result = _replay_untimed(trace, shared)
+        if result.verdict is None:
+            check_options(trace, options)
         steps = len(result.run.schedule)
         if options.pdb is not None and options.pdb > steps:
             raise UsageError(
@@ -332,6 +346,7 @@ def _add_to_document(
             "as_recorded": replayed is None or replayed.as_recorded,
             "divergence": (replayed and replayed.drift) or None,
             "followed_steps": None if replayed is None or replayed.broken else replayed.followed,
+            **({"must_break": True} if result.prop.must_break else {}),
             "warning": result.warning or None,
             **notes.fields(),
         },

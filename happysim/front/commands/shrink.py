@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import argparse
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from rich.console import Console
 
+from happysim.front.commands.hosted_traces import add_host_options, check_options, in_host
 from happysim.front.debugging.output_tap import muted
 from happysim.front.options import BAD_INPUT
 from happysim.front.reporting.errors_as_text import short_path
@@ -44,16 +46,23 @@ def add_shrink(commands: Any) -> None:
         help="record the trace again for the current code, and replace its file; if it passes "
         "after only part of its schedule, keep its steps and accept that",
     )
+    add_host_options(shrink)
     shrink.set_defaults(run=_shrink)
 
 
-@muted()
 def _shrink(options: argparse.Namespace, console: Console) -> int:
+    trace, use = read(options.trace), partial(_shrink_trace, options, console)
+    return in_host(trace, options, use) if trace.test else use(trace)
+
+
+@muted()
+def _shrink_trace(options: argparse.Namespace, console: Console, trace: Trace) -> int:
     path = options.trace
-    trace = read(path)
     replayed = replay(trace, Path.cwd())
     if not replayed.broken:
         replayed = replay(trace, Path.cwd(), Effort.FULL)
+    if not replayed.broken:
+        check_options(trace, options)
     verdict = verdict_of(replayed)
     if not replayed.broken or not isinstance(verdict, Broken):
         said = f"{path}: {summary_of(replayed)}"
@@ -65,7 +74,7 @@ def _shrink(options: argparse.Namespace, console: Console) -> int:
     reporter = Reporter(Screen.of(console))
     best = reporter.shrunk(replace(verdict, shortest=False, minimal=False))
     # Recorded first, because drawing could use up the time that is left after Ctrl-C.
-    new = reporter.attempt(lambda: trace_of(best))
+    new = reporter.attempt(lambda: trace_of(best, trace.test, trace.options))
     reporter.write([reporter.shown(best, fold=False).text])
     if new is None:
         console.out(f"\nnot saved: interrupted; {path} is unchanged", highlight=False)
@@ -89,7 +98,7 @@ def _update(path: Path, replayed: Replayed) -> str:
     trace, closest = replayed.trace, replayed.searched.closest
     run = follow(replayed.run.worlds[0], closest, skip_missing=True)
     if replayed.broken:
-        new = trace_of(verdict_of(replayed))
+        new = trace_of(verdict_of(replayed), trace.test, trace.options)
     elif replayed.followed < len(trace.steps):
         accept(path, trace, replayed.followed)
         return f"accepted that it follows {replayed.followed} of {len(trace.steps)} steps"

@@ -8,6 +8,7 @@ from typing import Protocol
 
 import pytest
 
+from happysim.front.plugin.property_host import origin_of
 from happysim.front.plugin.terminal import exit_if_interrupted, reporter_of
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.failure_group import Failure, FailureGroup, group_key, name_of
@@ -24,8 +25,11 @@ class ReportedTest(Protocol):
 
     name: str
     prop: Property
-    variant: frozenset[str]
     path: Path
+
+    @property
+    def variant(self) -> frozenset[str]:
+        """The fixtures that may change the property."""
 
 
 # A test, and the report of its search if that has ended.
@@ -90,6 +94,7 @@ class FailureReports:
             found if report is None else with_approximations(found, report),
             "" if found.of.sort is Sort.NO_RAISE else place_of(item.prop, item.path),
             item.prop.scenario.bounds.seconds or self.seconds,
+            origin_of(item),
         )
 
 

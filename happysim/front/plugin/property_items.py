@@ -6,6 +6,7 @@ import inspect
 from collections.abc import Container, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
+from functools import cached_property
 from pathlib import Path
 from types import ModuleType
 from typing import Any
@@ -16,6 +17,8 @@ import pytest
 from happysim.errors import HappysimError
 from happysim.front.discovery.property_cases import argument_names, with_arguments
 from happysim.front.discovery.property_files import import_file, properties_in
+from happysim.front.plugin.every_order.replay_host import host_of
+from happysim.front.plugin.property_host import origin_of
 from happysim.front.plugin.shared_searches import SharedSearches, searches_of
 from happysim.front.plugin.terminal import reporter_of
 from happysim.front.pytest_plugin import FAILURE, ROW
@@ -28,12 +31,14 @@ from happysim.front.reporting.results import (
 )
 from happysim.front.reporting.rows import Row, row_of
 from happysim.front.reporting.verdict_lines import note_lines
+from happysim.sandbox.ownership import is_installed
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.suite import invariant_of, left_out_of
 from happysim.spec.verdict import Broken, Holds
 
 MARK = "happysim"
+_BUILT_IN_MARKS = (MARK, "parametrize", "skip", "skipif", "usefixtures", "xfail")
 
 
 class PropertyFailure(AssertionError):
@@ -177,14 +182,27 @@ class PropertyItem(pytest.Function):
         callspec = getattr(self, "callspec", None)
         params: dict[str, Any] = {} if callspec is None else callspec.params
         self.arguments = {name: params[name] for name in params if name in of_scenario}
-        # The case of each parameter that is not the scenario's. Items that differ in it do not
-        # share a search.
-        self.variant = frozenset(
-            f"{name}[{callspec.indices[name]}]"
-            for name in params
-            if callspec and name not in of_scenario
-        )
+        self._cases = {name: id(params[name]) for name in params if name not in of_scenario}
         self.prop = with_arguments(prop, self.arguments) if params else prop
+
+    @cached_property
+    def variant(self) -> frozenset[str]:
+        """Identify the fixtures that may change the property, with their parameters.
+
+        Tests that differ in it share neither a search nor a report. A fixture may read marks.
+        """
+        known, params = self._fixtureinfo.name2fixturedefs, {*self.arguments, *self._cases}
+        used = {name for mark in self.iter_markers("usefixtures") for name in mark.args}
+        fixtures = [
+            f"{name} {id(each)}"
+            for name in {*self.fixturenames} - params
+            for each in known.get(name, ())
+            # pytest wraps `setup_module` and the like in fixtures of its own.
+            if name in used or name.startswith("_xunit") or not _is_installed(each.func)
+        ]
+        fixtures += {*self.fixturenames} - {*known, *params, "request"}  # A plugin added these.
+        marks = (e for e in self.iter_markers() if fixtures and e.name not in _BUILT_IN_MARKS)
+        return frozenset([*map(repr, self._cases.items()), *fixtures, *map(repr, marks)])
 
     def runtest(self) -> None:
         """Check the property. The properties of one scenario share a search."""
@@ -195,6 +213,10 @@ class PropertyItem(pytest.Function):
                     f"{self.name}: {name} is an argument of its scenario, so it cannot come from "
                     "a fixture; parametrize it without `indirect`"
                 )
+        if host := host_of(self.config):
+            with host.replaying():
+                host.replay(self.prop)
+            return
         report = self._searches.report(self)
         result = result_of(self.prop, report, strict=self._searches.strict)
         self.user_properties += [
@@ -224,7 +246,8 @@ class PropertyItem(pytest.Function):
         is_witness = isinstance(verdict, Holds) and verdict.schedule is not None
         if is_witness and self.config.getoption("happysim_witnesses"):
             assert isinstance(verdict, Holds)
-            self.user_properties.append(("witness", reporter.shown(verdict).text))
+            shown = reporter.shown(verdict, origin=origin_of(self))
+            self.user_properties.append(("witness", shown.text))
 
     @property
     def _searches(self) -> SharedSearches:
@@ -244,6 +267,11 @@ class PropertyItem(pytest.Function):
         """Return the file, line and name of the property."""
         # pytest needs a line to report a skip, also if the function is written in another file.
         return self.path, (line_of(self.prop, self.path) or 1) - 1, self.name
+
+
+def _is_installed(fixture: Any) -> bool:
+    code = getattr(inspect.unwrap(fixture), "__code__", None)
+    return code is not None and is_installed(code.co_filename)
 
 
 def _described(row: Row, report: Report, reporter: Reporter) -> str:

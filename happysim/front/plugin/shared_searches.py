@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -23,7 +22,6 @@ from happysim.front.reporting.search_listener import SearchListener
 from happysim.front.reporting.state_growth import growth_in
 from happysim.front.time_slicing import explore_for, interleave
 from happysim.front.unused_code_warnings import UnusedCodeWarnings
-from happysim.sandbox.ownership import is_installed
 from happysim.search.check import group_by_scenario, preflight
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
@@ -47,9 +45,12 @@ class PropertyTest(Protocol):
     name: str
     prop: Property
     arguments: dict[str, Any]
-    variant: frozenset[str]
     path: Path
     fixturenames: list[str]
+
+    @property
+    def variant(self) -> frozenset[str]:
+        """The fixtures that may change the property."""
 
     @property
     def nodeid(self) -> str:
@@ -174,13 +175,12 @@ class SharedSearches:
             raise report.with_traceback(self.tracebacks[id(report)])
         return report
 
-    def unpatched_reports(self) -> Iterator[tuple[Property, Report]]:
-        """Yield each property that has been searched, with its report.
-
-        One with a fixture of the project is left out, because that may have patched the code.
-        """
+    def reports_under(
+        self, variant: frozenset[str] = frozenset()
+    ) -> Iterator[tuple[Property, Report]]:
+        """Yield each property that was searched with the fixtures `variant`, and its report."""
         for item in self.session.items:
-            if _is_property_test(item) and not item.variant and not _has_own_fixtures(item):
+            if _is_property_test(item) and item.variant == variant:
                 report = self.reports.get(id(item.prop))
                 if isinstance(report, Report) and item.prop in report.verdicts:
                     yield item.prop, report
@@ -339,14 +339,16 @@ class SharedSearches:
 
     def _saved_violation(self, prop: Property) -> Broken | None:
         """Return the newest saved counterexample that still violates `prop`, or None."""
-        paths = saved(home_of(prop), self.folder)
-        shared = SharedSearch(self.session.config.rootpath, paths)
+        home, root = home_of(prop), self.session.config.rootpath
+        paths = saved(home, self.folder)
+        shared = SharedSearch(root, paths)
         for path in sorted(paths, key=lambda path: path.stat().st_mtime_ns, reverse=True):
             try:
                 trace = read(path)
-                if not _is_of(renamed(trace, self.session.config.rootpath), prop):
+                if (current := renamed(trace, root)).prop != home or not _is_of(current, prop):
                     continue
-                replayed = replay(trace, self.session.config.rootpath, Effort.NEARBY, shared)
+                # The fixtures of the running test are those of `prop`.
+                replayed = replay(replace(trace, bound=prop), root, Effort.NEARBY, shared)
             except HappysimError:
                 continue  # The trace is stale, and the search that follows does not need it.
             if replayed.broken:
@@ -383,13 +385,6 @@ def _is_property_test(item: object) -> TypeGuard[PropertyTest]:
 def _fixtures(item: PropertyTest) -> frozenset[str]:
     """Return the fixtures and parameter cases of `item`, which must match to share a search."""
     return frozenset(item.fixturenames) - {*item.arguments} | item.variant
-
-
-def _has_own_fixtures(item: Any) -> bool:
-    """Return whether `item` has a fixture that is not from an installed plugin."""
-    found = item._fixtureinfo.name2fixturedefs
-    files = (inspect.getfile(e.func) for name in _fixtures(item) for e in found.get(name, ()))
-    return not all(map(is_installed, files))
 
 
 def _may_fail(item: PropertyTest) -> bool:

@@ -19,20 +19,29 @@ import pytest
 from happysim.errors import HappysimError
 from happysim.front.debugging.output_tap import OutputTap
 from happysim.front.debugging.step_notes import notes_on
-from happysim.front.plugin.every_order.traces import replay_options
+from happysim.front.plugin.every_order.traces import (
+    home_of_test,
+    id_of,
+    needed_options,
+    replay_options,
+)
+from happysim.front.plugin.property_host import check_options, project_of
 from happysim.front.plugin.shared_searches import searches_of
 from happysim.front.plugin.terminal import reporter_of, terminal_width
 from happysim.front.pytest_plugin import FAILURE
-from happysim.front.reporting.counterexamples import replay_command, show
+from happysim.front.reporting.counterexamples import show
 from happysim.front.reporting.errors_as_text import error_as_text, short_path
 from happysim.front.reporting.replay_group import ReplayGroups, replay_order
 from happysim.front.reporting.replay_text import evidence_of, summary_of, verdict_of, warning_of
+from happysim.front.reporting.results import ResultStatus
 from happysim.front.reporting.rows import headline_of
+from happysim.front.reporting.trace_commands import Origin
 from happysim.search.liveness.lassos import run_of
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken
 from happysim.trace.bug_search import Effort
-from happysim.trace.file.hosted import TEST, is_hosted
+from happysim.trace.file.format import Trace
+from happysim.trace.file.hosted import TRIAL, is_hosted
 from happysim.trace.file.resolve import resolve
 from happysim.trace.file.storage import read
 from happysim.trace.render.diagram import diagram
@@ -62,12 +71,20 @@ class TraceFile(pytest.File):
 class TraceItem(pytest.Item):
     """The replay of a trace."""
 
+    _origin = Origin()
+
+    @property
+    def file(self) -> Path:
+        """The trace."""
+        return self.path
+
     def runtest(self) -> None:
         """Replay the trace, and compare the result with the expected one."""
         self.stash[FAILURE] = None
-        trace, root = read(Path(short_path(self.path))), self.config.rootpath
-        if is_hosted(trace):
-            self._replay_in_host(has_json=trace.scenario == TEST)
+        trace, root = self._read(), self.config.rootpath
+        self._origin = self._origin_of(trace)
+        if is_hosted(trace) and trace.bound is None:
+            self._replay_in_host(has_json=trace.scenario != TRIAL)
             return
         prop = resolve(trace, root)
         is_expected = prop.must_break or prop.sort is Sort.REACHABLE
@@ -89,10 +106,22 @@ class TraceItem(pytest.Item):
         if is_expected:
             self._must_happen(replayed)
             return
+        check_options(trace, needed_options(self.config))
         self.user_properties.append(("evidence", evidence_of(replayed)))
         self.add_report_section("call", "drift", replayed.drift)
         self.add_report_section("call", "evidence", evidence_of(replayed))
         self._warn(warning_of(replayed))
+
+    def _read(self) -> Trace:
+        return read(Path(short_path(self.file)))
+
+    def _origin_of(self, trace: Trace) -> Origin:
+        """Return what a command needs to open `trace` as this session does."""
+        here, root = self.config.invocation_params.dir, self.config.rootpath
+        if not is_hosted(trace):
+            return Origin(here, root)
+        is_near = not trace.test or project_of(trace.test, self.file, here)
+        return Origin(here, here if is_near else root, replay_options(self.config))
 
     def _violation(
         self, replayed: Replayed, verdict: Broken, draw: Callable[[], str]
@@ -101,7 +130,7 @@ class TraceItem(pytest.Item):
         groups = ReplayGroups()
         if not reporter_of(self.config).is_full:
             groups = self.session.stash.setdefault(_GROUPS, groups)
-        text, is_drawn = groups.text(self.path, replayed.trace, verdict, draw)
+        text, is_drawn = groups.text(self.file, replayed.trace, verdict, draw)
         if not is_drawn:
             text = f"{verdict.of.name}: {headline_of(verdict)} {text}"
             return self._failure(text, replace(replayed, drift="", stale=""))
@@ -110,27 +139,33 @@ class TraceItem(pytest.Item):
 
     def _shared_search(self) -> SharedSearch:
         if _SHARED not in self.session.stash:
-            paths = [each.path for each in self.session.items if isinstance(each, TraceItem)]
-            checked = searches_of(self.session).unpatched_reports
+            paths = [each.file for each in self.session.items if isinstance(each, TraceItem)]
+            checked = searches_of(self.session).reports_under
             self.session.stash[_SHARED] = SharedSearch(self.config.rootpath, paths, checked)
         return self.session.stash[_SHARED]
 
     def _warn(self, text: str | None) -> None:
         """Add `text` to pytest's warnings, unless it is empty. In strict mode, fail with it."""
         if text and self.config.getoption("happysim_strict"):
-            raise TraceFailure(f"rejected by strict mode: {text}\n{replay_command(self.path)}")
+            raise TraceFailure(f"rejected by strict mode: {text}\n{self._replay_line}")
         if text:
             self.user_properties.append(("warning", text))
             with warnings.catch_warnings():
                 # A filter must neither hide it, nor fail the trace of a fixed bug.
                 warnings.simplefilter("always", PartialReplayWarning)
-                warnings.warn_explicit(text, PartialReplayWarning, str(self.path), 1)
+                warnings.warn_explicit(text, PartialReplayWarning, str(self.file), 1)
 
     def _replay_in_host(self, has_json: bool) -> None:
         """Replay the trace of a test or of `happysim try` in a subprocess, which sets it up."""
-        command = [sys.executable, "-m", "happysim", "replay", *replay_options(self.config)]
+        origin = self._origin
+        command = [sys.executable, "-m", "happysim", "replay", *origin.words]
         done = subprocess.run(
-            [*command, *["--json"] * has_json, short_path(self.path)],
+            [
+                *command,
+                *["--json"] * has_json,
+                origin._replace(here=origin.folder).shown(self.file),
+            ],
+            cwd=origin.folder,
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE if has_json else subprocess.STDOUT,
@@ -140,11 +175,21 @@ class TraceItem(pytest.Item):
             check=False,
         )
         text = done.stderr if has_json else done.stdout
-        if done.returncode:
-            raise TraceFailure(f"{text}{replay_command(self.path)}")
+        results = json.loads(done.stdout)["results"] if has_json and done.stdout else []
+        if done.returncode == ResultStatus.UNDECIDED.value and has_json and not results:
+            pytest.skip(text.strip().partition("\n")[0])
+        details = results[0]["details"] if results else {}
+        if details.get("must_break"):
+            if done.returncode != ResultStatus.FAILED.value or not details["as_recorded"]:
+                raise TraceFailure(f"{text}it must be violated as recorded\n{self._replay_line}")
+        elif done.returncode:
+            raise TraceFailure(f"{text}{self._replay_line}")
         self.add_report_section("call", "evidence", text)
-        for result in json.loads(done.stdout)["results"] if has_json else ():
-            self._warn(result["details"]["warning"])
+        self._warn(details.get("warning"))
+
+    @property
+    def _replay_line(self) -> str:
+        return self._origin.replay_line(self.file)
 
     def _must_happen(self, replayed: Replayed) -> None:
         name, witness = replayed.prop.name, replayed.prop.sort is Sort.REACHABLE
@@ -152,13 +197,13 @@ class TraceItem(pytest.Item):
             verb = "reached" if witness else "violated"
             raise self._failure(f"{name} must be {verb} on this schedule, but is not", replayed)
         if not replayed.as_recorded and not witness:
-            update = f"happysim shrink --update {short_path(self.path)}"
+            update = self._origin.command(self.file, "shrink", "--update")
             said = f"{name} is violated, but not as recorded; to record it again: {update}"
             raise self._failure(said, replayed)
 
     def _failure(self, what: str, replayed: Replayed) -> TraceFailure:
         self.stash[FAILURE] = verdict_of(replayed)
-        said = [what, replayed.drift, replayed.stale, replay_command(self.path)]
+        said = [what, replayed.drift, replayed.stale, self._replay_line]
         return TraceFailure("\n".join(each for each in said if each))
 
     def repr_failure(self, excinfo: pytest.ExceptionInfo[BaseException], style: Any = None) -> Any:
@@ -171,15 +216,61 @@ class TraceItem(pytest.Item):
 
     def reportinfo(self) -> tuple[Path, int | None, str]:
         """Return the file and the name of this item."""
-        return self.path, None, f"replay of {self.path.name}"
+        return self.file, 0, f"replay of {self.file.name}"
+
+
+class TraceInTest(TraceItem, pytest.Function):
+    """The replay of `trace` with the fixtures of its `test`, which saves starting a process."""
+
+    def __init__(self, *, trace: TraceItem, test: Any, **rest: Any) -> None:
+        super().__init__(
+            name=test.name,
+            callspec=getattr(test, "callspec", None),
+            callobj=test.obj,
+            fixtureinfo=test._fixtureinfo,
+            originalname=test.originalname,
+            **rest,
+        )
+        self._trace, self._test = trace, test
+        # A `Function` takes no id, and the name of the attribute depends on pytest's version.
+        name = "_id" if hasattr(trace, "_id") else "_nodeid"
+        setattr(self, name, getattr(trace, name))
+        self.fixturenames = [*test.fixturenames]
+        self.own_markers = [each for each in test.own_markers if each.name != "xfail"]
+
+    @property
+    def file(self) -> Path:
+        """The trace. `path` is the file of its test."""
+        return self._trace.path
+
+    def _read(self) -> Trace:
+        return replace(super()._read(), bound=self._test.prop)
+
+    def _shared_search(self) -> SharedSearch:
+        checked = partial(searches_of(self.session).reports_under, self._test.variant)
+        return SharedSearch(self.config.rootpath, (), checked)
 
 
 def sort_suites(items: list[pytest.Item]) -> None:
-    """Put the traces of each suite among `items` in the order of their length."""
-    places = [at for at, each in enumerate(items) if isinstance(each, TraceItem)]
-    traces = [items[at] for at in places]
-    for at, index in zip(places, replay_order([each.path for each in traces]), strict=True):
-        items[at] = traces[index]
+    """Put the traces of each suite among `items` in the order of their length.
+
+    A trace whose test is among `items` gets the fixtures of that test.
+    """
+    traces = {at: each for at, each in enumerate(items) if isinstance(each, TraceItem)}
+    tests = {id_of(each): each for each in items if traces and hasattr(each, "prop")}
+    found = [_in_test(each, tests) for each in traces.values()]
+    for at, index in zip(traces, replay_order([each.file for each in found]), strict=True):
+        items[at] = found[index]
+
+
+def _in_test(item: TraceItem, tests: Mapping[str, pytest.Item]) -> TraceItem:
+    """Return `item`, or a `TraceInTest` if its trace names one of `tests`."""
+    with suppress(HappysimError):  # Its replay reports the error.
+        name = read(item.file).test if tests else ""
+        test, here = tests.get(name), item.config.invocation_params.dir
+        if test and test.parent and project_of(name, item.file, here) == home_of_test(test):
+            return TraceInTest.from_parent(test.parent, trace=item, test=test)
+    return item
 
 
 def search_numbers(items: Sequence[pytest.Item], of_tests: Mapping[str, int]) -> dict[str, int]:
@@ -192,6 +283,6 @@ def search_numbers(items: Sequence[pytest.Item], of_tests: Mapping[str, int]) ->
     found = {}
     for item in (each for each in items if isinstance(each, TraceItem)):
         with suppress(HappysimError):  # Its test reports the error.
-            if not is_hosted(trace := read(item.path)):
+            if not is_hosted(trace := read(item.file)):
                 found[item.nodeid] = numbers.setdefault(trace.scenario, -1 - len(numbers))
     return found

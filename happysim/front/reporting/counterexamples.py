@@ -1,26 +1,20 @@
-"""Presents a counterexample: draws it, and saves it with its replay command."""
+"""Draws a counterexample, and folds a long one."""
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Callable, Container, Iterator, Sequence
 from dataclasses import replace
 from importlib import import_module
 from itertools import islice
-from pathlib import Path
 from typing import Any
 
 from happysim.content.plain_text import plain
 from happysim.content.styled_text import clip
-from happysim.front.reporting.errors_as_text import short_path
 from happysim.model.external_control import children_stopped
 from happysim.sandbox.intercept import patched
 from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import Run
 from happysim.spec.verdict import Broken, Holds, Verdict
-from happysim.trace.file.format import TraceError
-from happysim.trace.file.record import trace_of
-from happysim.trace.file.storage import save
 from happysim.trace.message_origins import never_taken
 from happysim.trace.minimize import is_timed
 from happysim.trace.render.dependencies import dependencies_of
@@ -153,30 +147,3 @@ def _steps_of_programs(run: Run) -> tuple[Container[int] | None, str]:
     last = range(count - _PROGRAM_STEPS_MAX + 1 + len(faults), count + 1)
     earlier = "the faults, and " if any(number not in last for number in faults) else ""
     return {*faults, *last}, f" ({earlier}the last {len(last)} steps)"
-
-
-def save_trace(verdict: Broken | Holds, folder: Path, options: str = "") -> str:
-    """Save the trace of `verdict`. Return a text with its file and the command that replays it.
-
-    `options` are added to that command. The text is empty if there is nothing to replay.
-    """
-    return saved_trace(verdict, folder, options)[1]
-
-
-def saved_trace(
-    verdict: Broken | Holds, folder: Path, options: str = ""
-) -> tuple[Path | None, str]:
-    """Save the trace of `verdict` in `folder`. Return its file or None, and the text to print."""
-    if verdict.schedule is None:
-        return None, ""
-    try:
-        path = save(trace_of(verdict), folder)
-    except TraceError as error:
-        return None, f"not saved: {error}"
-    return path, f"saved: {short_path(path)}\n{replay_command(path, options)}"
-
-
-def replay_command(path: Path, options: str = "") -> str:
-    """Return the line with the command that replays `path`, including `options`."""
-    words = ["happysim", "replay", *([options] if options else []), shlex.quote(short_path(path))]
-    return f"replay: {' '.join(words)}"

@@ -7,7 +7,6 @@ room, but not in a suite, where one bug breaks many invariants on many runs.
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -16,10 +15,10 @@ from pathlib import Path
 from typing import NamedTuple, TypeVar
 
 from happysim.content.styled_text import clip
-from happysim.front.reporting.errors_as_text import short_path
 from happysim.front.reporting.reporter import Reporter, Shown
 from happysim.front.reporting.results import error_behind
 from happysim.front.reporting.rows import first_line_of, headline_of
+from happysim.front.reporting.trace_commands import Origin
 from happysim.spec.property import Property, Sort
 from happysim.spec.suite import invariant_of, is_of_suite
 from happysim.spec.verdict import Broken, Verdict
@@ -45,6 +44,7 @@ class Failure(NamedTuple):
     verdict: Broken
     place: str = ""
     seconds: float | None = None
+    origin: Origin | None = None
 
 
 def group_key(prop: Property, home: Path | str) -> Hashable:
@@ -98,7 +98,7 @@ class FailureGroup:
         found, is_full = failure.verdict if shrunk is None else shrunk, self.reporter.is_full
         # The shortest run of a later search replaces a random run that came first.
         self._drawn = [each for each in self._drawn if name_of(each.verdict) != name_of(found)]
-        if not is_full and (pointer := self._pointer(found)):
+        if not is_full and (pointer := self._pointer(found, failure.origin)):
             return pointer
         room = LINES_MAX - self.properties - _LINES_EACH * self._failures
         room -= sum(len(each.text.splitlines()) for each in self._drawn)
@@ -108,16 +108,13 @@ class FailureGroup:
             is_due |= all(len(found.schedule) < len(e.verdict.schedule) for e in self._drawn)
         if is_due or (not self.is_suite and room >= _DIAGRAM_LINES_MIN):
             found = self._shrunk(failure) if shrunk is None else shrunk
-            shown = self.reporter.shown(found, failure.place)
+            shown = self.reporter.shown(found, failure.place, failure.origin)
             if is_due or len(shown.text.splitlines()) <= room:
                 self._drawn.append(shown)
                 return shown
-        shown = self._line(found, with_reason("on another run", found))
-        if shown.trace is None:
-            return shown
-        return shown._replace(command=f"happysim shrink {shlex.quote(short_path(shown.trace))}")
+        return self._line(found, with_reason("on another run", found), failure.origin)
 
-    def _pointer(self, found: Broken) -> Shown | None:
+    def _pointer(self, found: Broken, origin: Origin | None) -> Shown | None:
         """Return a line that points to a drawn run on which the property of `found` fails too."""
         for drawn in (each.verdict for each in self._drawn if error_behind(found) is None):
             assert isinstance(drawn, Broken)
@@ -128,11 +125,13 @@ class FailureGroup:
             same = found if is_known else self.reporter.attempt(evaluate)
             if same is not None and len(same.schedule) <= len(found.schedule):
                 same = replace(same, shortest=found.shortest)
-                return self._line(same, f"on the same run as {name_of(drawn)}")
+                line = self._line(same, f"on the same run as {name_of(drawn)}", origin)
+                return line._replace(command="")
         return None
 
-    def _line(self, verdict: Broken, where: str) -> Shown:
-        return self.reporter.line(verdict, f"{name_of(verdict)}: {headline_of(verdict)} {where}")
+    def _line(self, verdict: Broken, where: str, origin: Origin | None) -> Shown:
+        text = f"{name_of(verdict)}: {headline_of(verdict)} {where}"
+        return self.reporter.line(verdict, text, origin)
 
     def _shrunk(self, failure: Failure) -> Broken:
         shrinks = not (failure.verdict.shortest or self.reporter.is_interrupted)

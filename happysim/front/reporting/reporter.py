@@ -10,10 +10,11 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
-from happysim.front.reporting.counterexamples import drawing, saved_trace
+from happysim.front.reporting.counterexamples import drawing
 from happysim.front.reporting.rows import Row, count_of
 from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.totals import Outcome, totals
+from happysim.front.reporting.trace_commands import Origin, Saved, saved_trace
 from happysim.front.reporting.verdict_lines import note_lines, verdict_lines
 from happysim.model.choice import Choice
 from happysim.model.note import Note, NoteKind
@@ -134,15 +135,22 @@ class Reporter:
             verdict, schedule=best[-1], course=course, notes=(*verdict.notes, _INTERRUPTED)
         )
 
-    def shown(self, verdict: Broken | Holds, place: str = "", *, fold: bool = True) -> Shown:
+    def shown(
+        self,
+        verdict: Broken | Holds,
+        place: str = "",
+        origin: Origin | None = None,
+        *,
+        fold: bool = True,
+    ) -> Shown:
         """Draw the run of `verdict` and save its trace.
 
-        `place` is the file and line of its property. With `fold`, related steps of programs share
-        a row.
+        `place` is the file and line of its property, and `origin` sets that up for a replay. With
+        `fold`, related steps of programs share a row.
         """
         screen = self.screen
         # Saved first, because drawing runs the user's code once more.
-        path, saved = self._saved(verdict)
+        path, saved, _ = self._saved(verdict, origin)
         fold = fold and verdict.broken and not self.is_full
         draw = partial(drawing, verdict, is_whole=self.is_full, fold=fold, **screen.look)
         if verdict.holds:
@@ -159,17 +167,17 @@ class Reporter:
         lines += [screen.styled(saved)] if saved else []
         return Shown(verdict, "\n".join(lines), path, "" if path else saved)
 
-    def line(self, verdict: Broken, text: str) -> Shown:
+    def line(self, verdict: Broken, text: str, origin: Origin | None) -> Shown:
         """Save the trace of `verdict`, for which `text` stands instead of a diagram."""
-        path, saved = self._saved(verdict)
+        path, saved, command = self._saved(verdict, origin)
         text = "\n".join(self.screen.wrapped(text, 0, "red"))
-        return Shown(verdict, text, path, "" if path else saved, is_drawn=False)
+        return Shown(verdict, text, path, "" if path else saved, is_drawn=False, command=command)
 
-    def _saved(self, verdict: Broken | Holds) -> tuple[Path | None, str]:
+    def _saved(self, verdict: Broken | Holds, origin: Origin | None) -> Saved:
         if self.folder is None:
-            return None, ""
-        save = partial(saved_trace, verdict, self.folder)
-        return save() if verdict.holds else self.attempt(save) or (None, _UNSAVED)
+            return Saved()
+        save = partial(saved_trace, verdict, self.folder, origin or Origin())
+        return save() if verdict.holds else self.attempt(save) or Saved(None, _UNSAVED)
 
     def verdicts(self, rows: Sequence[Row]) -> None:
         """Print a line for each of `rows`, and their notes."""

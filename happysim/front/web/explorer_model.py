@@ -13,8 +13,8 @@ from typing import Any, NamedTuple
 
 from happysim.content.plain_text import plain
 from happysim.errors import HappysimError, NoClock
-from happysim.front.reporting.counterexamples import replay_command
 from happysim.front.reporting.errors_as_text import short_path
+from happysim.front.reporting.trace_commands import Origin
 from happysim.front.web.run_page import lasso_data, page_data
 from happysim.model.choice import Choice
 from happysim.search.check import explore
@@ -29,6 +29,7 @@ from happysim.spec.refinement import from_any_state
 from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Broken, Holds
 from happysim.trace.changes import raised
+from happysim.trace.file.format import Trace
 from happysim.trace.file.record import home_of, record
 from happysim.trace.file.storage import save
 from happysim.trace.render.captions import Detail, Look, captions
@@ -61,13 +62,15 @@ class _Finding(NamedTuple):
 class ExplorerModel:
     """Answers the explorer's requests about a scenario: show a path, search on, or save it."""
 
-    def __init__(self, subject: Subject, folder: Path, seconds: float) -> None:
+    def __init__(
+        self, subject: Subject, folder: Path, seconds: float, hosted: Trace | None = None
+    ) -> None:
         scenario, properties, self.start, self.path = subject
         # With `errors`, a bug in a handler or a property is shown at the step that hits it.
         pasts = (past for prop in properties for past in prop.scenario.pasts)
         self.scenario = replace(scenario.keeping(pasts), errors={})
         self.properties = {prop.name: prop for prop in properties}
-        self.folder, self.seconds = folder, seconds
+        self.folder, self.seconds, self._hosted = folder, seconds, hosted
 
     def look(self, start: str, path: Sequence[str] | None, at: int) -> dict[str, Any]:
         """Return the run along `path`, and the choices after step `at` or why there are none.
@@ -149,8 +152,10 @@ class ExplorerModel:
             start=start,
             loose=prop.scenario.loose,
         )
+        if self._hosted is not None:
+            trace = replace(trace, test=self._hosted.test, options=self._hosted.options)
         saved = save(trace, self.folder)
-        return f"saved: {short_path(saved)}\n{replay_command(saved)}"
+        return f"saved: {short_path(saved)}\n{Origin().replay_line(saved)}"
 
     def _property(self, name: str) -> Property:
         if name in self.properties:

@@ -38,6 +38,10 @@ has to happen. `hot: 1000` is a run that continued fairly for that many more ste
 its goal. `stuck: 1000` is one after which timed runs of up to that many steps all missed it; a
 replay makes such runs again.
 
+`test: 'tests/test_lock.py::safe'` names the pytest test that sets the property up; see `hosted.py`.
+`options: --slow` lists the project's options that pytest was given, without their values. A name
+with unusual characters is written as a string literal.
+
 A user may add `accept: 10 steps`, if a fix lets a replay follow only so many of the steps.
 
 A trace is data. It holds no seeds, indices or pickles, and loading one evaluates nothing: arguments
@@ -71,7 +75,13 @@ HEADER = re.compile(r"happysim\s+trace\s+\d", re.IGNORECASE)
 DIGITS = 8
 # The value of the `budgets` header if faults cost nothing, as in a simulation.
 UNLIMITED = "unlimited"
-NAME = re.compile(r"[\w-]+(\.[\w-]+)*:[\w.<>\[\]-]+")
+MODULE = re.compile(r"[\w-]+(\.[\w-]+)*")
+# A name that needs no quotes.
+NAME = re.compile(rf"{MODULE.pattern}:[\w.<>\[\]-]+")
+# Windows reserves these names, whatever follows their first dot.
+_DEVICE = re.compile(r"(con|prn|aux|nul|(com|lpt)[0-9\xb9\xb2\xb3])(?=\.|$)", re.IGNORECASE)
+# Most file systems allow 255 bytes in a name, and Windows 260 characters in a whole path.
+_NAME_BYTES_MAX = 100
 
 
 class TraceError(HappysimError):
@@ -79,6 +89,10 @@ class TraceError(HappysimError):
 
     The message names the file and the line.
     """
+
+
+class TraceSkipped(TraceError):
+    """Raised if pytest skips the test that a trace names."""
 
 
 @dataclass(frozen=True)
@@ -134,13 +148,15 @@ class Trace:
     # For a liveness counterexample, the values of the headers `cycle` and `hot`.
     cycle: int | None = None
     hot: int = 0
-    # For a trace of a test or of `happysim try`: the property that was built for it. See
-    # `hosted.py`.
+    # For a hosted trace: the property that its host has set up. See `hosted.py`.
     bound: Property | None = field(default=None, compare=False, repr=False)
     # Whether the steps that `hot` counts were timed. Its header is then `stuck`.
     is_stuck: bool = False
     # The header `accept`: a pass that follows at least this many steps gets no warning.
     accepted: int | None = field(default=None, compare=False)
+    # The headers `test` and `options`.
+    test: str = ""
+    options: tuple[str, ...] = ()
 
     def where(self, header: str) -> str:
         """Return the file and the line of `header`, for an error message."""
@@ -181,7 +197,17 @@ def file_name(prop: str, digits: str) -> str:
     `digits` is the digest of the trace's text.
     """
     module, _, name = prop.partition(":")
-    return f"{project_of(module).folder_of(module)}/{name}--{digits}.trace"
+    return f"{portable(project_of(module).folder_of(module))}/{portable(name)}--{digits}.trace"
+
+
+def portable(name: str) -> str:
+    """Return `name` as a file name that is valid on Linux, macOS and Windows.
+
+    Several names may give the same result, or results that differ only in case.
+    """
+    plain = re.sub(r"^[.-]|[^\w.\[\]-]+", "_", name)
+    plain = plain.encode()[:_NAME_BYTES_MAX].decode(errors="ignore")
+    return f"_{plain}" if not plain or _DEVICE.match(plain) else plain
 
 
 def argument_text(key: str, value: Any) -> str:
@@ -205,21 +231,21 @@ def argument_text(key: str, value: Any) -> str:
 def dumps(trace: Trace) -> str:
     """Return the text of `trace`.
 
-    Raises `TraceError` if that could not be read back: a name cannot be imported, or a text does
+    Raises `TraceError` if that could not be read back: a module cannot be imported, or a text does
     not fit on one line.
     """
-    for name in (trace.prop, trace.scenario):
-        if not NAME.fullmatch(name):
-            module = name.partition(":")[0]
-            advice = "give the property a name in its module: `name = ...`"
-            if not NAME.fullmatch(f"{module}:name"):
-                advice = "rename the file to a valid module name"
-            raise TraceError(f"{name!r} is not a `module:name` that a replay can import; {advice}")
     lines = [f"{MAGIC}{VERSION}"]
-    lines.append(f"property: {trace.prop}")
-    lines.append(f"scenario: {trace.scenario}")
+    for header, name in ("property", trace.prop), ("scenario", trace.scenario):
+        if not is_name(name, trace.test):
+            raise TraceError(
+                f"{name!r} is not a `module:name` that a replay can import; rename the file to a "
+                "valid module name"
+            )
+        lines.append(f"{header}: {name if NAME.fullmatch(name) else ascii(name)}")
     lines += [f"argument: {key} = {argument_text(key, value)}" for key, value in trace.arguments]
     headers = {
+        "test": trace.test and ascii(trace.test),
+        "options": " ".join(trace.options),
         "start": trace.start,
         "budgets": UNLIMITED * trace.loose,
         "reason": trace.reason,
@@ -240,6 +266,12 @@ def dumps(trace: Trace) -> str:
         if not line.isprintable():
             raise TraceError(f"a trace can only store printable single-line text, not {line!r:.80}")
     return "\n".join([*lines, "end", ""])
+
+
+def is_name(name: str, test: str) -> bool:
+    """Return whether a trace can name `name`. If it has a `test`, no module is imported by name."""
+    module, _, rest = name.partition(":")
+    return bool(rest and (test or MODULE.fullmatch(module)))
 
 
 def accept_text(steps: int) -> str:

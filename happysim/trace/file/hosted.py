@@ -1,4 +1,4 @@
-"""Hosted traces: those whose scenario only exists inside pytest or `happysim try`.
+"""Hosted traces: those that need pytest or `happysim try` to set their property up.
 
 A test needs its fixtures, and a trial its app and servers, so no module has such a property. The
 line `scenario:` names the host instead, and the arguments say what it has to set up:
@@ -6,6 +6,9 @@ line `scenario:` names the host instead, and the arguments say what it has to se
     property: test_race:test_counter
     scenario: happysim:every_order
     argument: test = 'test_race.py::test_counter'
+
+A property that pytest has checked keeps its own names. If it may depend on pytest, for example on a
+fixture, the header `test` names its test.
 
 The host then binds the trace to its property, after which it replays like any other.
 """
@@ -26,8 +29,8 @@ TEST, TRIAL = "happysim:every_order", "happysim:try"
 
 
 def is_hosted(trace: Trace) -> bool:
-    """Return whether `trace` is from an `every_order` test or from `happysim try`."""
-    return trace.scenario in (TEST, TRIAL)
+    """Return whether `trace` needs pytest or `happysim try` to set its property up."""
+    return bool(trace.test) or trace.scenario in (TEST, TRIAL)
 
 
 def property_name(module: str, name: str) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import re
+from contextlib import suppress
 from typing import Any
 
 from happysim.model.choice import Choice, Kind
@@ -20,6 +21,7 @@ from happysim.trace.file.format import (
     Step,
     Trace,
     TraceError,
+    is_name,
 )
 from happysim.trace.file.normalize_lines import INDENT, lines_of
 from happysim.trace.file.spelling import FORMS, is_choice, odd_character, suggested_spelling
@@ -49,7 +51,10 @@ _HEADERS = (
     "hot",
     "stuck",
     "accept",
+    "test",
+    "options",
 )
+_NAMES = ("property", "scenario", "test")
 # A replay takes `hot` more steps, so this limit keeps a file from making it endless.
 _HOT_MAX = 1_000_000
 # A class as an argument, `module:Class`. No literal looks like this.
@@ -131,6 +136,8 @@ class _Parser:
             *self.lasso(headers, len(steps)),
             is_stuck="stuck" in headers,
             accepted=self.accepted(headers.get("accept")),
+            test=headers.get("test", ""),
+            options=tuple(headers.get("options", "").split()),
         )
 
     def accepted(self, value: str | None) -> int | None:
@@ -209,13 +216,13 @@ class _Parser:
             elif name == "then":
                 ends.append(self.end(value))
             else:
-                found[name] = value
+                found[name] = self.name(name, value) if name in _NAMES else value
             self.places[name] = self.at
         self.at += 1
         if found.get("budgets", UNLIMITED) != UNLIMITED:
             raise self.fail(f"`budgets` must be {UNLIMITED!r} or omitted")
         for name in ("property", "scenario"):
-            if not NAME.fullmatch(found.get(name, "")):
+            if not is_name(found.get(name, ""), found.get("test", "")):
                 raise self.fail(f"the header needs `{name}: module:name`")
         if "until" in found:
             calm = self.time("calm", found["calm"]) if "calm" in found else None
@@ -224,6 +231,15 @@ class _Parser:
         elif "calm" in found or ends or arrivals:
             raise self.fail("`calm` and `then` need an end time, such as `until: 20 s`")
         return found, tuple(arguments.items())
+
+    def name(self, header: str, value: str) -> str:
+        """Parse `value`, the plain or quoted name in `header`."""
+        if header != "test" and not value.startswith(("'", '"')):
+            return value if NAME.fullmatch(value) else ""
+        with suppress(ValueError, TypeError, SyntaxError, MemoryError, RecursionError):
+            if isinstance(text := ast.literal_eval(value), str) and text:
+                return text
+        raise self.fail(f"expected a name in quotes after `{header}:`, not {value!r:.60}")
 
     def time(self, name: str, value: str) -> int:
         """Parse `value`, the time in the header `name`, into nanoseconds."""

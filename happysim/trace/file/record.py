@@ -17,7 +17,7 @@ from happysim.spec.suite import Suite, invariant_of, members_in
 from happysim.spec.verdict import Broken, Course, Holds
 from happysim.trace.changes import changes
 from happysim.trace.file.class_arguments import name_of
-from happysim.trace.file.format import DIGITS, NAME, Step, Trace, argument_text
+from happysim.trace.file.format import DIGITS, Step, Trace, TraceError, argument_text
 from happysim.trace.file.initial_state import checksum, fields_of
 from happysim.trace.message_origins import times_of_sending
 from happysim.worlds.world import World
@@ -39,11 +39,7 @@ def record(  # noqa: PLR0913 - each is a keyword, and a line of the header
     `course` says how a simulated run would have continued; with it, the trace also records when
     each message was sent. Raises `TraceError` for a scenario argument that a trace cannot hold.
     """
-    given = tuple(
-        (key, name_of(key, value) if isinstance(value, type) else value) for key, value in arguments
-    )
-    for key, value in given:
-        argument_text(key, value)
+    given = tuple((key, _stored(key, value)) for key, value in arguments)
     fields = fields_of(run.worlds[0])
     named = tuple((each.name, each.text) for each in fields if not each.is_default)
     first = Step("world", run.worlds[0].digest()[:DIGITS], named)
@@ -76,6 +72,22 @@ def record(  # noqa: PLR0913 - each is a keyword, and a line of the header
         hot=run.hot,
         is_stuck=bool(run.hot and run.stall),
     )
+
+
+def _stored(key: str, value: Any) -> Any:
+    """Return the scenario argument `value` as a trace holds it, or raise `TraceError`."""
+    stored = name_of(key, value) if isinstance(value, type) else value
+    argument_text(key, stored)
+    return stored
+
+
+def can_store(key: str, value: Any) -> bool:
+    """Return whether a trace can hold `value` as the scenario's argument `key`."""
+    try:
+        _stored(key, value)
+    except TraceError:
+        return False
+    return True
 
 
 def _changed(before: World, after: World) -> tuple[tuple[str, str], ...]:
@@ -165,8 +177,7 @@ def _properties_in(modules: list[str]) -> Iterator[tuple[str, str, Property]]:
             for variable, value in list(known.items()):
                 if type(value) in (list, tuple, dict) or issubclass(type(value), Suite):
                     for name, member, _ in members_in(variable, value):
-                        if NAME.fullmatch(f"m:{name}"):
-                            yield module_name, name, member
+                        yield module_name, name, member
             for each in unnamed_in(sys.modules.get(module_name)):
                 yield module_name, each.name, each.prop
 
@@ -211,8 +222,11 @@ def _is_over(value: Property, scenario: Scenario) -> bool:
     return all(each in value.scenario.arguments for each in classes)
 
 
-def trace_of(verdict: Broken | Holds) -> Trace:
-    """Return the trace of a counterexample or a witness. Raises `ValueError` if there is none."""
+def trace_of(verdict: Broken | Holds, test: str = "", options: Sequence[str] = ()) -> Trace:
+    """Return the trace of a counterexample or a witness. Raises `ValueError` if there is none.
+
+    `test` and `options` are those headers. A test supplies the arguments that a trace cannot hold.
+    """
     if verdict.schedule is None:
         raise ValueError(f"{verdict.of.name}: this verdict has no schedule to record")
     scenario = verdict.of.scenario
@@ -223,13 +237,15 @@ def trace_of(verdict: Broken | Holds) -> Trace:
         # reason.
         run = replace(run, wrong=run.wrong or verdict.reason)
         found = "shortest" if verdict.shortest else "1-minimal" if verdict.minimal else ""
-    return record(
+    drawn = dict(getattr(scenario.bounds.by, "arguments", None) or ())
+    trace = record(
         run,
         prop=home_of(verdict.of),
         scenario=scenario.name,
-        arguments=scenario.arguments,
+        arguments=[e for e in scenario.arguments if not test or e[0] in drawn or can_store(*e)],
         start=verdict.start,
         found=found,
         loose=scenario.loose,
         course=verdict.course if isinstance(verdict, Broken) else None,
     )
+    return replace(trace, test=test, options=tuple(options))

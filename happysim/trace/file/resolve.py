@@ -8,6 +8,8 @@ that define a class among its arguments. Only that property's scenario is run.
 from __future__ import annotations
 
 import inspect
+import sys
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from types import ModuleType
@@ -15,7 +17,7 @@ from types import ModuleType
 from happysim.errors import HappysimError
 from happysim.search.schedule import initial_world
 from happysim.spec.declarations.discovery import stated_in
-from happysim.spec.property import NO_RAISE, Property, no_handler_raises
+from happysim.spec.property import NO_RAISE, Property, Sort, no_handler_raises
 from happysim.spec.scenario import Scenario
 from happysim.spec.suite import invariant_of
 from happysim.trace.file.apply_renames import renamed
@@ -25,7 +27,7 @@ from happysim.trace.file.format import ClassName, Trace, TraceError
 from happysim.trace.file.hosted import is_hosted
 from happysim.trace.file.project_settings import FILE, RENAME_ADVICE
 from happysim.trace.file.record import no_raise_beside
-from happysim.trace.file.safe_import import import_below
+from happysim.trace.file.safe_import import folder_to_import, import_below
 from happysim.worlds.world import World
 
 
@@ -36,20 +38,24 @@ def resolve(trace: Trace, root: Path) -> Property:
     modules that `class_arguments` allows. The rename table in `root` is applied first. Raises
     `TraceError` if a name does not exist, or is not a property.
     """
-    if is_hosted(trace):
-        return _bound(trace)
+    if is_hosted(trace) and not trace.test:
+        prop = _bound(trace)
+        return prop.over(prop.scenario.loosened()) if trace.loose else prop
     written, trace = trace, renamed(trace, root)
     module_name, _, name = trace.prop.partition(":")
-    try:
-        module = import_below(root, module_name, trace.where("property"), name)
-        prop = _find(module, name, trace)
-    except TraceError as error:
-        if written.prop != trace.prop:
-            raise TraceError(f"{error} ({FILE} renames {written.prop} to {trace.prop})") from error
-        raise
-    if written.prop != trace.prop:
-        _check_not_reused(written, prop, root)
-    if prop.scenario.name != trace.scenario:
+    if trace.test:
+        prop = _bound(trace)
+        module = sys.modules.get(module_name) or ModuleType(module_name)
+        if invariant_of(name).rpartition(".")[2] == NO_RAISE:
+            prop = no_handler_raises(prop.scenario)
+        else:
+            name = prop.name
+        # The name of a test module depends on pytest's import mode.
+        is_same = prop.scenario.name.partition(":")[2] == trace.scenario.partition(":")[2]
+    else:
+        module, prop = _imported(written, trace, root)
+        is_same = prop.scenario.name == trace.scenario
+    if not is_same:
         raise TraceError(
             f"{trace.where('scenario')}: {name} is now a property of {prop.scenario.name}, "
             f"not of {trace.scenario}; update the line `scenario:`, or {RENAME_ADVICE}"
@@ -63,6 +69,8 @@ def resolve(trace: Trace, root: Path) -> Property:
         )
         for key, value in trace.arguments
     )
+    if trace.test:
+        arguments = tuple((dict(prop.scenario.arguments) | dict(arguments)).items())
     try:
         inspect.signature(prop.scenario.function).bind(**dict(arguments))
     except TypeError as error:
@@ -85,7 +93,43 @@ def _bound(trace: Trace) -> Property:
             f"{trace.where('scenario')}: this trace is of a test or of `happysim try`, which this "
             "command cannot set up; use `happysim replay`"
         )
-    return prop.over(prop.scenario.loosened()) if trace.loose else prop
+    return prop
+
+
+def _imported(written: Trace, trace: Trace, root: Path) -> tuple[ModuleType, Property]:
+    """Return the module and the property of `trace`, which is `written` after the renames."""
+    module_name, _, name = trace.prop.partition(":")
+    try:
+        module = import_below(root, module_name, trace.where("property"), name)
+        prop = _find(module, name, trace)
+    except TraceError as error:
+        if written.prop != trace.prop:
+            raise TraceError(f"{error} ({FILE} renames {written.prop} to {trace.prop})") from error
+        raise
+    if written.prop != trace.prop:
+        _check_not_reused(written, prop, root)
+    return module, prop
+
+
+def folder_to_replay(trace: Trace, prop: Property, root: Path) -> Path:
+    """Return the folder in which another process finds `prop` by the names in its new `trace`.
+
+    That is `root`, if possible. Raises `TraceError` if there is none.
+    """
+    module_name, _, name = trace.prop.partition(":")
+    module, found = sys.modules.get(module_name), None
+    with suppress(TraceError):
+        found = None if module is None else _find(module, name, trace)
+    if module is None or found is None or _functions(found) != _functions(prop):
+        raise TraceError(
+            f"a replay could not find {prop.name} as {trace.prop}; assign the property to a "
+            "variable of its module"
+        )
+    return folder_to_import(root, module, name)
+
+
+def _functions(prop: Property) -> tuple[object, object]:
+    return prop.scenario.function, None if prop.sort is Sort.NO_RAISE else prop.function
 
 
 def _check_not_reused(written: Trace, prop: Property, root: Path) -> None:

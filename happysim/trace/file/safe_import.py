@@ -24,16 +24,41 @@ def import_below(root: Path, module_name: str, where: str, name: str = "") -> Mo
     """
     path = None
     if module_name not in sys.modules:
-        folders = _import_root(root, module_name), *_python_path()
-        home = next((each for each in folders if file_of(each, module_name)), root)
+        home = _home(root, module_name)
         _check_location(module_name, home, where, name)
         path = file_of(home, module_name)
+        if str(root) not in sys.path:  # As under `python -m pytest`.
+            sys.path.append(str(root))
     try:
         if path is not None:
             allow_siblings(path)
         return importlib.import_module(module_name)
     except (Exception, SystemExit) as error:
         raise TraceError(f"{where}: {module_name} cannot be imported: {error}") from error
+
+
+def folder_to_import(root: Path, module: ModuleType, name: str) -> Path:
+    """Return `root` if `import_below` finds `module` there in a new process, else its own folder.
+
+    Raises `TraceError` if it would not be imported for its property `name` in either.
+    """
+    module_name, path = module.__name__, Path(getattr(module, "__file__", None) or "")
+    depth = module_name.count(".") + (path.stem == "__init__")
+    for folder in root, *path.parents[depth : depth + 1]:
+        home = _home(folder, module_name)
+        if (found := file_of(home, module_name)) and found.resolve() == path.resolve():
+            _check_text(module_name, home, "in a replay", name)
+            return folder
+    raise TraceError(
+        f"a replay could not import {module_name} by that name; move the property to a module "
+        "of the project"
+    )
+
+
+def _home(root: Path, module_name: str) -> Path:
+    """Return the allowed folder that has the module `module_name`, or else `root`."""
+    folders = _import_root(root, module_name), *_python_path()
+    return next((each for each in folders if file_of(each, module_name)), root)
 
 
 def _python_path() -> list[Path]:

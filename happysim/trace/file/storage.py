@@ -9,7 +9,16 @@ import re
 from itertools import takewhile
 from pathlib import Path
 
-from happysim.trace.file.format import MAGIC, VERSION, Trace, TraceError, accept_text, dumps
+from happysim.trace.file.format import (
+    MAGIC,
+    NAME,
+    VERSION,
+    Trace,
+    TraceError,
+    accept_text,
+    dumps,
+    portable,
+)
 from happysim.trace.file.normalize_lines import lines_of
 from happysim.trace.file.parser import loads
 from happysim.trace.file.project_settings import project_of
@@ -18,7 +27,7 @@ from happysim.trace.file.project_settings import project_of
 def saved(prop: str, folder: Path) -> list[Path]:
     """Return the traces below `folder` that are named after `prop`, or one of its old names.
 
-    Properties of other modules may share a name, so compare the header too.
+    Other properties may share a file name, so compare the header too.
     """
     if not folder.is_dir():
         return []
@@ -28,7 +37,10 @@ def saved(prop: str, folder: Path) -> list[Path]:
         module, _, name = each.partition(":")
         # A trace may be older than the project's `traces_by_package`.
         for place in {project.folder_of(module), module.rpartition(".")[2]}:
-            found.update(folder.glob(f"{place}/{glob.escape(name)}--*.trace"))
+            stems = {f"{portable(place)}/{portable(name)}"}
+            if NAME.fullmatch(each):  # Older releases saved such a name as it is.
+                stems.add(f"{place}/{name}")
+            found.update(*(folder.glob(f"{glob.escape(stem)}--*.trace") for stem in stems))
     return sorted(found)
 
 

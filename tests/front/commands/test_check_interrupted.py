@@ -116,7 +116,7 @@ def test_after_ctrl_c_shrink_does_not_wait_for_a_slow_recording(lock, monkeypatc
     monkeypatch.setattr(reporter, "shrink_and_prove", interrupted)
     monkeypatch.setattr(reporter, "_GRACE_SECONDS", 0.02)
 
-    def slow(verdict):
+    def slow(*_):
         for _ in range(300):
             threading.Event().wait(0.01)
         pytest.fail("the recording was not stopped")

@@ -7,11 +7,8 @@ from pathlib import Path
 import pytest
 
 from happysim import Broken, Property, check
-from happysim.front.reporting.counterexamples import (
-    replay_command,
-    save_trace,
-    show,
-)
+from happysim.front.reporting.counterexamples import show
+from happysim.front.reporting.trace_commands import Origin, saved_trace
 from happysim.trace.minimize import shrink_and_prove
 from tests.front.reporting.test_results import (
     Counter,
@@ -22,6 +19,10 @@ from tests.front.reporting.test_results import (
     nine,
     three,
 )
+
+
+def save_trace(verdict: Broken, folder: Path) -> str:
+    return saved_trace(verdict, folder, Origin()).text
 
 
 @pytest.mark.parametrize(
@@ -45,13 +46,15 @@ def test_a_saved_trace_is_named_with_the_command_that_replays_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PYTHONPATH", root := str(Path(__file__).parents[3]))
+    monkeypatch.syspath_prepend(root)
     verdict = check(below_two)
     assert isinstance(verdict, Broken)
     text = save_trace(shrink_and_prove(verdict), Path("kept"))
     path = next(Path("kept").rglob("*.trace"))
     assert text == f"saved: {path}\nreplay: happysim replay {path}"
     assert save_trace(shrink_and_prove(verdict), tmp_path / "kept") == text
-    assert replay_command(tmp_path / "a b.trace") == "replay: happysim replay 'a b.trace'"
+    assert Origin().replay_line(tmp_path / "a b.trace") == "replay: happysim replay 'a b.trace'"
 
 
 def test_a_violation_without_a_schedule_cannot_be_saved(tmp_path: Path) -> None:

@@ -161,7 +161,7 @@ def test_a_text_of_two_lines_is_rejected() -> None:
         dumps(record(run, prop="p:q", scenario="p:s"))
 
 
-@pytest.mark.parametrize("name", ["", "p", "p:", ":q", "p:no spaces", "p/q:r", "..p:q", "p:q\n"])
+@pytest.mark.parametrize("name", ["", "p", "p:", ":q", "no spaces:q", "p/q:r", "..p:q", "p\n:q"])
 @pytest.mark.parametrize("header", ["prop", "scenario"])
 def test_a_name_that_cannot_be_imported_is_rejected(header: str, name: str) -> None:
     names = {"prop": "p:q", "scenario": "p:s", header: name}

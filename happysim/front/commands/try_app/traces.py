@@ -14,8 +14,8 @@ from typing import Any
 from happysim.content.plain_text import plain
 from happysim.front.commands.try_app.options import add_try
 from happysim.front.commands.try_app.trials import Kind, Trial
-from happysim.front.reporting.counterexamples import replay_command
 from happysim.front.reporting.errors_as_text import short_path
+from happysim.front.reporting.trace_commands import Origin
 from happysim.programs.http_clients import Reference, Request
 from happysim.trace.file.format import Step, Trace, TraceError
 from happysim.trace.file.hosted import TRIAL, hosted_trace, property_name
@@ -83,7 +83,7 @@ def save_trial(trial: Trial, options: argparse.Namespace) -> tuple[Path | None, 
         path = save(trace, options.save)
     except TraceError as error:
         return None, f"not saved: {error}"
-    command = replay_command(path)
+    command = Origin().replay_line(path)
     if named or not _is_app_of_project(options.app):
         command = f"replay: {_try_command(options.app, arguments['options'] | named, path)}"
     return path, f"saved: {short_path(path)}\n{command}"

@@ -38,6 +38,8 @@ class ReplayHost:
     `use` is called with the trace while the test's fixtures are set up.
     """
 
+    header = "argument test"
+
     def __init__(self, trace: Trace, use: Callable[[Trace], Any]) -> None:
         self.trace, self._use, self._streams = trace, use, (sys.stdout, sys.stderr)
         self._results: list[Any] = []
@@ -54,7 +56,7 @@ class ReplayHost:
         Raises `TraceError` if pytest does not call the test.
         """
         try:
-            words = [*shlex.split(options), *_OPTIONS, *self._flag(), self._test()]
+            words = [*shlex.split(options), *_OPTIONS, *self._selection()]
         except ValueError as error:
             raise UsageError(f"--pytest={options}: {error}") from None
         if str(Path.cwd()) not in sys.path:  # As `python -m pytest` does.
@@ -66,7 +68,7 @@ class ReplayHost:
         if not self._results:
             lines = output.getvalue().strip().splitlines()[-_OUTPUT_LINES_MAX:]
             raise TraceError(
-                f"{self.trace.where('argument test')}: pytest did not check this test. If it was "
+                f"{self.trace.where(self.header)}: pytest did not check this test. If it was "
                 "renamed, rename it in the trace; if it needs options, pass --pytest=OPTIONS\n"
                 + "\n".join(f"  {each}" for each in lines)
             )
@@ -92,10 +94,14 @@ class ReplayHost:
             raise TraceError(f"{self.trace.where(f'argument {name}')}: expected a {kind.__name__}")
         return value
 
+    def _selection(self) -> list[str]:
+        """Return the words of pytest's command line that select the test."""
+        return [*self._flag(), self._test()]
+
     def _test(self) -> str:
-        test, where = self._argument("test", str) or "", self.trace.where("argument test")
+        test, where = self._argument("test", str) or "", self.trace.where(self.header)
         file, _, name = test.partition("::")
-        root = root_of(test, Path(self.trace.source))
+        root = root_of(test, Path(self.trace.source), Path.cwd())
         if root is None or not name:
             raise TraceError(
                 f"{where}: there is no test {test!r:.200} here; replay the trace from the root of "

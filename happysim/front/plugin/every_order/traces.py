@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from happysim.front.reporting.counterexamples import replay_command
 from happysim.front.reporting.errors_as_text import short_path
+from happysim.front.reporting.trace_commands import Origin
 from happysim.model.raised import raised_in
 from happysim.spec.property import Property
 from happysim.spec.verdict import Broken
@@ -25,7 +25,7 @@ from happysim.trace.file.storage import read, save, saved
 _FLAGS = """
     -q --quiet -v --verbose -x --exitfirst -s -l --showlocals --lf --last-failed --ff --failed-first
     --nf --new-first --sw --stepwise --pdb --no-header --no-summary --disable-warnings --full-trace
-    --every-order --happysim-strict --happysim-witnesses --pyargs --cache-clear
+    --every-order --happysim-strict --happysim-witnesses --happysim-full --pyargs --cache-clear
 """.split()  # noqa: SIM905
 _WITH_VALUE = """
     -k -m -n -r --tb --maxfail --color --capture --durations --junitxml --junit-xml --basetemp
@@ -56,14 +56,11 @@ class Traces:
 
     @property
     def _root(self) -> Path:
-        root = self.item.config.rootpath
-        return root if self.item.path.is_relative_to(root) else self.item.path.parent
+        return home_of_test(self.item)
 
     @property
     def _test(self) -> str:
-        """The id of the test. xdist appends its group to `nodeid`."""
-        inner = [e.name for e in self.item.listchain() if isinstance(e, pytest.Class | pytest.Item)]
-        return "::".join([self.item.path.relative_to(self._root).as_posix(), *inner])
+        return id_of(self.item)
 
     @property
     def _arguments(self) -> dict[str, Any]:
@@ -118,22 +115,32 @@ class Traces:
             flag = [] if self.flag is None else ["--every-order"]
             flag += [f"--every-order-option={each}" for each in self.flag or ()]
             test = f"{short_path(self.item.path)}::{self._test.partition('::')[2]}"
-            words = ["pytest", *_needed_options(self.item.config), *flag, test]
+            words = ["pytest", *needed_options(self.item.config), *flag, test]
             return f"not saved: {error}\nreplay: {shlex.join(words)}"
-        options = replay_options(self.item.config)
-        command = replay_command(path, shlex.join(options))
-        if root_of(self._test, path) != self._root:
-            there = shlex.join(["happysim", "replay", *options, str(path)])
-            command = f"replay: cd {shlex.quote(str(self._root))} && {there}"
-        return f"saved: {short_path(path)}\n{command}"
+        here = self.item.config.invocation_params.dir
+        folder = None if root_of(self._test, path, here) == self._root else self._root
+        origin = Origin(here, folder, replay_options(self.item.config))
+        return f"saved: {origin.shown(path)}\n{origin.replay_line(path)}"
 
 
-def root_of(test: str, trace: Path) -> Path | None:
+def home_of_test(item: pytest.Item) -> Path:
+    """Return the folder to which a trace's id of the test `item` is relative."""
+    root = item.config.rootpath
+    return root if item.path.is_relative_to(root) else item.path.parent
+
+
+def id_of(item: pytest.Item) -> str:
+    """Return the id of the test `item` in a trace. xdist appends its group to `nodeid`."""
+    inner = [e.name for e in item.listchain() if isinstance(e, pytest.Class | pytest.Item)]
+    return "::".join([item.path.relative_to(home_of_test(item)).as_posix(), *inner])
+
+
+def root_of(test: str, trace: Path, here: Path) -> Path | None:
     """Return the folder to which the test id `test` is relative, or None if there is none.
 
-    It is looked for between the file `trace` and the current folder, and above that.
+    It is looked for between the file `trace` and the user's folder `here`, and above that.
     """
-    here, file = Path.cwd(), Path(test.partition("::")[0])
+    file = Path(test.partition("::")[0])
     if file.anchor or ".." in file.parts:
         return None
     below = [each for each in trace.resolve().parents if each.is_relative_to(here)]
@@ -142,11 +149,11 @@ def root_of(test: str, trace: Path) -> Path | None:
 
 def replay_options(config: pytest.Config) -> list[str]:
     """Return the options that `happysim replay` needs to run a test as this pytest session does."""
-    needed = _needed_options(config)
+    needed = needed_options(config)
     return [f"--pytest={shlex.join(needed)}"] if needed else []
 
 
-def _needed_options(config: pytest.Config) -> list[str]:
+def needed_options(config: pytest.Config) -> list[str]:
     """Return the words of the command line that a test may need, such as a project's own option."""
     parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False, exit_on_error=False)
     parser.add_argument(*_FLAGS, action="store_true")

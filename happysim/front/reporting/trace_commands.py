@@ -1,0 +1,79 @@
+"""Saves a trace, and writes the commands that open it."""
+
+from __future__ import annotations
+
+import shlex
+import subprocess
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from happysim.spec.verdict import Broken, Holds
+from happysim.trace.file.format import TraceError
+from happysim.trace.file.record import trace_of
+from happysim.trace.file.resolve import folder_to_replay
+from happysim.trace.file.storage import save
+
+
+class Origin(NamedTuple):
+    """What a command needs to set up the property of a trace.
+
+    Attributes:
+        here: The folder of the user's shell, if a fixture may have changed the current one.
+        folder: The folder in which the command must run, if that may be another one.
+        words: The command's options.
+        test: The header `test` of the trace.
+        options: Its header `options`.
+    """
+
+    here: Path | None = None
+    folder: Path | None = None
+    words: Sequence[str] = ()
+    test: str = ""
+    options: Sequence[str] = ()
+
+    def shown(self, path: Path) -> str:
+        """Return `path` as the user would write it."""
+        here = self.here or Path.cwd()
+        return str(path.relative_to(here) if path.is_relative_to(here) else path)
+
+    def command(self, path: Path, *verb: str) -> str:
+        """Return the shell command `happysim VERB` for the trace at `path`."""
+        if self.folder in (None, self.here or Path.cwd()):
+            name = self.shown(path)
+            return _quoted(["happysim", *verb, *self.words, "./" * name.startswith("-") + name])
+        there = _quoted(["happysim", *verb, *self.words, str(path.absolute())])
+        return f"{_quoted(['cd', str(self.folder)])} && {there}"
+
+    def replay_line(self, path: Path) -> str:
+        """Return the line with the command that replays the trace at `path`."""
+        return f"replay: {self.command(path, 'replay')}"
+
+
+class Saved(NamedTuple):
+    """The `path` of a saved trace or None, the `text` to print, and the command that shrinks it."""
+
+    path: Path | None = None
+    text: str = ""
+    shrink: str = ""
+
+
+def saved_trace(verdict: Broken | Holds, folder: Path, origin: Origin) -> Saved:
+    """Save the trace of `verdict` in `folder`, unless no command could replay it."""
+    if verdict.schedule is None:
+        return Saved()
+    try:
+        trace = trace_of(verdict, origin.test, origin.options)
+        if not origin.test:
+            home = folder_to_replay(trace, verdict.of, origin.here or Path.cwd())
+            origin = origin._replace(folder=home)
+        path = save(trace, folder)
+    except TraceError as error:
+        return Saved(None, f"not saved: {error}")
+    text = f"saved: {origin.shown(path)}\n{origin.replay_line(path)}"
+    return Saved(path, text, origin.command(path, "shrink"))
+
+
+def _quoted(words: Sequence[str]) -> str:
+    return subprocess.list2cmdline(words) if sys.platform == "win32" else shlex.join(words)
