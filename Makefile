@@ -17,7 +17,7 @@ READY := $(VENV)/.happysim-installed
 DOCS := $(VENV)/.happysim-docs
 LOCK := requirements-dev.txt
 NATIVE := happysim/kernel/native
-RUST := $(wildcard $(NATIVE)/Cargo.* $(NATIVE)/src/*.rs $(NATIVE)/src/*/*.rs)
+RUST := $(wildcard $(NATIVE)/Cargo.* $(addprefix $(NATIVE)/src/,*.rs */*.rs */*/*.rs))
 SOURCES := setup.py $(filter-out $(NATIVE)/src/tests%,$(RUST))
 
 # The tests start hundreds of processes. Without bytecode, each would compile the package again.
