@@ -25,7 +25,6 @@ from __future__ import annotations
 import argparse
 import math
 import multiprocessing
-import resource
 import sys
 import time
 from collections.abc import Callable
@@ -55,6 +54,9 @@ from happysim import (
     replay,
     uniform,
 )
+
+with suppress(ModuleNotFoundError):  # Windows has none, and its tests import this module.
+    import resource
 
 CONTROL_SECONDS_MIN = 2
 ENDLESS = 10**9

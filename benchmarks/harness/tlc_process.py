@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import os
 import re
-import resource
 import shutil
 import signal
 import subprocess
 import tempfile
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
+
+with suppress(ModuleNotFoundError):  # Windows has none, and its tests import this module.
+    import resource
 
 ROOT = Path(__file__).resolve().parents[2]
 

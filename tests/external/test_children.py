@@ -106,8 +106,8 @@ def test_no_descendant_outlives_a_check(run: Callable[..., object], tmp_path: Pa
 
 
 @on_linux
-@pytest.mark.parametrize("ending", sized([signal.SIGKILL], [signal.SIGKILL, signal.SIGINT]))
-def test_no_descendant_outlives_a_killed_checker(ending: int, tmp_path: Path) -> None:
+@pytest.mark.parametrize("ending", sized(["SIGKILL"], ["SIGKILL", "SIGINT"]))
+def test_no_descendant_outlives_a_killed_checker(ending: str, tmp_path: Path) -> None:
     pids = tmp_path / "pids"
     code = (
         "import signal; signal.signal(signal.SIGINT, signal.default_int_handler)\n"
@@ -120,5 +120,5 @@ def test_no_descendant_outlives_a_killed_checker(ending: int, tmp_path: Path) ->
             wait_until(lambda: pids.exists() and pids.read_text().endswith("\n"))
             assert len(survivors(pids)) == 3
         finally:
-            os.kill(checker.pid, ending)
+            os.kill(checker.pid, signal.Signals[ending])
     wait_until(lambda: not survivors(pids))

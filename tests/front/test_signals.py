@@ -53,8 +53,8 @@ def is_alive(process: int) -> bool:
 
 
 @pytest.mark.skipif(not Path("/proc/self/stat").exists(), reason="asks /proc who is alive")
-@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL][:: sized(2, 1)])
-def test_no_worker_outlives_the_command(tmp_path: Path, number: signal.Signals) -> None:
+@pytest.mark.parametrize("name", ["SIGTERM", "SIGKILL"][:: sized(2, 1)])
+def test_no_worker_outlives_the_command(tmp_path: Path, name: str) -> None:
     Path(tmp_path, "p.py").write_text(STUCK, encoding="utf-8")
     command = [sys.executable, "-m", "happysim", "check", "p.py", "--by", "simulated"]
     command += ["--runs", "8", "--workers", "2"]
@@ -64,11 +64,11 @@ def test_no_worker_outlives_the_command(tmp_path: Path, number: signal.Signals) 
         command, cwd=tmp_path, env=environment, stdout=subprocess.PIPE, text=True
     ) as search:
         wait_for(lambda: pids.exists() and len(pids.read_text(encoding="utf-8").split()) == 2)
-        search.send_signal(number)
+        search.send_signal(signal.Signals[name])
         assert search.stdout is not None
         said = search.stdout.read()
     workers = [int(each) for each in pids.read_text(encoding="utf-8").split()]
     wait_for(lambda: not any(map(is_alive, workers)))
-    if number == signal.SIGTERM:
+    if name == "SIGTERM":
         assert search.returncode == 3
         assert "interrupted" in said

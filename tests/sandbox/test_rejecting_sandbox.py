@@ -10,7 +10,6 @@ import logging
 import os
 import pickle
 import random
-import resource
 import secrets
 import socket
 import sqlite3
@@ -73,12 +72,15 @@ CALLS: dict[str, Callable[[], Any]] = {
     "os.system": lambda: os.system("true"),
     "Thread.start": lambda: threading.Thread(target=int).start(),
     "ThreadPoolExecutor.submit": lambda: RUNNING.submit(int),
-    "resource.getrusage": lambda: resource.getrusage(resource.RUSAGE_SELF).ru_utime < 0,
     "os.mkdir": lambda: Path("never").mkdir(),
     "open": lambda: Path("never").write_text("x"),
     "os.open": lambda: os.open("never", os.O_WRONLY | os.O_CREAT),
     "sqlite3.connect": lambda: sqlite3.connect("never"),
 }
+with suppress(ModuleNotFoundError):  # Windows has none.
+    import resource
+
+    CALLS["resource.getrusage"] = lambda: resource.getrusage(resource.RUSAGE_SELF).ru_utime < 0
 
 
 @pytest.fixture(autouse=True)

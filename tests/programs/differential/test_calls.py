@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import fcntl
 import os
 import socket
 import stat
@@ -17,6 +16,8 @@ import pytest
 from happysim import program
 from happysim.programs.fidelity.system import CALLS, OPTIONS
 from tests.support.approximations import searched
+
+fcntl = pytest.importorskip("fcntl", reason="programs that use files need Unix")
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the calls are those of Linux")
 

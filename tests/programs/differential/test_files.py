@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 import errno
-import fcntl
 import io
 import os
 import shutil
@@ -15,11 +14,14 @@ import stat
 import tempfile
 from pathlib import Path
 
+import pytest
 from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
 from properties.support.sizes import sized
 from tests.support.programs import outcomes_of
+
+fcntl = pytest.importorskip("fcntl", reason="programs that use files need Unix")
 
 PROGRAMS = int(os.environ.get("HAPPYSIM_PROGRAMS") or sized(6, 200))
 CLASSES = (io.FileIO, io.BufferedReader, io.BufferedWriter, io.BufferedRandom, io.TextIOWrapper)

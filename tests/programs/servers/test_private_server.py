@@ -166,14 +166,14 @@ def processes_in(folder: Path) -> list[str]:
     return found
 
 
-@pytest.mark.parametrize("how", [signal.SIGKILL, signal.SIGINT][:: sized(2, 1)])
-def test_the_server_and_its_folder_go_with_the_process(how: int) -> None:
+@pytest.mark.parametrize("how", ["SIGKILL", "SIGINT"][:: sized(2, 1)])
+def test_the_server_and_its_folder_go_with_the_process(how: str) -> None:
     pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
     with subprocess.Popen([sys.executable, "-c", STARTS], text=True, **pipes) as child:
         folder = Path(child.stdout.readline().strip())
         assert (folder / "socket").is_socket()
         assert processes_in(folder)
-        child.send_signal(how)
+        child.send_signal(signal.Signals[how])
         deadline = time.monotonic() + 30
         while (folder.exists() or processes_in(folder)) and time.monotonic() < deadline:
             time.sleep(0.02)

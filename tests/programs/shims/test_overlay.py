@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import fcntl
 import io
 import mmap
 import os
@@ -21,6 +20,8 @@ from happysim import Faults, program, run_programs
 from happysim.programs.errors import ProgramError
 from happysim.programs.shims.files import overlay
 from tests.support.programs import assert_holds, outcomes_of, verdict_on
+
+fcntl = pytest.importorskip("fcntl", reason="programs that use files need Unix")
 
 
 async def uses_tempfile():

@@ -10,12 +10,13 @@ import sys
 import time
 import traceback
 from collections.abc import Callable, Generator, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
 from happysim.sandbox.forking import can_fork
 
-if sys.platform != "win32":
+with suppress(ModuleNotFoundError):  # Windows has none, and `mutate` does not run there.
     import resource
 
 TIME_RAN_OUT = "the time ran out"
