@@ -95,7 +95,7 @@ def _recorded(call: Any) -> Any:
     return call._replace(given=Snapshot.of(call.given)) if type(call.given) is tuple else call
 
 
-def _repeat(calls: list[Any], made: Any) -> None:
+def repeat_calls(calls: list[Any], made: Any) -> None:
     """Replay the recorded `calls` on the object `made`."""
     generators: list[Any] = []
     for each in calls:
@@ -147,7 +147,7 @@ class _AdoptedState:
     def _replayed(self) -> Any:
         origin, *calls = self.snapshot.history
         made = origin.repeat() if isinstance(origin, _Call) else origin.copy()
-        _repeat(calls, made)
+        repeat_calls(calls, made)
         found = Snapshot.of(made, is_own=True).tree
         if found != self.snapshot.tree:
             was, now = Texts(self.snapshot.tree).by_path, Texts(found).by_path

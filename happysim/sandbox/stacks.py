@@ -135,6 +135,15 @@ def variables_of(frame: FrameType) -> dict[str, Any]:
     return found
 
 
+def operands(frame: FrameType, count: int) -> list[Any]:
+    """Return the top `count` stack values of `frame`, which is paused before an instruction.
+
+    Call it only from a trace function, and only if `is_supported()`. An empty slot gives `...`.
+    """
+    top = _top(frame)
+    return _slots(frame, top - count, top)
+
+
 @cache
 def is_supported() -> bool:
     """Return whether this interpreter lays out its frames as expected."""

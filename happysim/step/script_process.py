@@ -63,6 +63,15 @@ class Branch(NamedTuple):
     choosing: str
 
 
+def catch_up(script: Script, answers: tuple[Frozen, ...]) -> LiveScript:
+    """Start `script`, and replay its earlier `answers`."""
+    live = LiveScript(script)
+    live.start()
+    for answer in answers:
+        live.answer(thaw(answer))
+    return live
+
+
 @dataclass
 class ScriptProcess:
     """The transition function of one client script: `events` lists its steps, `run` takes one."""
@@ -153,10 +162,9 @@ class ScriptProcess:
         if live is None or not answers or before != answers[:-1]:
             if live is not None:
                 live.close()
-            before, live = (), LiveScript(self.script)
-            live.start()
-        for answer in answers[len(before) :]:
-            live.answer(thaw(answer))
+            live = catch_up(self.script, answers[:-1])
+        if answers:
+            live.answer(thaw(answers[-1]))
         self._latest[is_again] = answers, live
         return Step(live.request, live.number, live.posted)
 

@@ -22,6 +22,9 @@ from happysim.protocols.session_expiry import in_order
 if TYPE_CHECKING:
     from happysim.protocols.raft.server import RaftNode
 
+# A stuck cluster whose log grows is not waiting for a snapshot; see `branch_distances.py`.
+_LIMITS_END_NO_WAIT = True
+
 
 def make(node: RaftNode, host: Host) -> Snapshot:
     """Return a snapshot of the applied state, the sessions and the configuration (section 5.1)."""

@@ -163,6 +163,7 @@ class DeadStateRuns:
         """Make one guided run, with its probes."""
         for start, found in self.stuck.run():
             self.search.note_finding(start, found)
+        self.search.suspect(self.stuck.suspicion)
 
     def report(self) -> Report:
         """See `Sampler`."""
@@ -348,6 +349,8 @@ class GraphSearch:
                 f"no dead state was found in {graph.worlds:,} states{runs}; the goal can be missed "
                 "only while timers fire or faults go on, and timed runs cannot prove that it is not"
             )
+        if bounds and search.suspicion:
+            return f"no fair cycle lies inside {bounds}, but a timed run did not recover"
         is_never_reached = graph.count(HOT) == graph.worlds and (
             self.space.asks_at_start or graph.count(ASKED)
         )
@@ -365,12 +368,6 @@ class GraphSearch:
                 "of a stuck cluster often do"
                 + advice(search.prop.scenario, "; eventual_synchrony() needs no within=")
             )
-        for each in samplers_of(self.searchers):
-            if isinstance(each, DeadStateRuns) and 4 * each.stuck.undecided > each.stuck.probes:
-                found.append(
-                    f"many timed runs of {name} were too long to decide; make its longest timeout "
-                    "at most about 100 times its shortest interval"
-                )
         return [] if search.found else found
 
     def vacuous(self) -> list[str]:

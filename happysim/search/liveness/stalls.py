@@ -11,7 +11,7 @@ from happysim.search.liveness.product_space import ProductSpace
 from happysim.search.liveness.walk import Lasso, Walk
 from happysim.spec.liveness.continuation import Continuation, Ending, Start
 from happysim.spec.liveness.dead_states import ROUNDS, DeadStates, Goal, Trial, repairs
-from happysim.spec.liveness.stall import Stall
+from happysim.spec.liveness.stall import Stall, Suspicion
 
 # A continuation is suspicious after this many rounds, or twice as many as a recovery has taken.
 _PATIENCE = 6
@@ -30,11 +30,15 @@ class Violation(NamedTuple):
 
 
 class Stalls:
-    """Examines runs of `space` for dead states. Use it inside `Tables.using_up(True)`."""
+    """Examines runs of `space` for dead states. Use it inside `Tables.using_up(True)`.
+
+    `suspicion` is about the shortest run that could be neither confirmed nor cleared.
+    """
 
     def __init__(self, space: ProductSpace) -> None:
         goal: Goal = "lasting" if space.stays else "once" if space.asks_at_start else "recurring"
         self.space, self.dead = space, DeadStates(space.tables, goal, space.labels.duty)
+        self.suspicion: Suspicion | None = None
 
     @property
     def patience(self) -> int:
@@ -45,6 +49,17 @@ class Stalls:
 
         `prefix` must be `repaired`.
         """
+        self.dead.suspicion = None
+        found = self._probed(prefix, trial, seed)
+        self._note_suspicion(prefix)
+        return found
+
+    def _note_suspicion(self, prefix: Prefix) -> None:
+        if self.dead.suspicion is not None:
+            found = self.dead.suspicion._replace(schedule=prefix.schedule)
+            self.suspicion, self.dead.suspicion = shortest(self.suspicion, found), None
+
+    def _probed(self, prefix: Prefix, trial: Trial, seed: int) -> Lasso | Violation | None:
         patience, self.dead.disproof = self.patience, None
         run = self.dead.run(prefix.start, trial, seed, patience)
         if run.ending is not None or not self.dead.has_failed(run, patience):
@@ -53,9 +68,12 @@ class Stalls:
         ends, general = [0, *run.round_ends], Trial(is_strict=trial.is_strict)
         longer = (prefix.along(_schedule_of(run)[: ends[at]]) for at in _ROUNDS_BEFORE_DEATH)
         attempts = chain(((each, general) for each in longer), [(prefix, Trial(trial.phase))])
+        before = self.dead.undecided + self.dead.cleared
         for each, how in attempts:
             if each and (found := self.confirmed(each, how) or self._disproved(each)):
                 return found
+            if self.dead.undecided + self.dead.cleared > before:
+                break  # The other attempts would be as costly, and decide as little.
         return None
 
     def _disproved(self, prefix: Prefix) -> Lasso | Violation | None:
@@ -105,6 +123,7 @@ class Stalls:
                 return found, trial
             if self.dead.undecided + self.dead.cleared > before + 1:
                 break  # The other trials would be as costly, and decide as little.
+        self._note_suspicion(ended)
         return None
 
     def _stopped(self, prefix: Prefix, run: Continuation) -> Lasso | None:
@@ -121,6 +140,11 @@ class Stalls:
             word = choice.kind.value
             parts.append(f"no {word} has to happen{self.space.unless_fair('weakly_fair', word)}")
         return "; ".join(dict.fromkeys(parts))
+
+
+def shortest(*suspicions: Suspicion | None) -> Suspicion | None:
+    """Return the one of `suspicions` with the fewest steps, if there is any."""
+    return min(filter(None, suspicions), key=lambda each: len(each.schedule or ()), default=None)
 
 
 def _schedule_of(run: Continuation) -> list[Choice]:

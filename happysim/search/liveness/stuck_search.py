@@ -25,9 +25,10 @@ from happysim.search.liveness.last_faults import (
 )
 from happysim.search.liveness.prefix import Prefix
 from happysim.search.liveness.product_space import ProductSpace
-from happysim.search.liveness.stalls import Stalls, Violation
+from happysim.search.liveness.stalls import Stalls, Violation, shortest
 from happysim.search.liveness.walk import Lasso
 from happysim.spec.liveness.dead_states import PHASES, Trial
+from happysim.spec.liveness.stall import Suspicion
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.step.script_process import ScriptProcess
@@ -70,7 +71,7 @@ class StuckSearch:
     The first episode (series of guided runs) shares the cached steps of `scenario`. `work`
     estimates the cost so far. `worn_work` counts runs for more, the fewer handler calls they need:
     an exhaustive search is then likely to end, and should get the time. The last `quiet_runs` of
-    all `runs` reached nothing new.
+    all `runs` reached nothing new. `suspicion` is as for `Stalls`.
     """
 
     def __init__(self, scenario: Scenario, prop: Property, bounds: Bounds, seed: int) -> None:
@@ -81,6 +82,7 @@ class StuckSearch:
         self._has_patience = any(rule.how == "patient" for rule in prop.liveness.rules)
         self.runs = self.quiet_runs = self.probes = self.undecided = 0
         self.work = self.worn_work = 0
+        self.suspicion: Suspicion | None = None
         # Moving sums over the recent runs.
         self._steps = self._calls = 0
         self._random, self._episodes = Random(seed, "probes"), 0
@@ -119,6 +121,7 @@ class StuckSearch:
             for each in self._rare_along(root):
                 undecided, found = self._stalls.dead.undecided, self._probe(each)
                 self.undecided += self._stalls.dead.undecided > undecided
+                self.suspicion = shortest(self.suspicion, self._stalls.suspicion)
                 if found:
                     yield name, found
                     break

@@ -19,16 +19,17 @@ from happysim.search.liveness.graph import ASKED, HOT
 from happysim.search.liveness.monitor_state import shared_by
 from happysim.search.liveness.prefix import Prefix
 from happysim.search.liveness.product_space import Offer, ProductSpace
-from happysim.search.liveness.stalls import Stalls, Violation
+from happysim.search.liveness.stalls import Stalls, Violation, shortest
 from happysim.search.liveness.walk import HOT_STEPS, Lasso, Walk
 from happysim.search.property_checker import Finding
 from happysim.search.runs.walk import Picker, RandomStrategy
 from happysim.spec.liveness.dead_states import PHASES, Trial
+from happysim.spec.liveness.stall import Suspicion
 from happysim.spec.property import Property, PropertyError
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.suite import advice
-from happysim.spec.verdict import Broken, Verdict
+from happysim.spec.verdict import Broken, Unknown, Verdict
 from happysim.worlds.confirmation import confirm
 
 _TOO_EARLY = "the goal is reached from here if timers keep their delays"
@@ -68,6 +69,8 @@ class TemporalSearch(CheckedSearch):
         self.exploration = Exploration(outside=len(self.initial_states) < len(self.starts))
         self.found: dict[Property, Verdict] = {}
         self.runs = 0
+        # A run that may be stuck, but that is no evidence.
+        self.suspicion: Suspicion | None = None
         # Under `eventual_synchrony`: whether the graph has a cycle with a timer or a fault in it.
         self.has_untimely_cycle = False
         # The marks of the states of all random runs; see `graph.py`.
@@ -128,6 +131,11 @@ class TemporalSearch(CheckedSearch):
         trial = Trial(self.runs % PHASES, is_strict=self.runs % PHASES == 0)
         if prefix and (found := self._stalls.probe(prefix, trial, self.runs)):
             self.note_finding(start, found)
+        self.suspect(self._stalls.suspicion)
+
+    def suspect(self, suspicion: Suspicion | None) -> None:
+        """Keep `suspicion` for a warning, if its run is the shortest so far."""
+        self.suspicion = shortest(self.suspicion, suspicion)
 
     @cached_property
     def _stalls(self) -> Stalls:
@@ -236,5 +244,7 @@ class TemporalSearch(CheckedSearch):
         if self.exploration.stopped != "interrupt":
             for each in questions:
                 each.check_stateless()
+        if self.suspicion and not self.found and isinstance(otherwise, Unknown):
+            warnings = (*warnings, self.suspicion.warning(self.prop.name))
         report = self.report(self.exploration, {self.prop: otherwise, **self.found}, warnings)
         return replace(report, evaluations=self.space.good.evaluations)

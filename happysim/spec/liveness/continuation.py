@@ -220,11 +220,19 @@ class Continuation:
                 self._skip_time(mark[0])
             mark = self._tickets, len(self._seen), self.rounds
 
-    def pause(self) -> dict[tuple[int, Any], tuple[float, float]]:
-        """Let the messages in flight arrive. Return the timers' seconds left, as `Start.delays`."""
+    @property
+    def in_flight(self) -> list[int]:
+        """The messages that are on their way, in the order of their arrival."""
+        return [each[3] for each in sorted(self._queue) if type(each[3]) is int]
+
+    def drain(self) -> None:
+        """Let the messages in flight arrive, unless they keep causing others."""
         for _ in range(_IDLE_STEPS):
             if self._in_flight and self.ending is None:
                 self._step()
+
+    def delays_left(self) -> dict[tuple[int, Any], tuple[float, float]]:
+        """Return the seconds that each timer has left, as `Start.delays`."""
         pending = (each for each in self._queue if type(each[3]) is not int and self._is_live(each))
         left = {(slot, event.what): (due - self.now) / NS_PER_S for due, _, slot, event in pending}
         return {timer: (seconds, seconds) for timer, seconds in left.items()}

@@ -1,162 +1,228 @@
 """Fast-forwards the counters of a run that seems stuck, in case it is only counting ticks.
 
-A lease of 100,000 ticks outlasts any continuation. So if numbers in the nodes keep rising or
-falling, runs are also made from the states that lie further along that trend, just before a counter
-reaches a likely limit. Those states are guesses: they can only clear a state of the suspicion that
-it is dead.
+A lease of 100,000 ticks outlasts any continuation. So the numbers, durations and dates that keep
+rising or falling are moved along their trend: in fields, adopted objects and their clocks, timers'
+data and messages. The length of a list and the variables of a script cannot be moved. The result is
+a guess, in tables of its own, and is never part of a counterexample.
 """
 
 from __future__ import annotations
 
 import math
-import re
-from collections.abc import Iterator
+from bisect import bisect_right
+from collections.abc import Hashable, Iterator
+from contextlib import suppress
+from datetime import date, timedelta
+from decimal import Decimal
+from fractions import Fraction
 from functools import partial
-from types import CodeType
+from itertools import pairwise
 from typing import Any, NamedTuple
 
-from happysim.model.choice import Kind
-from happysim.model.node import Node
+from happysim.content.freeze import freeze, thaw
+from happysim.content.snapshots import tree
+from happysim.content.snapshots.restoring import restored
+from happysim.content.snapshots.snapshot import Snapshot
+from happysim.model.timer import ANY_TIMER, DataTimer
+from happysim.spec.liveness.branch_distances import amount
 from happysim.spec.liveness.continuation import Continuation, Start
 from happysim.step.local_step import NodeState
-from happysim.step.process import NodeProcess
-from happysim.worlds.tables.renumber import renumber, with_faults
+from happysim.worlds.tables.renumber import with_faults
 from happysim.worlds.tables.rows import Cell
 from happysim.worlds.world import World
 
-# No counter is moved further than this, because a handler may loop over it.
-_VALUE_MAX = 6_048_000
-# The limits that are tried for a counter which no message carries, besides its node's constants.
-_ROUND_LIMITS = (1000, 3600, 5000, 10_000, 50_000, 86_400, 100_000, 500_000, 1_000_000)
-# A counter is moved to this many rounds before a limit, and so many such states are tried.
-_ROUNDS_BEFORE, _JUMPS_MAX = 4, 24
-_NUMBER = re.compile(r"\d+(?:\.\d+)?")
+# No counter is moved by more rounds than this, because a handler may loop over it.
+ROUNDS_MAX = 6_048_000
+# The rounds that are skipped for limits that no condition shows, as in a heap or a call of `max`.
+_BLIND_ROUNDS = (1000, 10_000, 100_000, ROUNDS_MAX)
+# The classes whose values are moved as a whole.
+_AMOUNTS = (float, date, timedelta, Decimal, Fraction)
+
+# Values, each with the round in which it was seen.
+_Samples = list[tuple[int, Any]]
 
 
-class _Counter(NamedTuple):
-    """A number at `path` in the fields of process `slot`, which changes by `slope` in a round."""
+class Counter(NamedTuple):
+    """The amount at `path` in the frozen value `holder`, which changes by `slope` in a round.
 
-    slot: int
-    path: tuple[int, ...]
-    value: float
-    slope: float
-
-
-def fast_forwarded(run: Continuation) -> Iterator[tuple[Start, int]]:
-    """Yield the last state of `run` with its counters moved on, and the rounds to a limit from it.
-
-    These states have tables of their own, because no run may reach them.
+    A holder is the fields of a process, one of its timers, or a class of messages. The amount
+    changes only by multiples of `stride`, unless that is 0.
     """
-    delays = run.pause()
-    counters = [] if run.ending else _counters(run)
-    if not (jumps := _jumps(run, counters)):
-        return
-    cells = (each[state] for each, state in zip(run.steps.empty_cells, run.states, strict=True))
-    last = World(run.tables, tuple(cells), run.fault_state, max(run.history, 0))
-    tables = with_faults(run.tables, run.tables.faults)
-    last = renumber(last, tables)
-    history = last.history_number if run.history >= 0 else -1
-    for rounds, left in jumps:
-        states = [each.values[last.state_number(at)] for at, each in enumerate(tables.states)]
-        for slot, path, value, slope in counters:
-            fields = _replaced(states[slot].fields, path, value + rounds * slope)
-            states[slot] = states[slot]._replace(fields=fields)
-        numbers = zip(tables.cells, tables.states, states, strict=True)
-        moved = tuple(each.number(Cell(known.number(state), ())) for each, known, state in numbers)
-        world = World(tables, moved, last.ledger, history)
-        yield Start(world, partial(run.observer.moved_to, world), delays), left
+
+    holder: Hashable
+    path: tuple[int, ...]
+    slope: float
+    stride: int
 
 
-def _counters(run: Continuation) -> list[_Counter]:
-    """Return the numbers that kept rising or falling in the second half of `run`."""
-    half = run.rounds // 2
-    found: list[_Counter] = []
-    changes: list[float] = []
-    for slot, name in enumerate(run.tables.names):
-        steps = (each for each in run.taken[run.round_ends[half] :] if each.choice.node == name)
-        states = [run.tables.states[slot].values[each.state] for each in steps]
-        fields = [each.fields for each in states if isinstance(each, NodeState)]
-        for path, first, last in _trends((), fields) if fields else ():
+def counters_of(run: Continuation, since: int) -> list[Counter]:
+    """Return the amounts that only rose or only fell in `run`, from the round `since` on."""
+    tables, samples = run.tables, dict[Hashable, _Samples]()
+    begin, has_messages = run.round_ends[since - 1] if since else 0, bool(run.in_flight)
+    for at, effect in enumerate(run.taken[begin:], begin):
+        slot, now = tables.slot_of[effect.choice.node], bisect_right(run.round_ends, at)
+        held = [*_holders(slot, tables.states[slot].values[effect.state])]
+        sent = *effect.own, *(m for _, batch in effect.sends for m in tables.batches.values[batch])
+        for envelope in map(tables.envelopes.values.__getitem__, sent if has_messages else ()):
+            held.append((_route(envelope), envelope.message))
+        for holder, value in held:
+            samples.setdefault(holder, []).append((now, value))
+    found: list[Counter] = []
+    for holder, values in samples.items():
+        for path, slope, stride in _trends((), values, run.rounds):
             # Copies of one counter lag behind it by a little, and must not drift apart.
-            alike = (each for each in changes if abs(each - last + first) <= abs(each) / 16)
-            changes.append(next(alike, last - first))
-            found.append(_Counter(slot, path, last, changes[-1] / (run.rounds - half - 1)))
+            alike = (e.slope for e in found if abs(e.slope - slope) <= abs(e.slope) / 16)
+            found.append(Counter(holder, path, next(alike, slope), stride))
     return found
 
 
-def _jumps(run: Continuation, counters: list[_Counter]) -> list[tuple[int, int]]:
-    """Return the rounds by which to move `counters`, each with the rounds then left to a limit."""
-    recent = run.taken[run.round_ends[-min(run.rounds, _ROUNDS_BEFORE)] :]
-    texts = (each.choice.what for each in recent if each.choice.kind is Kind.DELIVER)
-    sent = {float(number) for text in texts for number in _NUMBER.findall(text)}
-    likely, others = dict[int, int](), dict[int, int]()
-    for slot, _, value, slope in counters:
-        moving = {abs(each.value) for each in counters}
-        constants = {abs(each) for each in _constants(run, slot)} - moving
-        # A constant may be the limit itself, or a period: `ticks % 3600 == 0`.
-        limits = [
-            (value // each + 1) * each for each in constants if each > abs(slope) * run.rounds
-        ]
-        is_sent = any(abs(each - value) <= _ROUNDS_BEFORE * abs(slope) for each in sent)
-        guesses = (*_ROUND_LIMITS[: 0 if is_sent else None], _VALUE_MAX)
-        left = math.ceil(max(_ROUNDS_BEFORE, 1 / abs(slope)))
-        for jumps, some in ((likely, limits), (others, guesses)) if slope > 0 else ((likely, [0]),):
-            for limit in sorted(each for each in some if each <= _VALUE_MAX):
-                if (rounds := round((limit - value) / slope) - left) > 0:
-                    jumps.setdefault(rounds, left)
-    return [*(likely | others).items()][:_JUMPS_MAX]
+def blind_jumps(run: Continuation) -> Iterator[Start]:
+    """Yield the last state of `run` with its counters moved on by various amounts, if any."""
+    if counters := counters_of(run, run.rounds // 2):
+        for rounds in _BLIND_ROUNDS:
+            with suppress(OverflowError):  # A date has left the calendar.
+                yield moved_on(run, counters, rounds)
 
 
-def _constants(run: Continuation, slot: int) -> Iterator[float]:
-    """Yield the numbers in the fields of the node `slot`, and those that its methods name."""
-    process, state = run.tables.processes[slot], run.tables.states[slot].values[run.states[slot]]
-    assert isinstance(process, NodeProcess)
-    values = [*_numbers_in(state.fields)]
-    for base in process.at(state).kind.__mro__:
-        for attribute in vars(base).values() if base not in Node.__mro__ else ():
-            code = getattr(attribute, "__code__", None)
-            values += [attribute] if code is None else _named_in(code, attribute.__globals__)
-    return (each for each in values if type(each) in (int, float) and 0 < abs(each) <= _VALUE_MAX)
+def moved_on(run: Continuation, counters: list[Counter], rounds: int) -> Start:
+    """Return the last state of `run` in new tables, with `counters` moved on by `rounds` rounds."""
+    old, tables = run.tables, with_faults(run.tables, run.tables.faults)
+
+    def moved(holder: Hashable, value: Any) -> Any:
+        for each in counters:
+            if each.holder == holder:
+                by = each.slope * rounds
+                by = round(by / each.stride) * each.stride if each.stride else by
+                value = _moved(value, each.path, by)
+        return value
+
+    cells, delays = [], run.delays_left()
+    for slot, number in enumerate(run.states):
+        state = old.states[slot].values[number]
+        if isinstance(state, NodeState):
+            fields, *data = (moved(*each) for each in _holders(slot, state))
+            timers = dict(zip(filter(_has_data, state.timers), data, strict=True))
+            renamed = {each: DataTimer(each.name, it) for each, it in timers.items()}  # type: ignore[attr-defined]
+            delays |= {(slot, renamed[e]): delays[slot, e] for e in renamed if (slot, e) in delays}
+            pending = sorted({renamed.get(each, each) for each in state.timers})
+            state = state._replace(fields=fields, timers=tuple(pending))
+        cells.append(tables.cells[slot].number(Cell(tables.states[slot].number(state), ())))
+    for each in map(old.envelopes.values.__getitem__, run.in_flight):
+        message = moved(_route(each), each.message)
+        number = tables.envelopes.sent(each.source, each.target, message, each.operation)
+        number = number if each.stamp is None else tables.envelopes.stamped(number, each.stamp)
+        batch = tables.batches.number((number,))
+        cells[each.target] = tables.put(each.target, cells[each.target], batch)
+    fault_state = tables.fault_budgets.number(old.fault_budgets.values[run.fault_state])
+    history = run.history
+    if history >= 0:
+        history = tables.histories.number(World(old, (), run.fault_state, history).history)
+    world = World(tables, tuple(cells), fault_state, history)
+    return Start(world, partial(run.observer.moved_to, world), delays)
 
 
-def _named_in(code: CodeType, variables: dict[str, Any]) -> list[Any]:
-    values = [*code.co_consts, *map(variables.get, code.co_names)]
-    inner = (each for each in code.co_consts if isinstance(each, CodeType))
-    return values + [value for each in inner for value in _named_in(each, variables)]
+def _has_data(timer: str) -> bool:
+    return isinstance(timer, DataTimer) and timer.name != ANY_TIMER
 
 
-def _numbers_in(frozen: Any) -> Iterator[float]:
-    if (number := _number(frozen)) is not None:
-        yield number
-    elif type(frozen) is tuple:
-        for each in frozen:
-            yield from _numbers_in(each)
+def _holders(slot: int, state: Any) -> Iterator[tuple[Hashable, Any]]:
+    """Yield a key and a frozen value for the fields of `state`, and for each timer with data."""
+    if isinstance(state, NodeState):
+        yield slot, state.fields
+        timers: list[Any] = [*filter(_has_data, state.timers)]
+        for at, timer in enumerate(timers):
+            yield (slot, timer.name, sum(e.name == timer.name for e in timers[:at])), timer.data
+
+
+def _route(envelope: Any) -> Hashable:
+    message = envelope.message
+    return envelope.source, envelope.target, message[0] if type(message) is tuple else None
 
 
 def _trends(
-    path: tuple[int, ...], values: list[Any]
-) -> Iterator[tuple[tuple[int, ...], float, float]]:
-    """Yield the path, first and last value of each number that only rises or falls in `values`."""
-    if values[0] == values[-1]:
+    path: tuple[int, ...], samples: _Samples, now: int
+) -> Iterator[tuple[tuple[int, ...], float, int]]:
+    """Yield the path, slope and stride of each amount in `samples` that still moves at `now`."""
+    last = samples[-1][1]
+    if samples[0][1] == last:
         return
-    numbers = [each for each in map(_number, values) if each is not None]
-    if len(numbers) == len(values):
-        if sorted(numbers) in (numbers, numbers[::-1]):
-            yield path, numbers[0], numbers[-1]
-    elif all(type(each) is tuple and len(each) == len(values[0]) for each in values):
-        for at, parts in enumerate(zip(*values, strict=True)):
-            yield from _trends((*path, at), [*parts])
+    if _value(last) is not None:
+        changes = [after for before, after in pairwise(samples) if after[1] != before[1]]
+        amounts = ((at, amount(_value(each))) for at, each in changes)
+        points = [(at, each) for at, each in amounts if each is not None]
+        if slope := _slope(points, now):
+            steps: list[Any] = [b - a for (_, a), (_, b) in pairwise(points)]
+            yield path, slope, math.gcd(*steps) if {*map(type, steps)} == {int} else 0
+    elif parts := _parts(last):
+        rows = [(at, _parts(each)) for at, each in samples]
+        for index in range(len(parts)):
+            column = [(at, row[index]) for at, row in rows if index < len(row)]
+            yield from _trends((*path, index), column, now)
 
 
-def _number(frozen: Any) -> float | None:
-    """Return the frozen value of a number, unless it is too large to compute with."""
-    is_float = type(frozen) is tuple and frozen[:1] == (float,)
-    number = float.fromhex(frozen[1]) if is_float else frozen if type(frozen) is int else None
-    return number if number is not None and abs(number) < 2**53 else None
+def _slope(points: list[tuple[int, float]], now: int) -> float:
+    """Return the change in a round, or 0 if `points` have no trend that lasts until `now`."""
+    # Whole rounds count: from the last change in one to that in another.
+    whole = [each for each in dict(points).items() if each[0] < now]
+    if len(whole) < 2 or not _has_trend([each for _, each in points]):
+        return 0
+    (began, first), (ended, last) = whole[0], whole[-1]
+    has_stopped = now - ended > 1 + 4 * (ended - began) / (len(whole) - 1)
+    return 0 if has_stopped else (last - first) / (ended - began)
 
 
-def _replaced(frozen: Any, path: tuple[int, ...], value: float) -> Any:
-    if not path:
-        return round(value) if type(frozen) is int else (float, float(value).hex())
-    at = path[0]
-    return (*frozen[:at], _replaced(frozen[at], path[1:], value), *frozen[at + 1 :])
+def _has_trend(values: list[float]) -> bool:
+    """Return whether `values` only rise or fall, or zigzag and end beyond where they began."""
+    third = len(values) // 3
+    ends = [(min(e), max(e)) for e in (values[:third], values[-third:])] if third > 3 else []
+    is_drifting = bool(ends) and (ends[0][1] < ends[1][0] or ends[1][1] < ends[0][0])
+    turns = sum((b - a) * (c - b) < 0 for (a, b), (_, c) in pairwise(pairwise(values)))
+    return not turns or (is_drifting and turns > 3)
+
+
+def _parts(frozen: Any) -> tuple[Any, ...]:
+    if type(frozen) is Snapshot:
+        return () if frozen.uncopied else (frozen.tree,)
+    is_plain = type(frozen) is tuple and frozen[:1] not in ((tree.AGAIN,), (tree.BOOL,))
+    return frozen if is_plain else ()
+
+
+def _value(frozen: Any) -> Any:
+    """Return the amount that `frozen` stands for, as a field or in a snapshot, or else None."""
+    if type(frozen) is int:
+        return frozen
+    if type(frozen) is not tuple or len(frozen) < 2:
+        return None
+    tag = frozen[0]
+    if tag is float or tag == tree.FLOAT:
+        return float.fromhex(frozen[1]) if type(frozen[1]) is str else None
+    if isinstance(tag, type) and issubclass(tag, _AMOUNTS):
+        return thaw(frozen)
+    is_object = tag in (tree.REDUCED, tree.INSTANCE) and type(frozen[1]) is tree.Constant
+    if is_object and issubclass(frozen[1].value, _AMOUNTS) and not _refers_back(frozen):
+        return restored(frozen)
+    return None
+
+
+def _refers_back(part: Any) -> bool:
+    return type(part) is tuple and (part[:1] == (tree.AGAIN,) or any(map(_refers_back, part)))
+
+
+def _moved(frozen: Any, path: tuple[int, ...], by: float) -> Any:
+    """Return `frozen` with `by` added to the amount at `path`, if there is one."""
+    if path:
+        at, parts = path[0], _parts(frozen)
+        if at >= len(parts):
+            return frozen
+        part = _moved(parts[at], path[1:], by)
+        if type(frozen) is Snapshot:
+            return Snapshot(part, shared=frozen.shared)
+        return (*frozen[:at], part, *frozen[at + 1 :])
+    if (value := _value(frozen)) is None or not math.isfinite(by):
+        return frozen
+    if isinstance(value, date | timedelta):
+        value += timedelta(microseconds=by)
+    else:
+        value += round(by) if type(value) is int else type(value)(by)
+    is_in_snapshot = type(frozen) is tuple and type(frozen[0]) is str
+    return Snapshot.of(value).tree if is_in_snapshot else freeze(value)

@@ -1,7 +1,8 @@
 """Decides whether a state is *dead*: whether the goal stays out of reach once faults have stopped.
 
 One continuation that misses the goal proves little, because recovery may be slow or need luck. So
-several must miss it, and one of them must be long. The result is evidence, not a proof.
+several must miss it, one of them must be long, and that one must not be counting towards a timeout
+(`counting.py`). The result is evidence, not a proof.
 
 Source: Killian et al., *Life, Death, and the Critical Transition* (MaceMC), NSDI 2007.
 """
@@ -9,15 +10,14 @@ Source: Killian et al., *Life, Death, and the Critical Transition* (MaceMC), NSD
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterator
-from contextlib import suppress
 from typing import Literal, NamedTuple
 
-from happysim.errors import HappysimError
+from happysim.model.adopted_outside import RANDOMNESS_ASSUMED
 from happysim.model.choice import REPAIRS, Choice
 from happysim.spec.liveness.continuation import Continuation, Demand, Ending, Start, Steps
-from happysim.spec.liveness.counters import fast_forwarded
+from happysim.spec.liveness.counting import CENTURY, Outlook, forecast
 from happysim.spec.liveness.fairness import Duty
-from happysim.spec.liveness.stall import Stall
+from happysim.spec.liveness.stall import Stall, Suspicion
 from happysim.spec.liveness.stall_analysis import stall_of
 from happysim.step.local_step import DOWN, FAILING, NodeState
 from happysim.worlds.local_world import MessagesRead
@@ -34,13 +34,21 @@ RUNS, ROUNDS, _LONG_ROUNDS = 8, 16, 96
 _LONG_WORK = 30_000
 # A run is too slow to decide anything if it costs more than this for each round.
 _WORK_PER_ROUND = 4_000
-# A delay that doubles in each round would overflow a float long before the work is done.
-_CENTURY = 3e9
+# The most steps of a long run that has to see `ROUNDS` timeouts, each of which counts many ticks.
+_STEPS_FOR_TIMEOUTS = 20_000
+# A handler call whose conditions are watched costs as much as this many others.
+_WATCHED_CALL = 3
 # The number of phases between timers that are tried.
 PHASES = 32
 # The rounds in which a trigger may come, and for which a lasting goal must hold: briefly, or for
 # long enough to see timeouts that count ticks.
 _TRIGGER_ROUNDS, _BRIEFLY, _FOR_LONG = 3, 3, 32
+
+_TOO_LONG = (
+    "that run was too long to decide; make the longest timeout at most about 100 times the "
+    "shortest interval"
+)
+_COUNTS = "it may only be counting towards the limit in {}; lower that limit to decide"
 
 
 class Trial(NamedTuple):
@@ -62,6 +70,7 @@ class DeadStates:
     `steps_taken` counts the steps of all runs, and
     `undecided` the runs that were too slow or unfair to count as a failure. `slowest` is the most
     rounds that a recovery has taken. `cleared` counts the states that were only counting ticks.
+    `suspicion` describes the last state that did not recover, but could not be shown to be dead.
     """
 
     def __init__(
@@ -71,6 +80,7 @@ class DeadStates:
         self.steps_taken = self.undecided = self.slowest = self.cleared = 0
         # The last run that stopped short of the goal, raised an exception or violated a monitor.
         self.disproof: Continuation | None = None
+        self.suspicion: Suspicion | None = None
         self._recovering: set[Hashable] = set()
 
     def run(self, start: Start, trial: Trial, seed: int, rounds: int = ROUNDS) -> Continuation:
@@ -84,6 +94,8 @@ class DeadStates:
         is_fair = all(since > run.rounds // 2 for since in run.passed_over.values())
         has_failed = is_fair and run.rounds >= rounds
         self.undecided += not has_failed
+        if is_fair and not has_failed and run.observer.wait is not None:
+            self._suspect(run, _TOO_LONG)
         return has_failed
 
     def seems_dead(self, start: Start, trial: Trial, runs: int, rounds: int) -> bool:
@@ -100,8 +112,16 @@ class DeadStates:
         longest = self._made(start, trial, RUNS - 1, _LONG_ROUNDS, is_long=True)
         if longest.ending or not self.has_failed(longest):
             return None
-        if self._is_counting(longest, trial) or longest.ending:
+        outlook, calls, place, period = forecast(longest)
+        self.steps.calls += _WATCHED_CALL * calls
+        if outlook is Outlook.RECOVERS:
             self.cleared += 1
+            return None
+        if outlook is Outlook.UNDECIDED:
+            self.undecided += 1
+            self._suspect(longest, _COUNTS.format(place) if place else _TOO_LONG, first)
+            return None
+        if not self._has_had_its_chances(start, trial, longest, period):
             return None
         return stall_of(first, longest, RUNS, trial.phase is not None)
 
@@ -112,19 +132,30 @@ class DeadStates:
             yield Trial(is_strict=True)
         yield from map(Trial, range(PHASES))
 
-    def _is_counting(self, run: Continuation, trial: Trial) -> bool:
-        """Return whether `run` would seem to recover once its counters have gone far enough."""
-        guesses = None
-        for start, rounds in fast_forwarded(run):
-            guesses = guesses or DeadStates(start.world.tables, self.goal, self.steps.duty)
-            # A guessed state may be inconsistent, and the user's code need not cope with that.
-            with suppress(HappysimError):
-                if (
-                    guesses.run(start, trial._replace(phase=0), 0, 2 * rounds + 4).ending
-                    is Ending.RECOVERED
-                ):
-                    return True
-        return False
+    def _has_had_its_chances(
+        self, start: Start, trial: Trial, run: Continuation, period: float
+    ) -> bool:
+        """Return whether a run misses the goal in `ROUNDS` timeouts that count `period` rounds.
+
+        `run` is the longest from `start` so far. If it has no luck to try, it may be enough.
+        """
+        rounds = ROUNDS * period
+        if run.rounds >= rounds:
+            return True
+        if rounds * len(run.taken) <= _STEPS_FOR_TIMEOUTS * run.rounds:
+            again = self.run(start, trial, RUNS, round(rounds))
+            return again.ending is None and self.has_failed(again, round(rounds))
+        is_random = any(each.choice.choosing for each in run.taken)
+        if is_random or RANDOMNESS_ASSUMED in run.tables.assumptions:
+            self.undecided += 1
+            self._suspect(run, _TOO_LONG)
+            return False
+        return True
+
+    def _suspect(self, run: Continuation, why: str, short: Continuation | None = None) -> None:
+        """Note that `run` decides nothing, and `why`. The run `short` shows what repeats."""
+        changing = () if short is None else stall_of(short, run, RUNS, False).changing
+        self.suspicion = Suspicion(why, run.observer.unmet, len(run.taken), changing)
 
     def _made(
         self, start: Start, trial: Trial, seed: int, rounds: int, is_long: bool
@@ -180,5 +211,5 @@ def _advance_far(run: Continuation, rounds: int) -> None:
         before = run.rounds
         run.advance(before + ROUNDS, run.work + _WORK_PER_ROUND * ROUNDS)
         is_costly = run.rounds < before + ROUNDS or run.work > 3 * _LONG_WORK
-        if is_costly or (run.seconds > _CENTURY and run.rounds > 2 * ROUNDS):
+        if is_costly or (run.seconds > CENTURY and run.rounds > 2 * ROUNDS):
             return

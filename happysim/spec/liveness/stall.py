@@ -124,6 +124,32 @@ class Stall:
             yield f"  {node}: {_short(', '.join(timers)) or 'none'}"
 
 
+class Suspicion(NamedTuple):
+    """A state that did not recover in a run of so many `steps`, and `why` that is no evidence.
+
+    `unmet` and `changing` are as in a `Stall`. `schedule` has the steps that lead to the state.
+    """
+
+    why: str
+    unmet: str
+    steps: int
+    changing: tuple[Change, ...] = ()
+    schedule: tuple[object, ...] | None = None
+
+    def warning(self, name: str) -> str:
+        """Return the text of a warning about the property called `name`."""
+        where = "in some state" if self.schedule is None else "from the start"
+        if self.schedule:
+            shown = "; ".join(_short(str(each)) for each in self.schedule[-_STEPS_MAX:])
+            count = len(self.schedule)
+            where = f"after {f'{count} steps that end in ' * (count > _STEPS_MAX)}`{shown}`"
+        changing = ", ".join(map(str, self.changing[:_FIELDS_MAX]))
+        return (
+            f"{name} may be stuck {where}: {self.unmet or 'the goal is unmet'}, also after "
+            f"{self.steps:,} more steps{f' ({changing})' * bool(changing)}; but {self.why}"
+        )
+
+
 def _repeat_text(repeat: Repeat) -> str:
     lost = [f"never arrives: {_short(', '.join(repeat.never_arrive))}"] * bool(repeat.never_arrive)
     others = [f"also to {', '.join(repeat.also_to)}"] * bool(repeat.also_to)

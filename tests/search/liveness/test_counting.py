@@ -1,0 +1,63 @@
+"""A protocol that counts towards a timeout is not stuck, wherever it keeps the count."""
+
+from __future__ import annotations
+
+import sys
+
+import pytest
+
+from happysim import World, check, eventual_synchrony, eventually, replay
+from happysim.spec.liveness import dead_states
+from properties.support.sizes import sized
+from tests.models import slow_recoveries as m
+from tests.support.kernels import one_kernel
+
+pytestmark = one_kernel
+MODELS = m.DECIDED | m.OTHERS
+
+
+@pytest.fixture(autouse=True)
+def _shorter_evidence(monkeypatch):
+    monkeypatch.setattr(dead_states, "_LONG_WORK", 2000)
+
+
+def goal(model, never=False):
+    return eventually(lambda: MODELS[model](never), fair=eventual_synchrony())(m.is_done)
+
+
+def at_first(prop):
+    return check(prop, by=replay([]))
+
+
+@pytest.mark.parametrize("model", sized(["Nanoseconds", "InTimerData", "by_date"], m.DECIDED))
+def test_a_count_is_moved_past_its_limit(model):
+    verdict = at_first(goal(model))
+    assert verdict.unknown
+    assert not any("may be stuck" in each for each in verdict.notes)
+    assert at_first(goal(model, never=True)).stall is not None
+
+
+@pytest.mark.parametrize("model", sized(["GrowingList", "in_product"], m.OTHERS))
+def test_no_other_count_is_called_stuck(model):
+    assert at_first(goal(model)).unknown
+
+
+def test_a_goal_may_have_the_only_condition():
+    class Counts(m.Counting):
+        def has_counted(self, host):
+            return False
+
+    prop = eventually(World.of(Counts("n")), fair=eventual_synchrony())
+    assert at_first(prop(lambda world: world["n"].ticks == m.LIMIT)).unknown
+
+
+def test_the_trace_function_of_a_debugger_is_put_back():
+    def debugger(*_): ...
+
+    before = sys.gettrace()
+    sys.settrace(debugger)
+    try:
+        at_first(goal("GrowingList"))
+        assert sys.gettrace() is debugger
+    finally:
+        sys.settrace(before)
