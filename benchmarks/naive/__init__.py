@@ -18,7 +18,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Mapping
 from copy import deepcopy
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import combinations
 from typing import Any
 from unittest import mock
@@ -184,18 +184,19 @@ def explore(
     max_worlds: int | None = None,
     seconds: float | None = None,
     uses_up: bool = False,
+    all_crashes: bool = False,
 ) -> Found:
     """Visit every state breadth first, as `happysim.explore` does. `first` has depth 1.
 
     Each property is checked on every state, step or quiescent state that it applies to, until the
-    search ends. With `uses_up`, ignored messages are consumed. `max_worlds` and `seconds` are
-    checked between states.
+    search ends. With `uses_up`, ignored messages are consumed. For `all_crashes`, see `Setup`.
+    `max_worlds` and `seconds` are checked between states.
     """
     starts = first if isinstance(first, Mapping) else {"": first}
     search = _Search(properties, within, history, uses_up, Found(starts=len(starts)))
     began = time.perf_counter()
     for state in starts.values():
-        search.visit(state, 1)
+        search.visit(replace(state, setup=replace(state.setup, all_crashes=all_crashes)), 1)
     while search.queue and not (max_worlds and len(search.seen) >= max_worlds):
         state, depth = search.queue.popleft()
         search.expand(state, depth, depth == max_depth)

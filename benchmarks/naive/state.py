@@ -164,6 +164,8 @@ class Setup:
     faults: Faults
     network: str
     splits: tuple[frozenset[str], ...]
+    # Whether a crash inside a handler is new if it differs from another only in messages.
+    all_crashes: bool = False
 
 
 @dataclass(eq=False, slots=True)

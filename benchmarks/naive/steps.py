@@ -509,11 +509,21 @@ def wrecks(state: State, name: str, after: Local, host: NaiveHost) -> Iterator[W
     before: Local = state.local(name)
     is_ordered, faults = state.setup.network == "ordered", state.setup.faults
     at_first = [each.content for each in before.disk or [durable(before.node)]]
-    stops = [*host.syncs, (host.sent, host.records, after.disk or [durable(after.node)])]
+    is_exact, is_delivery = state.setup.all_crashes, host._packet is not None
+    consumes = is_exact and (before.status != UP or (is_delivery and not is_ordered))
+    whole = host.sent, host.records, after.disk or [durable(after.node)]
+    stops = [
+        ([each for each in sent if not (is_ordered and each.target == name)], records, versions)
+        for sent, records, versions in (*host.syncs, whole)
+    ]
     for at, (sent, records, versions) in enumerate(stops):
-        later = [each.content for _, _, some in stops[at + 1 :] for each in some]
+        later = [
+            each.content
+            for more, recorded, some in stops[at + 1 :]
+            if len(recorded) == len(records) and not (is_exact and len(more) > len(sent))
+            for each in some
+        ]
         has_returned = at == len(host.syncs)
-        sent = [each for each in sent if not (is_ordered and each.target == name)]  # noqa: PLW2901
         for version, kept in product(versions, prefixes(sent)):
             is_whole = len(kept) == len(sent)
             if is_ordered:
@@ -521,7 +531,7 @@ def wrecks(state: State, name: str, after: Local, host: NaiveHost) -> Iterator[W
             else:
                 is_possible = not has_returned if is_whole else faults.partial_sends > 0
             is_new = version.content not in later and bool(
-                kept or records or version.content not in at_first
+                kept or records or consumes or version.content not in at_first
             )
             if is_possible and is_new:
                 yield Wreck(version, kept, records, not (is_whole or is_ordered))

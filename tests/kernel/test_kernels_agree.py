@@ -196,6 +196,7 @@ def worlds_found(explorer: Any, case: Case, options: Options, **how: Any) -> Any
     """Return each state's path by index, the counts, the recorded callbacks and the findings."""
     first = next(iter(starts_of(case, 1).values()))
     checked = [each for each in options.properties(case) if each.name in ("ends", "steps")]
+    first.tables.include_all_crashes()  # A bound may read the messages in flight.
     checker = Recorder(first.tables, checked, BOUNDS[options.within], case.history)
     checker.start = first.numbers
     plan = Plan(

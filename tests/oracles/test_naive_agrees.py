@@ -312,17 +312,19 @@ def test_engine_and_naive_search_agree_on_random_protocols(case: Case) -> None:
         return
     judged = properties(case)
     start = naive.start(*case.processes, faults=case.faults, network=case.network)
-    # Ignored messages are consumed for properties of quiescent states or of messages in flight.
-    wanted = naive.explore(start, **options)
-    wanted.broken = naive.explore(start, *judged, uses_up=True, **options).broken
-    raised = wanted.broken.pop("no_handler_raises", None)
+    # More steps are taken for properties of quiescent states, and wherever messages are read.
+    reads = options["within"] is BOUNDS["messages"]
+    uses_up = reads and case.network.kind == "unordered"
+    wanted = naive.explore(start, *judged, uses_up=uses_up, all_crashes=reads, **options)
+    exact = naive.explore(start, *judged, uses_up=True, all_crashes=True, **options).broken
+    exact.pop("no_handler_raises", None)
     for kernel in ["reference", "native"] if NATIVE_IS_BUILT else ["reference"]:
         with pytest.MonkeyPatch.context() as patch:
             patch.setenv(VARIABLE, kernel)
-            assert_finds(case, options, wanted, raised)
+            assert_finds(case, options, wanted, exact)
 
 
-def assert_finds(case: Case, options: dict[str, Any], wanted: Any, raised: int | None) -> None:
+def assert_finds(case: Case, options: dict[str, Any], wanted: Any, exact: dict[str, int]) -> None:
     first, judged = case.scenario(), properties(case)
     counted = explore(first, by=bfs(), **options)
     assert (counted.worlds, counted.steps, counted.depth) == (
@@ -330,19 +332,20 @@ def assert_finds(case: Case, options: dict[str, Any], wanted: Any, raised: int |
         wanted.steps,
         wanted.depth,
     )
-    assert choices_found(counted).get("no_handler_raises") == raised
+    assert choices_found(counted).get("no_handler_raises") == wanted.broken.get("no_handler_raises")
 
     deep = explore(first, by=dfs(), **options)
     assert (deep.worlds, deep.steps) == (wanted.worlds, wanted.steps)
 
     found = choices_found(explore(case.scenario, *judged, **options))
     found.pop("no_handler_raises", None)
-    assert found == wanted.broken
+    assert found == exact
     if case.bound == "messages" or case.network.kind == "duplicating":
         return  # Consuming a message frees room, so a result depends on the other properties.
     # Check each property alone too, so that no other property forces its evaluation.
     for prop in judged:
+        broken = exact if prop.name in ("messages_in_flight", "ends") else wanted.broken
         for by in (bfs(), dfs()):
             choices = choices_found(explore(first, prop, by=by, **options)).get(prop.name)
-            assert (choices is None) == (prop.name not in wanted.broken)
-            assert by == dfs() or choices == wanted.broken.get(prop.name)
+            assert (choices is None) == (prop.name not in broken)
+            assert by == dfs() or choices == broken.get(prop.name)

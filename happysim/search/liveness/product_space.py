@@ -156,8 +156,9 @@ class ProductSpace:
                 and choice.kind is Kind.DELIVER
                 and self._message(choice) not in state.fresh
             )
-            may_reset = isinstance(move, Move) and not (is_copy and move.is_ignored)
-            reset_timers = labels.reset_timers(slot, cells[slot], move) if may_reset else ()
+            reset_timers: tuple[Choice, ...] = ()
+            if isinstance(move, Move) and not (is_copy and move.is_ignored):
+                reset_timers = labels.reset_timers(slot, cells[slot], move)
             label = labels.of(choice, move, is_copy or labels.stutters(slot, cells[slot], move))
             offers.append(Offer(choice, slot, move, label, reset_timers))
         for at, offer in enumerate(offers):
