@@ -6,6 +6,7 @@ import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any
 
 from happysim.content.prng import Random
@@ -103,13 +104,17 @@ def course_of(
     `declared` are the faults that the user gave. The others were drawn by a swarm, so shrinking
     need not keep them right after a node's step (`at_work`).
     """
-    drawn = (each for each in knobs.faults[len(declared) :] if isinstance(each, Randomly))
-    plans = (*declared, *(replace(each, at_work=False) for each in drawn))
-    links = tuple(_links(world, knobs))
+    drawn = knobs.faults[len(declared) :]
+    course = partial(
+        Course,
+        plans=(*declared, *(replace(e, at_work=False) for e in drawn if isinstance(e, Randomly))),
+        links=tuple(_links(world, knobs)),
+        drawn_faults=tuple(each.fault for each in drawn if isinstance(each, At)),
+    )
     if prop.sort is Sort.EVENTUALLY:
         calm = ns_of(knobs.until)
         deadline = max(calm + ns_of(knobs.calm or 0.0), simulation.now)
-        return Course(deadline, calm=calm, plans=plans, links=links)
+        return course(deadline, calm=calm)
     until, broken_at = ns_of(knobs.until), simulation.now
     begun = in_force(simulation.schedule)
     ends: tuple[Choice, ...] = ()
@@ -124,7 +129,7 @@ def course_of(
                 ends = ends_of(begun, further.schedule[seen:])
     ends = (*ends, *simulation.coming())
     healed_at = until if broken_at > until and knobs.calm is not None else None
-    return Course(max(until, broken_at), ends, plans=plans, links=links, healed_at=healed_at)
+    return course(max(until, broken_at), ends, healed_at=healed_at)
 
 
 def _links(world: World, knobs: Knobs) -> Iterator[tuple[Link, Link]]:

@@ -81,14 +81,19 @@ def _is_planned(choice: Choice, course: Course, down: int) -> bool:
     kind = Kind.CRASH if choice.is_crash else choice.kind
     if kind not in _BEGINNINGS or course.plans is None:
         return True
-    for plan in course.plans:
-        fault = plan.fault
+    for fault, plan in _faults_of(course):
         if type(fault) not in _BEGINS:
             return True
         is_alike = _BEGINS[type(fault)] is kind and _has_its_names(fault, choice)
         if is_alike and down < getattr(fault, "down_max", inf) and _is_due(plan, choice, course):
             return True
     return False
+
+
+def _faults_of(course: Course) -> list[tuple[Fault, Any]]:
+    """Return each fault that the run may have, with its plan or else None."""
+    drawn = ((fault, None) for fault in course.drawn_faults)
+    return [*((plan.fault, plan) for plan in course.plans or ()), *drawn]
 
 
 def _has_its_names(fault: Fault, choice: Choice) -> bool:
@@ -251,7 +256,7 @@ class _CheckedRun(ScriptedSimulation):
         if name == "is recorded":
             route.is_echoed = True
         elif name not in ("comes again", "restored") and route.links is not None:
-            faults = (plan.fault for plan in self._course.plans or ())
+            faults = (fault for fault, _ in _faults_of(self._course))
             links = [
                 e.link for e in faults if isinstance(e, network.Degrade) and e.link.name == name
             ]

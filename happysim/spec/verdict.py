@@ -150,6 +150,8 @@ class Course:
     links: tuple[tuple[Link, Link], ...] | None = field(default=None, compare=False, repr=False)
     # When a fault-free period restored the declared links, if a safety violation came after that.
     healed_at: int | None = field(default=None, compare=False, repr=False)
+    # The faults for which the strategy drew a time in this run. `plans` lacks them.
+    drawn_faults: tuple[Any, ...] = field(default=(), compare=False, repr=False)
 
 
 @dataclass(frozen=True)
