@@ -31,3 +31,12 @@ def test_the_tests_are_collected_with_unix_hidden() -> None:
     )
     assert done.returncode == 0, done.stdout + done.stderr
     assert "Windows has no fcntl" in done.stdout
+
+
+def test_a_check_works_if_a_module_is_blocked_in_sys_modules() -> None:
+    code = (
+        "import sys; sys.modules.update(resource=None, fcntl=None)\n"
+        "from happysim import Node, World, always, check\n"
+        "assert check(always(lambda: World.of(Node('a')))(lambda world: True)).holds"
+    )
+    subprocess.run([sys.executable, "-c", code], cwd=ROOT, check=True)

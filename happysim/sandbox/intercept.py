@@ -252,7 +252,7 @@ def _has_time_or_seed(reach: InterceptedCall, args: tuple[Any, ...]) -> bool:
 # The modules that have no patches yet, because they were not loaded.
 _missing = {*FUNCTIONS, *METHODS, *other_tools.ENTRIES}
 # The globals of some modules, from before a test could mock them.
-_AT_IMPORT = {name: {**vars(sys.modules[name])} for name in FUNCTIONS.keys() & sys.modules.keys()}
+_AT_IMPORT = {name: {**vars(sys.modules[name])} for name in FUNCTIONS if sys.modules.get(name)}
 # The interceptor of each function in `FUNCTIONS`, by the `id` of the original.
 INTERCEPTORS: dict[int, Any] = {}
 # The patches of `FUNCTIONS`, `METHODS` and `waits.py`, by the name of the call.
@@ -302,7 +302,8 @@ def watch() -> None:
     _start()
     if not sys.modules.keys().isdisjoint(_missing):
         with other_tools.real_modules():
-            for name in sorted(_missing & sys.modules.keys()):
+            # A module that is None there is blocked.
+            for name in sorted(filter(sys.modules.get, _missing)):
                 _missing.discard(name)
                 _add_patches(name, sys.modules[name])
 

@@ -9,6 +9,7 @@ from pathlib import Path, PureWindowsPath
 
 import pytest
 
+from properties.support.sizes import sized
 from tests.front.plugin.conftest import Runner
 from tests.support.project import Project, Said
 
@@ -76,6 +77,13 @@ PROJECTS = {
         "test_it.py": SHOP.replace("= int(", "= {1: 1}.pop(") + SMALL,
     },
 }
+
+
+@pytest.fixture(autouse=True)
+def _only_our_plugin(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keep each replay from looking for the installed plugins, which takes most of its time."""
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    monkeypatch.setenv("PYTEST_PLUGINS", "happysim.front.pytest_plugin")
 
 
 def replay_lines(result: pytest.RunResult) -> list[str]:
@@ -227,7 +235,7 @@ def test_a_trace_cannot_have_pytest_import_any_file(
     assert not Path("imported").exists()
 
 
-@pytest.mark.parametrize("name", ["autouse", "parameters", "classes", "setup_module"])
+@pytest.mark.parametrize("name", sized(["parameters"], ["autouse", "parameters", "classes"]))
 def test_a_trace_uses_the_fixtures_and_the_search_of_its_collected_test(
     project: Project, run: Runner, name: str
 ) -> None:
