@@ -33,6 +33,7 @@ from happysim.cluster.spawned_workers import SpawnedWorker, sendable
 from happysim.cluster.worker import PATIENCE, Ended, Raised, work
 from happysim.kernel.processes import processors
 from happysim.sandbox.forking import can_fork
+from happysim.sandbox.other_tools import are_files_faked
 from happysim.sandbox.watchdog import (
     Budget,
     budget_left,
@@ -91,7 +92,7 @@ def results(
     With `is_serial`, each job continues the one before it, so one process beside this makes all.
     """
     size = min(count, workers or processors()) if count >= worthwhile else 1
-    if size < 2 or multiprocessing.parent_process() or _is_traced():
+    if size < 2 or multiprocessing.parent_process() or _is_traced() or are_files_faked():
         yield map(job, range(count))
         return
     size = 1 if is_serial else size

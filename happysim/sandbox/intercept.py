@@ -385,7 +385,8 @@ def _audit_hook(event: str, args: tuple[Any, ...]) -> None:
     if event in LISTENERS and here.sandbox is not None:
         LISTENERS[event](here.sandbox, args)
     if event == "import":
-        if not PATCHES.level:
+        # Loading an extension module raises a second event, which names its file.
+        if not PATCHES.level or args[1] is not None:
             return
         if args[0].partition(".")[0] in other_tools.PACKAGES:
             sandboxed(None, _import_tool, args[0])

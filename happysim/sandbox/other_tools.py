@@ -72,6 +72,11 @@ def _file_patcher() -> Any:
     return next((each for each in sys.meta_path if type(each).__name__ == "DynamicPatcher"), None)
 
 
+def are_files_faked() -> bool:
+    """Return whether pyfakefs is in effect. The pipes of worker processes fail under it."""
+    return _file_patcher() is not None
+
+
 @contextmanager
 def real_modules() -> Iterator[None]:
     """Give happysim and its imports the real `os`, `io` and `pathlib` under pyfakefs.

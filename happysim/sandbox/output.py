@@ -17,6 +17,7 @@ from happysim.sandbox.cpython import dict_of
 from happysim.sandbox.debugger import PROMPT
 from happysim.sandbox.intercept import here
 from happysim.sandbox.log_text import formatted
+from happysim.sandbox.patching import PATCHES
 
 _STREAMS = {"stdout": "stdout", "__stdout__": "stdout", "stderr": "stderr", "__stderr__": "stderr"}
 
@@ -75,7 +76,16 @@ def _intercept(stream: Any, name: str) -> None:
             real_flush()
 
     kinds: Any = str if isinstance(stream, io.TextIOBase) else bytes | bytearray
-    stream.write, stream.flush, stream.happysim_mutes = write, flush, True
+    space, ours = vars(stream), {"write": write, "flush": flush, "happysim_mutes": True}
+    own = {key: space[key] for key in ours if key in space}
+
+    def undo() -> None:
+        for key in [key for key, each in ours.items() if space.get(key) is each]:
+            del space[key]
+            space.update({key: own[key]} if key in own else {})
+
+    PATCHES.undo_later(undo)
+    space.update(ours)
 
 
 def _muted() -> Output | None:

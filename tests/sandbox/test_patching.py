@@ -37,11 +37,23 @@ import time_machine
 from freezegun import freeze_time
 from pyfakefs.fake_filesystem_unittest import Patcher
 
-from happysim import Host, Node, World, action, always, check, program, run_programs, simulate
+from happysim import (
+    Host,
+    Node,
+    World,
+    action,
+    always,
+    check,
+    program,
+    run_programs,
+    simulate,
+    uniform,
+)
 from happysim.errors import DeterminismError
 from happysim.programs.errors import ProgramError
 from happysim.sandbox.patching import PATCHES
 from properties.support.sizes import sized
+from tests.test_lazy import run as run_python
 
 CLOCKS = {"wall": time.time, "all": [time.monotonic, datetime.datetime.now]}
 MILLENNIUM = 978_307_200
@@ -60,6 +72,7 @@ def process_state() -> dict[str, Any]:
     }
     return state | {
         "held": [*map(id, (CLOCKS["wall"], *CLOCKS["all"], *Reader.read.__defaults__))],
+        "streams": [sorted(vars(each)) for each in (sys.stdout, sys.stderr)],
         "os": len(os.supports_dir_fd),
         "random": random.getstate(),
         "settings": (sys.getrecursionlimit(), gc.isenabled(), gc.get_threshold(), {**os.environ}),
@@ -194,6 +207,12 @@ def test_a_program_that_reads_the_clock_says_that_it_ignores_the_faked_time() ->
     assert not any("time-machine" in each for each in check(prop).notes)
 
 
+def test_workers_are_not_started_under_pyfakefs() -> None:
+    prop = always(lambda: World.of(Counter("a")))(lambda world: True)
+    with Patcher():
+        assert "500 random runs" in str(check(prop, by=uniform(1, runs=500, workers=2), seconds=30))
+
+
 def test_a_program_may_not_use_the_files_of_pyfakefs() -> None:
     with Patcher(), pytest.raises(ProgramError, match="pyfakefs"):
         holds(program("p", writer))
@@ -278,6 +297,11 @@ def test_a_time_that_a_test_reads_before_its_check_is_made_virtual() -> None:
         assert [round(each - time.time()) for each in times.values()] == [-3600, 3600]
 
     assert holds(program("p", main))
+
+
+def test_the_clocks_may_be_logged_before_the_engine_is_loaded() -> None:
+    code = "from happysim.sandbox.intercept import log_clocks; log_clocks(); import resource"
+    assert run_python(code) == ""
 
 
 FIRST_CHECK = """
