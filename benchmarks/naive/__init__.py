@@ -175,7 +175,7 @@ class _Search:
             self.found.broken.setdefault("no_handler_raises", depth)
 
 
-def explore(
+def explore(  # noqa: PLR0913 - the options of `happysim.explore`
     first: State | Mapping[str, State],
     *properties: Property,
     within: Callable[[Any], bool] | None = None,
