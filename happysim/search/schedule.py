@@ -12,7 +12,7 @@ from happysim.errors import HandlerRaised, NoClock, ScenarioError, ScheduleError
 from happysim.model.choice import Choice, Kind
 from happysim.model.disk import budget_of
 from happysim.search.run_checker import RunChecker, checker_of
-from happysim.spec.liveness.stall import Stall
+from happysim.spec.liveness.stall import Stall, Suspicion
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
 from happysim.worlds.step_lookup import find, is_skipped, not_enabled
@@ -37,6 +37,7 @@ class Run:
         hot: If no cycle was found, for how many more fair steps the goal stayed unmet.
         judged: The property that was checked along it, if any.
         stall: If the last state is dead, why nothing moves after it; see `Broken`.
+        suspicion: If it may be dead, why that could not be decided.
     """
 
     schedule: tuple[Choice, ...]
@@ -46,6 +47,7 @@ class Run:
     hot: int = 0
     judged: Property | None = field(default=None, compare=False)
     stall: Stall | None = field(default=None, kw_only=True)
+    suspicion: Suspicion | None = field(default=None, kw_only=True, compare=False)
 
     @property
     def world(self) -> World:

@@ -12,6 +12,7 @@ Source of the idea: TigerBeetle's simulator, which checks liveness in the same t
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from itertools import permutations
 
 from happysim.content.prng import Random
@@ -74,7 +75,10 @@ def heal_core(simulation: Simulation, core: tuple[str, ...]) -> None:
 
 
 def unmet_after(
-    simulation: Simulation, properties: list[Property], seconds: float
+    simulation: Simulation,
+    properties: list[Property],
+    seconds: float,
+    before_step: Callable[[], object] = tuple,
 ) -> list[tuple[Property, str]]:
     """Run until all `properties` have been true, or for `seconds`. Return the others with reasons.
 
@@ -96,6 +100,7 @@ def unmet_after(
         if lapsed:
             unmet = lapsed
             break
+        before_step()
         if not simulation.step():
             return []
     return [(each.prop, _failure_reason(simulation, seconds, each, losses)) for each in unmet]

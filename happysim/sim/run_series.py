@@ -21,7 +21,9 @@ from happysim.sandbox.hidden_state import HiddenState
 from happysim.sandbox.intercept import patched
 from happysim.sandbox.watchdog import interruptible
 from happysim.sim.lost_messages import losses
+from happysim.sim.overtime import DefaultCalm, overtime
 from happysim.sim.run_coverage import RunCoverage, actions_taken
+from happysim.sim.simulation import Simulation
 from happysim.sim.single_run import Knobs, Plans, course_of, run_once, start_of
 from happysim.spec.determinism.hidden_state import (
     check_hidden_state,
@@ -64,6 +66,10 @@ class RunResult:
     # For each action of the user's, whether it was taken.
     actions: tuple[tuple[str, bool], ...] = ()
     has_crashed: bool = False
+    # A warning for each goal that was missed without evidence, and the fault-free seconds that show
+    # the others to be stuck; see `overtime.py`.
+    suspicions: tuple[tuple[int, str], ...] = ()
+    calm: float = 0.0
 
     def agrees_with(self, other: RunResult) -> bool:
         """Return whether this result and `other` can come from the same run."""
@@ -125,6 +131,9 @@ class RunSeries:
         self.broken: dict[int, tuple[int, str]] = {}
         # By property index: the handler calls of the first run that violated it.
         self._lengths: dict[int, int] = {}
+        # By property index: the first warning that it may be stuck. By run: its `RunResult.calm`.
+        self._suspicions: dict[int, str] = {}
+        self._calms: dict[int, float] = {}
         self.stopped: str | None = None
         self.covered = RunCoverage()
         self.aliasing: list[str] = []
@@ -161,7 +170,7 @@ class RunSeries:
             programs.audit()
         if covered is not None:
             covered.note(world.tables, simulation.schedule)
-        return RunResult(
+        result = RunResult(
             tuple((self.properties.index(prop), said) for prop, said in broken),
             simulation.handled,
             simulation.nemesis.count,
@@ -172,6 +181,28 @@ class RunSeries:
             aliasing=() if number else tuple(p.name for p in simulation.monitors_aliasing_state()),
             actions=tuple(actions_taken(simulation.nodes).items()),
             has_crashed=any(live.life for live in simulation.nodes),
+        )
+        if isinstance(knobs.calm, DefaultCalm) and broken and simulation.broken is None:
+            return self._after_overtime(result, simulation, knobs)
+        return result
+
+    def _after_overtime(self, result: RunResult, simulation: Simulation, knobs: Knobs) -> RunResult:
+        """Return `result` without the violations by goals that may only need more time."""
+        said = {self.properties[at]: text for at, text in result.broken}
+        if any(prop.sort is not Sort.EVENTUALLY for prop in said):
+            return result
+        with interruptible(0.0):
+            stuck, undecided, seconds, why = overtime(simulation, [*said], knobs.calm or 0.0)
+        warnings = (
+            f"{prop.name} may be stuck in the run with seed {knobs.seed}: {said[prop]}, and {why}; "
+            "to set a deadline, give calm="
+            for prop in undecided
+        )
+        return replace(
+            result,
+            broken=tuple(each for each in result.broken if self.properties[each[0]] in stuck),
+            suspicions=tuple(zip(map(self.properties.index, undecided), warnings, strict=True)),
+            calm=seconds,
         )
 
     def _without(self, dropped: frozenset[int]) -> list[Property]:
@@ -269,6 +300,9 @@ class RunSeries:
             self._dropped_then.setdefault(at, self.dropped)
         for at in result.reached:
             self.reached.setdefault(at, number)
+        self._suspicions = dict(result.suspicions) | self._suspicions
+        if result.broken:
+            self._calms[number] = result.calm
         on_found = getattr(self.progress, "found", None) if self.policy.keep_going else None
         for at, said in result.broken:
             self._lengths.setdefault(at, result.handled)
@@ -296,6 +330,9 @@ class RunSeries:
     def failure(self, prop: Property, number: int, reason: str) -> Broken:
         """Repeat run `number` with tracing, and return its counterexample to `prop`."""
         knobs = self.knobs(number)
+        if self._calms.get(number, 0) > (knobs.calm or 0) and not prop.liveness.stays:
+            # Otherwise shrinking could end at a run that only needs more time.
+            knobs = replace(knobs, calm=self._calms[number])
         start, world = start_of(self._scenario(knobs), knobs.seed)
         programs = in_form(world).tables.programs
         at = self.properties.index(prop)
@@ -350,6 +387,7 @@ class RunSeries:
             "state, keep copy.deepcopy(...) of it"
             for name in self.aliasing
         ]
+        found += [text for at, text in sorted(self._suspicions.items()) if at not in self.broken]
         if self.policy.faults and self.made and not self.faults:
             found.append(vacuous("no fault ever happened, although some were declared"))
         elif budget := self._unused_budget():

@@ -29,6 +29,7 @@ from happysim.sim.faults.network import Clog, Echo, Partition
 from happysim.sim.faults.node import Crash, Pause
 from happysim.sim.liveness import check_core
 from happysim.sim.nemesis import At, Randomly, plans_of, randomly
+from happysim.sim.overtime import DEFAULT_CALM
 from happysim.sim.runtime.disk import Disk
 from happysim.sim.runtime.event_queue import NS
 from happysim.sim.simulated_strategy import Simulated, check_count, check_time
@@ -263,7 +264,7 @@ def swarm(  # noqa: PLR0913 - each is a keyword that a user sets alone
     runs: int = 100,
     *,
     until: float = 30.0,
-    calm: float | None = 30.0,
+    calm: float | None = DEFAULT_CALM,
     faults: Sequence[At | Randomly] = (),
     menu: Menu | None = None,
     arguments: Mapping[str, Sequence[Any]] | None = None,
@@ -298,6 +299,7 @@ def swarm(  # noqa: PLR0913 - each is a keyword that a user sets alone
         until: The seconds of each run during which faults are injected.
         calm: The seconds of a fault-free period after `until`, in which `eventually` properties
             must become true. With None, nothing is healed, and they must be true at `until`.
+            By default it is 30 s, and goes on if the protocol may only be waiting for a timeout.
         faults: More faults to inject in every run, each made by `at` or `randomly`.
         menu: The faults to draw from, as `(name, fault)` pairs. The default is `Crash(down_max=1)`,
             `Pause()`, `Clog()`, `Echo()`, `Partition()` and `Partition(one_way=True)`.

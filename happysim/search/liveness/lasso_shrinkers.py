@@ -12,6 +12,7 @@ from itertools import combinations
 
 from happysim.errors import NotReproduced
 from happysim.model.choice import Choice
+from happysim.search.liveness.hot_runs import only_suspected
 from happysim.search.liveness.prefix import Prefix
 from happysim.search.liveness.product_space import ProductSpace
 from happysim.search.liveness.stalls import QUICK_RUNS, Stalls
@@ -136,7 +137,8 @@ class CycleShrinker(_Shrinker):
         if found is None:
             found = walk.continue_fairly(best.hot or max(1, len(best.schedule) - len(walk.taken)))
         self.effort += _EFFORT_PER_STEP * len(walk.states)
-        return found
+        is_better = found is not None and _measure(found) < _measure(best)
+        return None if is_better and only_suspected(walk, found) else found
 
 
 class StallShrinker(_Shrinker):

@@ -8,6 +8,7 @@ from typing import TypeVar
 
 from happysim.errors import NoClock
 from happysim.model.choice import Choice
+from happysim.search.liveness.hot_runs import only_suspected
 from happysim.search.liveness.lasso_shrinkers import CycleShrinker, StallShrinker
 from happysim.search.liveness.prefix import Prefix
 from happysim.search.liveness.product_space import ProductSpace
@@ -54,6 +55,8 @@ def follow_lasso(
         found = found or walk.continue_fairly(hot or HOT_STEPS)
         if found is None or found.hot > hot:
             return Run(taken, worlds_along(world, taken))
+        if suspicion := only_suspected(walk, found):
+            return Run(taken, worlds_along(world, taken), suspicion=suspicion)
         return _run(world, found)
 
     return _in_space(prop, world, None, again)
@@ -73,9 +76,12 @@ def follow_stall(
         prefix = Prefix(space, space.first(world))
         for choice in choices:
             prefix = prefix.then(choice) or prefix
-        if found := Stalls(space).replayed(prefix, is_thorough):
+        stalls = Stalls(space)
+        if found := stalls.replayed(prefix, is_thorough):
             return _run(world, found[0])
-        return Run(prefix.schedule, worlds_along(world, prefix.schedule))
+        return Run(
+            prefix.schedule, worlds_along(world, prefix.schedule), suspicion=stalls.suspicion
+        )
 
     return _in_space(prop, world, prop.scenario.bounds.within, again)
 

@@ -67,13 +67,15 @@ class RecoveryRuns:
 
 def with_undecided_recoveries(report: Report) -> Report:
     """Return `report` with `Unknown` for each `recovers` that passed only because it gave up."""
-    verdicts = dict(report.verdicts)
+    verdicts, warnings = dict(report.verdicts), list(report.warnings)
     for prop, verdict in report.verdicts.items():
-        for each in recoveries_in(prop) if isinstance(verdict, Holds) else ():
-            if count := each.undecided(report.scenario.tables):
+        for each in recoveries_in(prop) if not verdict.broken else ():
+            if suspicion := each.suspicion(report.scenario.tables):
+                warnings.append(suspicion.warning(prop.name))
+            if isinstance(verdict, Holds) and (count := each.undecided(report.scenario.tables)):
                 reason = (
                     f"from {count:,} state{'s' * (count != 1)}, no run to the goal was found "
                     f"within calm_worlds={each.worlds_max}; raise that limit"
                 )
                 verdicts[prop] = Unknown(prop, reason=reason)
-    return replace(report, verdicts=verdicts)
+    return replace(report, verdicts=verdicts, warnings=tuple(warnings))

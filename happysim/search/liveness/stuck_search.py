@@ -111,7 +111,7 @@ class StuckSearch:
             return [*self._run()]
 
     def _run(self) -> Iterator[tuple[str, Lasso | Violation]]:
-        episode, before = self._episode, self._counts()
+        episode, dead, before = self._episode, self._stalls.dead, self._counts()
         episode.run()
         for hit in episode.result.hits.values():
             yield self._roots[hit.start][0], Violation(hit.schedule)
@@ -119,11 +119,13 @@ class StuckSearch:
         if self._counts()[2] > before[2] or self._random.unit() < _UNFRUITFUL:
             name, root = self._roots[episode.runs.start()]
             for each in self._rare_along(root):
-                undecided, found = self._stalls.dead.undecided, self._probe(each)
-                self.undecided += self._stalls.dead.undecided > undecided
+                undecided, cleared, found = dead.undecided, dead.cleared, self._probe(each)
+                self.undecided += dead.undecided > undecided
                 self.suspicion = shortest(self.suspicion, self._stalls.suspicion)
                 if found:
                     yield name, found
+                # A probe that has followed a count to its end has cost as much as many runs.
+                if found or dead.undecided + dead.cleared > undecided + cleared:
                     break
         self._charge(*(now - then for now, then in zip(self._counts(), before, strict=True)))
 

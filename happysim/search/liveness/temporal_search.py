@@ -16,6 +16,7 @@ from happysim.model.note import hint, vacuous
 from happysim.search.checked_search import CheckedSearch, Progress
 from happysim.search.liveness.explorer import new_graph
 from happysim.search.liveness.graph import ASKED, HOT
+from happysim.search.liveness.hot_runs import only_suspected
 from happysim.search.liveness.monitor_state import shared_by
 from happysim.search.liveness.prefix import Prefix
 from happysim.search.liveness.product_space import Offer, ProductSpace
@@ -171,6 +172,9 @@ class TemporalSearch(CheckedSearch):
             lasso = walk.continue_fairly(
                 policy.steps if needs_proof else max(policy.steps, HOT_STEPS)
             )
+            if not needs_proof and (suspicion := only_suspected(walk, lasso)):
+                self.suspect(suspicion)
+                lasso = None
         self._note_marks(walk)
         if walk.states[-1].wrong is not None:
             self.note_monitor_violation(start, walk)

@@ -53,7 +53,7 @@ class Replay:
         start = next(iter(search.starts)) if self.start is None else self.start
         world = initial_world(scenario, start)
         verdicts: dict[Property, Verdict] = {}
-        longest = 0
+        longest, warnings = 0, []
         skipped = self.timed_cuts if tables.faults.cuts else ()
         schedule = [each for at, each in enumerate(self.schedule) if at not in skipped]
         for prop in search.properties:
@@ -61,6 +61,7 @@ class Replay:
             longest = max(longest, len(run.worlds))
             if prop.is_of_liveness and prop.liveness.is_synchronous:
                 run = follow_stall(world, schedule, prop)
+                warnings += [run.suspicion.warning(prop.name)] if run.suspicion else []
             if run.wrong is None:
                 verdicts[prop] = Unknown(prop, reason="not violated on this schedule")
             elif run.cycle is not None:
@@ -73,7 +74,7 @@ class Replay:
         exploration = Exploration(
             worlds=longest, steps=longest - 1, depth=longest, stopped="schedule"
         )
-        return search.report(exploration, verdicts)
+        return search.report(exploration, verdicts, warnings)
 
 
 def replay(schedule: Sequence[Choice | str], start: str | None = None) -> Replay:

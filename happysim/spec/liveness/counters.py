@@ -87,6 +87,7 @@ def blind_jumps(run: Continuation) -> Iterator[Start]:
 def moved_on(run: Continuation, counters: list[Counter], rounds: int) -> Start:
     """Return the last state of `run` in new tables, with `counters` moved on by `rounds` rounds."""
     old, tables = run.tables, with_faults(run.tables, run.tables.faults)
+    tables.caches_by_field = False
 
     def moved(holder: Hashable, value: Any) -> Any:
         for each in counters:

@@ -17,7 +17,7 @@ from happysim.model.choice import REPAIRS, Choice
 from happysim.spec.liveness.continuation import Continuation, Demand, Ending, Start, Steps
 from happysim.spec.liveness.counting import CENTURY, Outlook, forecast
 from happysim.spec.liveness.fairness import Duty
-from happysim.spec.liveness.stall import Stall, Suspicion
+from happysim.spec.liveness.stall import COUNTS, TOO_LONG, Stall, Suspicion
 from happysim.spec.liveness.stall_analysis import stall_of
 from happysim.step.local_step import DOWN, FAILING, NodeState
 from happysim.worlds.local_world import MessagesRead
@@ -43,12 +43,6 @@ PHASES = 32
 # The rounds in which a trigger may come, and for which a lasting goal must hold: briefly, or for
 # long enough to see timeouts that count ticks.
 _TRIGGER_ROUNDS, _BRIEFLY, _FOR_LONG = 3, 3, 32
-
-_TOO_LONG = (
-    "that run was too long to decide; make the longest timeout at most about 100 times the "
-    "shortest interval"
-)
-_COUNTS = "it may only be counting towards the limit in {}; lower that limit to decide"
 
 
 class Trial(NamedTuple):
@@ -95,7 +89,7 @@ class DeadStates:
         has_failed = is_fair and run.rounds >= rounds
         self.undecided += not has_failed
         if is_fair and not has_failed and run.observer.wait is not None:
-            self._suspect(run, _TOO_LONG)
+            self._suspect(run, TOO_LONG)
         return has_failed
 
     def seems_dead(self, start: Start, trial: Trial, runs: int, rounds: int) -> bool:
@@ -119,7 +113,7 @@ class DeadStates:
             return None
         if outlook is Outlook.UNDECIDED:
             self.undecided += 1
-            self._suspect(longest, _COUNTS.format(place) if place else _TOO_LONG, first)
+            self._suspect(longest, COUNTS.format(place) if place else TOO_LONG, first)
             return None
         if not self._has_had_its_chances(start, trial, longest, period):
             return None
@@ -148,7 +142,7 @@ class DeadStates:
         is_random = any(each.choice.choosing for each in run.taken)
         if is_random or RANDOMNESS_ASSUMED in run.tables.assumptions:
             self.undecided += 1
-            self._suspect(run, _TOO_LONG)
+            self._suspect(run, TOO_LONG)
             return False
         return True
 

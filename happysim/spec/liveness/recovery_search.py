@@ -14,7 +14,7 @@ from happysim.model.choice import REPAIRS, Choice, Kind
 from happysim.spec.liveness.continuation import Ending, Start
 from happysim.spec.liveness.dead_states import DeadStates, Trial, repairs
 from happysim.spec.liveness.fairness import Duty
-from happysim.spec.liveness.stall import Stall
+from happysim.spec.liveness.stall import Stall, Suspicion
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, PropertyError
 from happysim.worlds.step_lookup import find
@@ -32,12 +32,14 @@ class _Results:
     """What is known about the states of one `Tables`.
 
     `known` has the result for each state that was checked, or that lies on a run to the goal.
-    `undecided` counts those that passed only because the search gave up.
+    `undecided` counts those that passed only because the search gave up, and `suspicion`
+    is about the first of them that may be dead.
     """
 
     known: dict[_Numbers, bool | str] = field(default_factory=dict)
     stalls: dict[_Numbers, Stall] = field(default_factory=dict)
     undecided: int = 0
+    suspicion: Suspicion | None = None
 
 
 class RecoverySearch:
@@ -76,6 +78,10 @@ class RecoverySearch:
         """Return the number of states of `tables` for which the search has given up."""
         return self._results[tables].undecided if tables in self._results else 0
 
+    def suspicion(self, tables: Tables) -> Suspicion | None:
+        """Return why one of those states may be dead, if timed runs from it did not recover."""
+        return self._results[tables].suspicion if tables in self._results else None
+
     def stall_at(self, world: World) -> Stall | None:
         """Return why nothing moves after `world`, if only timed runs show that it is dead."""
         is_dead = self.judge(world) is not True
@@ -113,9 +119,11 @@ class RecoverySearch:
             return True
         why = "no calm run from here gets there"
         if next(worlds, None) is not None:
+            dead.suspicion = None
             stalls = [dead.stall(each, Trial()) for each in starts]
             if not stalls or not all(stalls):
                 results.undecided += 1
+                results.suspicion = results.suspicion or dead.suspicion
                 return True
             stall = results.stalls[first.numbers] = next(filter(None, stalls))
             why = stall.evidence

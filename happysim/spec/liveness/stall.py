@@ -12,6 +12,12 @@ from typing import NamedTuple
 _STEPS_MAX, _FIELDS_MAX, _WIDTH_MAX = 14, 6, 110
 # Splits the text of a value before each item that is a container or an object.
 _ITEMS = re.compile(r"(?=, \w*[(\[{])|(?<=[)\]}])")
+# The reasons why a run is only a `Suspicion`.
+TOO_LONG = (
+    "that run was too long to decide; make the longest timeout at most about 100 times the "
+    "shortest interval"
+)
+COUNTS = "it may only be counting towards the limit in {}; lower that limit to decide"
 
 
 class Repeat(NamedTuple):

@@ -82,6 +82,8 @@ class LocalSteps:
         self.batches = Numbering(())
         self.record_batches = Numbering(())
         self.misses = 0
+        # If this is False, each new step runs the handler as it was written.
+        self.caches_by_field = True
         # The calls of `World.take`, by which a property may explore the futures of a state.
         self.taken = 0
         self.pasts: PastUpdater | None = None
@@ -366,7 +368,7 @@ class LocalSteps:
         that crash is returned.
         """
         self.misses += 1
-        if not self.misses % _MISSES_PER_CHECK:
+        if not self.misses % _MISSES_PER_CHECK and self.caches_by_field:
             self._cache_by_field()
         before = self.states[slot].values[state]
         made: list[Effect] = []
@@ -415,6 +417,8 @@ class LocalSteps:
     def _number_fields(self) -> None:
         """Compute the steps of the only process with `NumberedSteps`, if that suits it."""
         process = self.processes[0]
+        if not self.caches_by_field:
+            return
         if isinstance(process, NodeProcess) and can_cache(process) and can_number(process):
             with suppress(HappysimError):  # Its calls of `type` cannot be redirected.
                 self._runners[0] = NumberedSteps(process)

@@ -6,7 +6,16 @@ import sys
 
 import pytest
 
-from happysim import World, check, eventual_synchrony, eventually, replay
+from happysim import (
+    World,
+    check,
+    eventual_synchrony,
+    eventually,
+    portfolio,
+    recovers,
+    replay,
+    uniform,
+)
 from happysim.spec.liveness import dead_states
 from properties.support.sizes import sized
 from tests.models import slow_recoveries as m
@@ -61,3 +70,41 @@ def test_the_trace_function_of_a_debugger_is_put_back():
         assert sys.gettrace() is debugger
     finally:
         sys.settrace(before)
+
+
+def suspicions(verdict):
+    return [each for each in verdict.notes if "may be stuck" in each]
+
+
+@pytest.mark.parametrize("by", [replay([]), portfolio(workers=1)], ids=["replay", "search"])
+def test_a_count_that_cannot_be_moved_gets_a_warning(by):
+    verdict = check(goal("GrowingList", never=True), by=by, max_worlds=20)
+    assert verdict.unknown
+    (warning,) = suspicions(verdict)
+    line = m.GrowingList.is_ready.__code__.co_firstlineno + 2
+    assert f"slow_recoveries.py, line {line}" in warning
+    assert "waiter.misses" in warning
+
+
+def test_a_bound_does_not_hide_a_suspected_stall():
+    verdict = check(goal("GrowingList", never=True), max_depth=2)
+    assert verdict.unknown
+
+
+def test_recovers_has_the_same_rule():
+    prop = recovers(lambda: MODELS["in_for_loop"](False), calm_worlds=20)(m.is_done)
+    verdict = check(prop, by=replay([]))
+    assert verdict.unknown
+    assert suspicions(verdict)
+
+
+@pytest.mark.parametrize(("limit", "is_stuck"), [(m.LIMIT, False), (-1, True)])
+def test_a_random_run_that_stays_hot_may_be_counting(limit, is_stuck):
+    class Counts(m.Counting):
+        def has_counted(self, host):
+            return self.ticks == limit
+
+    prop = eventually(World.of(Counts("waiter")))(m.is_done)
+    verdict = check(prop, by=uniform(runs=1))
+    assert verdict.broken == is_stuck
+    assert bool(suspicions(verdict)) != is_stuck

@@ -1,0 +1,159 @@
+"""Overtime: a simulation goes on after a fault-free period whose length the user did not choose.
+
+That period may be shorter than the protocol's timeouts. So a missed goal is a violation only if the
+run also misses it for several times its longest timer, and is not counting towards a limit
+(`branch_distances.py`). A period that the user gave is a deadline, and has no overtime.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from contextlib import nullcontext
+from typing import NamedTuple
+
+from happysim.errors import HandlerRaised
+from happysim.model.timer import name_of
+from happysim.sim.error_counterexample import noted_errors
+from happysim.sim.liveness import unmet_after
+from happysim.sim.runtime.event_queue import NS
+from happysim.sim.simulation import Simulation
+from happysim.spec.liveness.branch_distances import Distances
+from happysim.spec.liveness.counting import CENTURY
+from happysim.spec.property import Property
+
+# A stuck run has lasted this many times its longest timer, and is watched for half as long again.
+_ROUNDS = 8
+# The handler calls that it takes at least, because it may need luck, and at most.
+_CALLS_MIN, _CALLS_MAX = 10_000, 200_000
+# The most handler calls whose conditions are watched.
+_WATCHED_MAX = 10_000
+
+
+class DefaultCalm(float):
+    """The seconds of a fault-free period that the user did not choose."""
+
+    __slots__ = ()
+
+
+DEFAULT_CALM = DefaultCalm(30.0)
+
+
+class Overtime(NamedTuple):
+    """What became of the goals that a run had missed. Those in neither list were reached.
+
+    `stuck` need `seconds` without faults to show that. For the `undecided`, `why` is a sentence.
+    """
+
+    stuck: list[Property]
+    undecided: list[Property]
+    seconds: float = 0.0
+    why: str = ""
+
+
+def overtime(simulation: Simulation, goals: list[Property], calm: float) -> Overtime:
+    """Continue `simulation`, which has missed `goals` in `calm` seconds, until that is decided."""
+    run = _Run(simulation, goals, calm)
+    try:
+        if run.goes_on(_CALLS_MIN) and not run.is_counting() and run.is_long:
+            return Overtime(run.goals, [], _ROUNDS * run.longest)
+        run.goes_on(_CALLS_MAX // 2)
+    except (HandlerRaised, *noted_errors(simulation)):
+        run.why = "a handler raised after that"
+    if simulation.broken is not None:
+        run.why = f"{simulation.broken[0].name} was violated after that"
+    return Overtime([], run.goals, why=f"also {run.seconds:,.0f} s after the faults; but {run.why}")
+
+
+class _Run:
+    def __init__(self, simulation: Simulation, goals: list[Property], calm: float) -> None:
+        self.simulation, self.goals = simulation, goals
+        self._began, self._handled = simulation.now - round(calm * NS), simulation.handled
+        self.longest = 0.0
+        self._note_timers()
+        self.why = ""
+
+    @property
+    def seconds(self) -> float:
+        return (self.simulation.now - self._began) / NS
+
+    @property
+    def calls(self) -> int:
+        return self.simulation.handled - self._handled
+
+    @property
+    def is_long(self) -> bool:
+        """Whether the run has outlasted its timers."""
+        return self._is_over or self.seconds >= _ROUNDS * self.longest
+
+    @property
+    def _is_over(self) -> bool:
+        return self.simulation.event_queue.next_at is None or self.seconds > CENTURY
+
+    def goes_on(self, calls: int) -> bool:
+        """Run for `calls` handler calls and until `is_long`. Return whether a goal stays unmet."""
+        while not self._is_over and (self.calls < calls or not self.is_long):
+            if 2 * self.calls > _CALLS_MAX:
+                self.why = self.why or f"it has a timer of {self.longest:g} s"
+                return False
+            if not self._misses(max(self.seconds, self._until_next)):
+                return False
+        return True
+
+    def is_counting(self) -> bool:
+        """Watch the run. Return False if it stays stuck, and no condition is getting closer."""
+        distances, began, calls = Distances(), self.seconds, self.calls
+        while not self._is_over:
+            spent = self.seconds - began
+            is_enough = spent >= _ROUNDS * self.longest / 2 and self.calls > calls + 500
+            if is_enough and distances.is_quiet(spent):
+                break
+            if self.calls > calls + _WATCHED_MAX:
+                self.why = f"it may only be counting towards the limit in {distances.place}"
+                return not distances.is_quiet(spent)
+            seconds = max(spent / 2, began / 64, self._until_next)
+            if not self._misses(seconds, distances, began):
+                return True
+        self.why = f"it has a timer of {self.longest:g} s"
+        return False
+
+    @property
+    def _until_next(self) -> float:
+        return ((self.simulation.event_queue.next_at or 0) - self.simulation.now + 1) / NS
+
+    def _misses(self, seconds: float, distances: Distances | None = None, began: float = 0) -> bool:
+        """Run for `seconds`, and return whether any goal is still missed."""
+        simulation = self.simulation
+
+        def note_step() -> None:
+            if distances is not None and (entry := simulation.event_queue.queue.first()):
+                distances.begin_step(tuple(map(_kind_of, entry[2:])), self.seconds - began)
+
+        with distances.watching() if distances else nullcontext():
+            # A lasting goal must hold for as long as the run has lasted, not in a short stretch.
+            asked = [e for e in self.goals if distances is None or not e.liveness.stays]
+            end = simulation.now + round(seconds * NS)
+            unmet = [each for each, _ in unmet_after(simulation, asked, seconds, note_step)]
+            goals = [each for each in self.goals if each in unmet or each not in asked]
+            while goals and (simulation.event_queue.next_at or end + 1) <= end:
+                note_step()
+                if not simulation.step():
+                    break
+        if simulation.broken is not None:
+            return False
+        self.goals = goals
+        self._note_timers()
+        return bool(goals)
+
+    def _note_timers(self) -> None:
+        simulation = self.simulation
+        delays = [each.host.longest_delay for each in simulation.nodes]
+        delays += [each[0] - simulation.now for each in simulation.event_queue.queue.entries()[-1:]]
+        self.longest = max(self.longest, max(delays, default=0) / NS)
+
+
+def _kind_of(part: object) -> Hashable:
+    """Return what the events of one kind have in common in this `part` of their queue entry."""
+    if isinstance(part, str):
+        return name_of(part)
+    owner = getattr(part, "__self__", part)
+    return id(owner) if type(owner).__module__.startswith("happysim.sim.") else type(part)

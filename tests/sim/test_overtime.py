@@ -1,0 +1,66 @@
+"""A swarm's default fault-free period is no deadline for a protocol with longer timeouts."""
+
+from __future__ import annotations
+
+import pytest
+
+from happysim import World, check, eventually, eventually_always, swarm
+from happysim.sim import overtime
+from properties.support.sizes import sized
+from tests.models import slow_recoveries as m
+from tests.models.stalls import Beating, LongLease, Waiting
+
+
+@pytest.fixture(autouse=True)
+def _shorter_overtime(monkeypatch):
+    monkeypatch.setattr(overtime, "_CALLS_MIN", 1000)
+    monkeypatch.setattr(overtime, "_WATCHED_MAX", 2000)
+    monkeypatch.setattr(overtime, "_CALLS_MAX", 20_000)
+
+
+class Lease(Waiting):
+    def wait(self, host):
+        host.set_timer("wait", seconds=90)
+
+    def is_ready(self, host):
+        return True
+
+
+class Counts(m.Counting):
+    def has_counted(self, host):
+        return self.ticks == 3000
+
+
+class ReadsTheClock(m.Ticking):
+    def is_ready(self, host):
+        return host.now > 400
+
+
+def verdict(kind, never=False, sort=eventually, beat=1.0, **options):
+    world = World.of(kind("waiter", never=never), Beating("pulse", seconds=beat))
+    return check(sort(world)(m.is_done), by=swarm(runs=1, menu=(), workers=1, **options))
+
+
+@pytest.mark.parametrize("sort", [eventually, eventually_always])
+@pytest.mark.parametrize("kind", [Lease, Counts, ReadsTheClock][: sized(2, 3)])
+def test_a_slow_recovery_gets_more_time(kind, sort):
+    slow = verdict(kind, sort=sort)
+    assert slow.unknown
+    assert not slow.notes
+
+
+def test_a_stuck_run_is_reported_with_a_period_that_outlasts_its_timers():
+    stuck = verdict(Lease, never=True)
+    assert stuck.broken
+    assert stuck.course.until - stuck.course.calm >= 8 * 90 * 10**9
+
+
+def test_a_period_that_the_user_gave_is_a_deadline():
+    assert verdict(Lease, calm=30.0).broken
+
+
+@pytest.mark.parametrize(("kind", "why"), [(LongLease, "timer of 86400 s"), (m.Wheel, "counting")])
+def test_a_timeout_that_is_out_of_reach_gets_a_warning(kind, why):
+    slow = verdict(kind, beat=0.1)
+    assert slow.unknown
+    assert [why in each for each in slow.notes] == [True]
