@@ -138,10 +138,11 @@ def variables_of(frame: FrameType) -> dict[str, Any]:
 def operands(frame: FrameType, count: int) -> list[Any]:
     """Return the top `count` stack values of `frame`, which is paused before an instruction.
 
-    Call it only from a trace function, and only if `is_supported()`. An empty slot gives `...`.
+    Call it only from a trace function, and only if `is_supported()`. An empty slot gives `...`, as
+    do all if the bytecode cannot be read.
     """
-    top = _top(frame)
-    return _slots(frame, top - count, top)
+    top = _tops(frame.f_code).get(frame.f_lasti)
+    return [...] * count if top is None else _slots(frame, top - count, top)
 
 
 @cache
@@ -272,6 +273,19 @@ def _sites(code: CodeType) -> dict[int, _Site]:
         site = _Site(name, offset, len(_slot_names(code)) + max(0, alive))
         found |= dict.fromkeys(range(step.offset, ends[place], 2), site)
     return found
+
+
+@lru_cache(maxsize=4096)
+def _tops(code: CodeType) -> dict[int, int]:
+    """Map the offset of each instruction of `code` to the number of slots in use before it.
+
+    From Python 3.12 on, a frame does not store that number while an instruction is traced.
+    """
+    steps, names = list(dis.get_instructions(code)), len(_slot_names(code))
+    places = {each.offset: place for place, each in enumerate(steps)}
+    with suppress(Unreadable):
+        return {steps[at].offset: names + depth for at, depth, _ in _depths(code, steps, places)}
+    return {}
 
 
 @lru_cache(maxsize=4096)

@@ -27,6 +27,8 @@ _ROUNDS = 8
 _CALLS_MIN, _CALLS_MAX = 10_000, 200_000
 # The most handler calls whose conditions are watched.
 _WATCHED_MAX = 10_000
+# The modules whose events are left over from the time of the faults.
+_OF_FAULTS = ("happysim.sim.nemesis", "happysim.sim.faults")
 
 
 class DefaultCalm(float):
@@ -93,7 +95,7 @@ class _Run:
         """Run for `calls` handler calls and until `is_long`. Return whether a goal stays unmet."""
         while not self._is_over and (self.calls < calls or not self.is_long):
             if 2 * self.calls > _CALLS_MAX:
-                self.why = self.why or f"it has a timer of {self.longest:g} s"
+                self.why = self.why or f"it has a timer or a message that takes {self.longest:g} s"
                 return False
             if not self._misses(max(self.seconds, self._until_next)):
                 return False
@@ -113,7 +115,7 @@ class _Run:
             seconds = max(spent / 2, began / 64, self._until_next)
             if not self._misses(seconds, distances, began):
                 return True
-        self.why = f"it has a timer of {self.longest:g} s"
+        self.why = f"it has a timer or a message that takes {self.longest:g} s"
         return False
 
     @property
@@ -147,7 +149,9 @@ class _Run:
     def _note_timers(self) -> None:
         simulation = self.simulation
         delays = [each.host.longest_delay for each in simulation.nodes]
-        delays += [each[0] - simulation.now for each in simulation.event_queue.queue.entries()[-1:]]
+        for due, _, run, *_ in simulation.event_queue.queue.entries():
+            if not getattr(run, "__module__", "").startswith(_OF_FAULTS):
+                delays.append(due - simulation.now)
         self.longest = max(self.longest, max(delays, default=0) / NS)
 
 

@@ -59,7 +59,7 @@ def test_a_period_that_the_user_gave_is_a_deadline():
     assert verdict(Lease, calm=30.0).broken
 
 
-@pytest.mark.parametrize(("kind", "why"), [(LongLease, "timer of 86400 s"), (m.Wheel, "counting")])
+@pytest.mark.parametrize(("kind", "why"), [(LongLease, "has a timer"), (m.Wheel, "counting")])
 def test_a_timeout_that_is_out_of_reach_gets_a_warning(kind, why):
     slow = verdict(kind, beat=0.1)
     assert slow.unknown
