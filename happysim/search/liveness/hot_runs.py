@@ -15,7 +15,7 @@ _NAME = re.compile(r"\w*")
 
 
 def only_suspected(walk: Walk, lasso: Lasso | None) -> Suspicion | None:
-    """Return a suspicion if `walk` has stayed hot after `lasso`, but was counting towards a limit."""
+    """Return a suspicion if `walk` has stayed hot after `lasso`, but is counting to a limit."""
     old = walk.space
     if lasso is None or not lasso.hot or old.tables.has_programs:
         return None

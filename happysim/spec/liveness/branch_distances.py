@@ -17,6 +17,7 @@ import inspect
 import itertools
 import math
 import numbers
+import re
 import sys
 from collections import OrderedDict, defaultdict, deque
 from collections.abc import Callable, Hashable, Iterator
@@ -27,7 +28,7 @@ from decimal import Decimal
 from functools import lru_cache, partial
 from operator import length_hint
 from pathlib import PurePath
-from types import CodeType, FrameType, GeneratorType
+from types import CodeType, CoroutineType, FrameType, GeneratorType
 from typing import Any, NamedTuple
 
 from happysim.model.adopted import repeat_calls
@@ -53,11 +54,13 @@ _UNKNOWN_LENGTH = 10**6
 _REPEATING = {id(each.__code__) for each in (run_shifted, repeat_calls, catch_up)}
 _CONTAINERS = (list, tuple, dict, set, frozenset, deque, str, bytes, bytearray)
 _LOOKUPS = (dict.get, dict.pop, OrderedDict.pop)
+_TAKING = (list.pop, set.pop, dict.popitem, deque.pop, deque.popleft)
+_DIGITS, _NO_DIGIT = re.compile("[0-9]+"), re.compile("[^0-9]")
 _ROUNDING = (int, round, math.floor, math.ceil)
 # The seconds after which these attributes of a date or a duration change, and start over.
 _UNITS = {"second": (1, 60), "minute": (60, 3600), "hour": (3600, 86_400), "day": (86_400,)}
 _UNITS |= {"seconds": (1,), "days": (86_400,)}
-_ENDLESS = (GeneratorType, itertools.count, itertools.cycle, itertools.repeat)
+_ENDLESS = (itertools.count, itertools.cycle)
 
 
 class Approach(NamedTuple):
@@ -300,7 +303,13 @@ def _has_zone(value: date) -> bool:
 def _between(left: Any, right: Any) -> tuple[float, ...]:
     if (one := amount(left)) is not None:
         return () if (other := amount(right)) is None else (one - other,)
-    if all(issubclass(type(each), set | frozenset) for each in (left, right)):
+    if type(left) is type(right) is str:
+        # Numbers and timestamps as text have the same form, and differ in their digits.
+        digits = [_NO_DIGIT.sub("", each) for each in (left, right)]
+        is_alike = all(0 < len(each) < 40 for each in digits)
+        is_alike = is_alike and _DIGITS.sub("0", left) == _DIGITS.sub("0", right)
+        return (int(digits[0]) - int(digits[1]) if is_alike else len(left) - len(right),)
+    if all(issubclass(type(each), set | frozenset | bytes | bytearray) for each in (left, right)):
         return (len(left) - len(right),)
     if all(issubclass(type(each), tuple | list) for each in (left, right)):
         pairs = itertools.islice(zip(left, right, strict=False), _REPEATS_MAX)
@@ -342,18 +351,38 @@ def _from_members(value: Any, members: Any) -> tuple[float, ...]:
     if type(members) is range:
         ends = number - members.start, number - members.stop
         return *ends, *_from_multiples(ends[0], members.step)
+    if type(members) in (dict, set, frozenset) and value in members:
+        return 0, 0
     gaps = [each - number for each in map(amount, members) if each is not None]
     below, above = (min((side * e for e in gaps if side * e >= 0), default=0) for side in (-1, 1))
     return below, above
 
 
+def _of_item(items: Any, key: Any) -> tuple[float, ...]:
+    if issubclass(type(items), dict):
+        return _from_members(key, items)
+    is_index = type(key) is int and type(items) in _CONTAINERS
+    return (len(items) - key,) if is_index else ()
+
+
 def _of_call(first: Any, second: Any, *arguments: Any) -> tuple[float, ...]:
-    """Measure `divmod`, rounding and a dict's lookups. A method's object follows its function."""
-    if first is divmod or second is divmod:
+    """Measure the builtins that have a limit inside. A method's object follows its function."""
+
+    def is_one_of(*functions: Any) -> bool:
+        return any(first is each or second is each for each in functions)
+
+    if is_one_of(*_TAKING):
+        return _from_false(second)
+    if is_one_of(*_LOOKUPS):
+        return _from_members(arguments[0], second) if arguments else ()
+    if len(arguments) == 2 and is_one_of(divmod):
         return _from_multiples(*arguments)
-    if any(first is each or second is each for each in _ROUNDING):
-        return _from_multiples(arguments[0], 1) if type(arguments[0]) is float else ()
-    return _from_members(arguments[0], second) if any(first is e for e in _LOOKUPS) else ()
+    given = arguments[0] if arguments else None
+    if is_one_of(next):
+        return _from_end(given) or ()
+    if type(given) in _CONTAINERS and is_one_of(any, all):
+        return tuple(sum(e is it for e in given) for it in (True, False, 1, 0, None))
+    return _from_multiples(given, 1) if type(given) is float and is_one_of(*_ROUNDING) else ()
 
 
 def _from_units(seconds: tuple[int, ...], value: Any) -> tuple[float, ...]:
@@ -365,8 +394,10 @@ def _from_end(iterator: Any) -> tuple[float, ...] | None:
     kind = type(iterator)
     if kind.__module__ not in ("builtins", "itertools", "collections", "_collections"):
         return ()  # Its own code is watched.
+    if kind in (GeneratorType, CoroutineType, *_ENDLESS):
+        return ()
     left = length_hint(iterator, -1)
-    return (left,) if left >= 0 else () if kind in _ENDLESS else None
+    return (left,) if left >= 0 else () if kind is itertools.repeat else None
 
 
 _OPERATORS = {"%": _from_multiples, "//": _from_multiples, "&": _from_mask, ">>": _from_shift}
@@ -390,10 +421,14 @@ def _conditions(code: CodeType) -> dict[int, tuple[int, _Measure]]:
             found[begin] = 1, _from_false
         elif name == "BINARY_OP" and (measure := _OPERATORS.get(step.argrepr.rstrip("="))):
             found[begin] = 2, measure
-        elif name == _CALL and step.arg in (1, 2):
+        elif name == _CALL and step.arg in (0, 1, 2):
             found[begin] = 2 + step.arg, _of_call
+        elif name == "BINARY_SUBSCR":
+            found[begin] = 2, _of_item
         elif name == "LOAD_ATTR" and step.argval in _UNITS:
             found[begin] = 1, partial(_from_units, _UNITS[step.argval])
+        elif name == "SEND":
+            found[begin] = 2, lambda iterator, _: _from_end(iterator) or ()
         elif name == "FOR_ITER" and code.co_flags & inspect.CO_GENERATOR:
             # Other loops end within their step.
             found[begin] = 1, _from_end

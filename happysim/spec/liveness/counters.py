@@ -34,7 +34,7 @@ from happysim.worlds.world import World
 # No counter is moved by more rounds than this, because a handler may loop over it.
 ROUNDS_MAX = 6_048_000
 # The rounds that are skipped for limits that no condition shows, as in a heap or a call of `max`.
-_BLIND_ROUNDS = (1000, 10_000, 100_000, ROUNDS_MAX)
+_BLIND_ROUNDS = (1000, 10_000, 100_000, ROUNDS_MAX, *(2**each for each in range(9, 22)))
 # The classes whose values are moved as a whole.
 _AMOUNTS = (float, date, timedelta, Decimal, Fraction)
 

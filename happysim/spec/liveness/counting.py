@@ -28,8 +28,8 @@ _CALLS_MAX, _WORK_MAX, _WORK_PER_ROUND = 6000, 600_000, 16_000
 _FAILURES_MAX = 3
 # A jump covers this share of the way, because a condition may test for equality.
 _SHARE = 7 / 8
-# The rounds of a run after a blind jump.
-_BLIND_ROUNDS = 16
+# The rounds of a run after a blind jump. After the first few, they end once they have cost so much.
+_BLIND_ROUNDS, _BLIND_JUMPS_MIN, _BLIND_WORK = 16, 4, 6000
 # A delay that doubles in each round would overflow a float long before the work is done.
 CENTURY = 3e9
 
@@ -191,7 +191,10 @@ class _Follower:
 
     def _recovers_blindly(self) -> bool:
         """Return whether the first run recovers once its counters have been moved far."""
-        for start in blind_jumps(self._first):
+        before = len(self._runs)
+        for count, start in enumerate(blind_jumps(self._first)):
+            if count >= _BLIND_JUMPS_MIN and sum(e.work for e in self._runs[before:]) > _BLIND_WORK:
+                break
             try:
                 self._runs.append(run := _sequel(self._first, start))
                 run.advance(_BLIND_ROUNDS + run.demand.lasting, _WORK_PER_ROUND * 2)
