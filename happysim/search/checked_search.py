@@ -40,13 +40,11 @@ class CheckedSearch:
             if bounds.history is None
             else bounds.history
         )
-        self.uses_up: bool = (
-            any(prop.sort is Sort.QUIESCENT for prop in properties)
-            if bounds.uses_up is None
-            else bounds.uses_up
-        )
         self.starts = scenario.worlds
         self.tables = scenario.tables
+        # Programs that talk to nodes are always checked for deadlocks.
+        sees_ends = bool(self.tables.joint) or any(p.sort is Sort.QUIESCENT for p in properties)
+        self.uses_up: bool = sees_ends if bounds.uses_up is None else bounds.uses_up
         record_hidden_state(scenario, self.tables, properties)
         if self.uses_up or bounds.all_crashes:
             self.tables.include_all_crashes()

@@ -51,8 +51,8 @@ class Bounds:
         unknown_passes: Whether an `Unknown` verdict passes.
         history: Whether the history is part of the state. None means only if a property reads it.
         symmetry: Whether to use symmetry reduction.
-        uses_up: Whether delivering an ignored message is a step. None means only if a property is
-            checked in quiescent states.
+        uses_up: Whether delivering an ignored message is a step. None means only if quiescent
+            states are checked.
         coverage: Whether to measure coverage.
         samples: The limit on samples of a program's large random draws.
         all_crashes: Whether to explore crashes that differ from others only in the messages in

@@ -52,8 +52,7 @@ class GuidedRunsAlong:
 
     def __init__(self, trace: Trace, prop: Property, starts: Sequence[Point]) -> None:
         self._trace, self._prop, self._starts = trace, prop, starts
-        uses_up = prop.sort is Sort.QUIESCENT
-        self._bounds = Bounds(within=prop.scenario.bounds.within, history=True, uses_up=uses_up)
+        self._bounds = Bounds(within=prop.scenario.bounds.within, history=True)
         self.runs = 0
 
     def run(self, work: int) -> tuple[Property, Run] | None:

@@ -262,6 +262,36 @@ def test_awaiting_a_lost_answer_is_a_deadlock() -> None:
     assert "nothing else can happen" in show(verdict, width=200)
 
 
+class SlowCell(Cell):
+    """Ignores a read until its timer has fired."""
+
+    is_ready: bool = False
+
+    def on_start(self, host):
+        host.set_timer("ready")
+
+    @on.timer("ready")
+    def get_ready(self, host):
+        self.is_ready = True
+
+    def read(self, host, sender, message):
+        if self.is_ready:
+            host.reply(self.value)
+
+
+class SyncingCell(Cell):
+    def read(self, host, sender, message):
+        host.sync()
+        host.reply(self.value)
+
+
+@pytest.mark.parametrize(("kind", "crashes"), [(SlowCell, 0), (SyncingCell, 1)])
+def test_awaiting_a_request_that_was_ignored_or_lost_in_a_crash_is_a_deadlock(kind, crashes):
+    faults = Faults(crashes=crashes)
+    verdict = shrink(verdict_on(kind("cell"), program("ann", adds), faults=faults))
+    assert "adds awaits call() in line" in verdict.reason
+
+
 def test_an_answer_from_before_a_crash_is_not_taken_for_a_new_one() -> None:
     world = World.of(Cell("cell"), program("ann", adds), faults=Faults(crashes=1))
     world = world.after("fire ann next", "deliver ann -> cell Read() as call 1", "crash ann")
