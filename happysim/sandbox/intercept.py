@@ -364,7 +364,7 @@ def _unpatched(real: Callable[..., _T]) -> Callable[..., _T]:
     """Wrap the function `real` of another tool, so that it finds none of our patches."""
 
     @wraps(real)
-    def call(*args: Any, **kwargs: Any) -> _T:
+    def call(*args: Any, **kwargs: Any) -> Any:
         return sandboxed(None, _lifted, partial(real, *args, **kwargs))
 
     return call

@@ -93,7 +93,7 @@ class Replacement(Patch):
     def adopt(self, found: Any) -> bool:
         """Take `found` for the original and make its replacement, or return False for a fake."""
         value = getattr(self.owner, self.name, None) if found is ABSENT else found
-        inner = value
+        inner: Any = value
         while _package_of(inner) == "happysim" and hasattr(inner, "__wrapped__"):
             inner = inner.__wrapped__
         if found is self.ours or value is None or hasattr(inner, "mock_calls"):

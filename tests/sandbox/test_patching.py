@@ -203,7 +203,7 @@ def test_a_time_limit_ends_a_search_under_freezegun() -> None:
 def test_a_program_that_reads_the_clock_says_that_it_ignores_the_faked_time() -> None:
     prop = always(lambda: World.of(program("p", sleeper)))(lambda world: True)
     with TOOLS["time-machine"]():
-        assert any("time-machine has set" in each for each in check(prop).notes)
+        assert any("time-machine do not stop" in each for each in check(prop).notes)
     assert not any("time-machine" in each for each in check(prop).notes)
 
 
@@ -350,7 +350,7 @@ def test_later():
         ("", "freezegun.freeze_time('2001-01-01')"),
         ("from happysim import program", "time_machine.travel(0)"),
         ("", "mock.patch('time.time', lambda: 5.0), mock.patch('os.stat', wraps=os.stat)"),
-    ][: sized(2, 5)],
+    ][: sized(1, 5)],
 )
 def test_the_first_check_of_a_process_may_run_under_a_tool(
     first: str, tool: str, tmp_path: Path

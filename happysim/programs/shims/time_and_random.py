@@ -30,7 +30,7 @@ _WIDE_DRAWS_MAX = 3
 # Its workers start by `Thread.start`, which is emulated.
 _SUBMIT = "ThreadPoolExecutor.submit"
 _IGNORES_FAKE_TIME = approximation(
-    "the program read its virtual clock, and not the time that freezegun or time-machine has set",
+    "the program read its virtual clock, which freezegun and time-machine do not stop or move",
     "frozen time ignored",
 )
 _INSTEAD = {
