@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable
 from contextlib import nullcontext
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from happysim.errors import HandlerRaised
 from happysim.model.timer import name_of
@@ -55,11 +55,12 @@ class Overtime(NamedTuple):
 def overtime(simulation: Simulation, goals: list[Property], calm: float) -> Overtime:
     """Continue `simulation`, which has missed `goals` in `calm` seconds, until that is decided."""
     run = _Run(simulation, goals, calm)
+    errors: tuple[type[Exception], ...] = (HandlerRaised, *noted_errors(simulation))
     try:
         if run.goes_on(_CALLS_MIN) and not run.is_counting() and run.is_long:
             return Overtime(run.goals, [], _ROUNDS * run.longest)
         run.goes_on(_CALLS_MAX // 2)
-    except (HandlerRaised, *noted_errors(simulation)):
+    except errors:
         run.why = "a handler raised after that"
     if simulation.broken is not None:
         run.why = f"{simulation.broken[0].name} was violated after that"
@@ -155,9 +156,9 @@ class _Run:
         self.longest = max(self.longest, max(delays, default=0) / NS)
 
 
-def _kind_of(part: object) -> Hashable:
+def _kind_of(part: Any) -> Hashable:
     """Return what the events of one kind have in common in this `part` of their queue entry."""
     if isinstance(part, str):
         return name_of(part)
     owner = getattr(part, "__self__", part)
-    return id(owner) if type(owner).__module__.startswith("happysim.sim.") else type(part)
+    return id(owner) if type(owner).__module__.startswith("happysim.sim.") else id(type(part))

@@ -220,6 +220,9 @@ def _followed(trace: Trace, prop: Property, world: World) -> Run:
 
 
 def _drift_of_cycle(trace: Trace, run: Run) -> str:
+    if run.suspicion is not None:
+        where = trace.where("stuck" if trace.is_stuck else "hot" if trace.hot else "cycle")
+        return f"{where}: {run.suspicion.warning('the run')}"
     if run.cycle is None or (run.cycle, len(run.schedule)) == (trace.cycle, len(trace.steps)):
         return ""
     if trace.is_stuck:

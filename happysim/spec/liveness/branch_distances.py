@@ -286,7 +286,7 @@ def amount(value: Any) -> float | None:
     """Return `value` as an int or a finite float, if it is a number, a duration or a date."""
     kind = type(value)
     if kind is int:
-        return value if abs(value) < 2**1000 else None  # type: ignore[no-any-return]
+        return value if abs(value) < 2**1000 else None
     if issubclass(kind, date):
         value = value - value.min.replace(**{"tzinfo": value.tzinfo} if _has_zone(value) else {})
     if issubclass(type(value), timedelta):
@@ -328,7 +328,7 @@ def _from_false(value: Any) -> tuple[float, ...]:
     if (number := amount(value)) is not None:
         return (number,)
     kind = next((each for each in _CONTAINERS if issubclass(type(value), each)), None)
-    return () if kind is None else (kind.__len__(value),)  # type: ignore[attr-defined]
+    return () if kind is None else (kind.__len__(value),)
 
 
 def _from_multiples(value: Any, period: Any) -> tuple[float, ...]:
@@ -377,7 +377,7 @@ def _of_call(first: Any, second: Any, *arguments: Any) -> tuple[float, ...]:
         return _from_members(arguments[0], second) if arguments else ()
     if len(arguments) == 2 and is_one_of(divmod):
         return _from_multiples(*arguments)
-    given = arguments[0] if arguments else None
+    given: Any = arguments[0] if arguments else None
     if is_one_of(next):
         return _from_end(given) or ()
     if type(given) in _CONTAINERS and is_one_of(any, all):

@@ -145,3 +145,14 @@ def test_a_stall_that_needs_a_phase_is_followed_through_a_round_trip(project):
     said = project.run("replay", "a.trace")
     assert said.code == 1
     assert "violated in 5 steps, on a schedule near the saved one" in said.flat
+
+
+@pytest.mark.slow
+def test_a_replay_that_cannot_decide_says_so(project):
+    write(project)
+    path = project.trace("p.py::granted")
+    source = Path("p.py").read_text(encoding="utf-8")
+    grants = "        self.attempt += 1\n"
+    later = f"{grants}        self.is_done = self.attempt == 10**8\n"
+    project.write("p.py", source.replace(grants, later))
+    assert "may be stuck" in " ".join(project.run("replay", str(path)).out.split())
