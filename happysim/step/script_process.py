@@ -159,11 +159,13 @@ class ScriptProcess:
 
     def _run_again(self, answers: tuple[Frozen, ...], is_again: bool) -> Step:
         before, live = self._latest.pop(is_again, ((), None))
-        if live is None or not answers or before != answers[:-1]:
+        # A state that waits has the responses of the one before it. Starting over for each would
+        # make a long run quadratic.
+        if live is None or not answers or before not in (answers, answers[:-1]):
             if live is not None:
                 live.close()
-            live = catch_up(self.script, answers[:-1])
-        if answers:
+            before, live = answers[:-1], catch_up(self.script, answers[:-1])
+        if len(answers) > len(before):
             live.answer(thaw(answers[-1]))
         self._latest[is_again] = answers, live
         return Step(live.request, live.number, live.posted)
