@@ -155,6 +155,10 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
                 loop._closed = True  # Or else its `__del__` fails on the missing sockets.
             raise
 
+    @property
+    def rejects_waits(self) -> bool:
+        return self._outer is not None and self._outer.rejects_waits
+
     def block(self, wait: str) -> None:
         if self._outer is not None:
             self._outer.block(wait)

@@ -51,6 +51,11 @@ class Sandbox:
     def permit(self, reach: InterceptedCall) -> None:
         """Raise if the call `reach` is not allowed."""
 
+    @property
+    def rejects_waits(self) -> bool:
+        """Whether `block` may raise."""
+        return False
+
     def block(self, wait: str) -> None:
         """Raise if the code may not block in the call that is named `wait`; see `waits.py`."""
 
@@ -313,8 +318,12 @@ def _start() -> None:
     PATCHES.finders.insert(0, lambda level: watch())
     sys.addaudithook(_audit_hook)
     waits = importlib.import_module("happysim.sandbox.waits")  # The plugin does not need it.
-    for owner, name, make in waits.replacements(_block):
+    for owner, name, make in waits.replacements(_rejects_waits, _block):
         _define(f"{owner.__name__}.{name}", owner, name, make)
+
+
+def _rejects_waits() -> bool:
+    return here.sandbox is not None and here.sandbox.rejects_waits
 
 
 def _block(wait: str) -> None:

@@ -96,13 +96,17 @@ class RejectingSandbox(Sandbox):
         )
         raise self.aborted_by
 
+    @property
+    def rejects_waits(self) -> bool:
+        return "threads" not in self.allows
+
     def block(self, wait: str) -> None:
-        if "threads" not in self.allows and (callers := _callers()) is not None:
+        if self.rejects_waits and (callers := _callers()) is not None:
             self.aborted_by = ProtocolError(
                 f"{self.where or _title(callers)} waits in {wait}(){_lines(callers)}, but no "
                 "message can arrive and no timer can fire until it returns; split it at the wait, "
                 "and go on when the reply arrives, or check threaded code with program(...). "
-                'If a thread outside the world ends the wait, pass allows=["threads"] to World.of'
+                'If a slow thread outside the world ends it, pass allows=["threads"] to World.of'
             )
             raise self.aborted_by
 

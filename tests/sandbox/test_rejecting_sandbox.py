@@ -285,7 +285,7 @@ def test_another_thread_is_not_sandboxed() -> None:
         begin.set()
         end.wait(5)
 
-    one_node(body, allows=["threads"]).choices()
+    one_node(body).choices()
     thread.join()
     assert seen
 
