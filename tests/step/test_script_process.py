@@ -19,7 +19,7 @@ def test_a_script_is_not_started_over_for_each_call() -> None:
     def poller():
         starts.append(None)
         while True:
-            yield call("server", Poll(), timeout=1)
+            yield call("server", Poll())
 
     world = World.of(Server("server"), Script("c", poller))
     for _ in range(30):
