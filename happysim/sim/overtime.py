@@ -24,9 +24,11 @@ from happysim.spec.property import Property
 # A stuck run has lasted this many times its longest timer, and is watched for half as long again.
 _ROUNDS = 8
 # The handler calls that it takes at least, because it may need luck, and at most.
-_CALLS_MIN, _CALLS_MAX = 10_000, 200_000
+_CALLS_MIN, _CALLS_MAX = 10_000, 100_000
 # The most handler calls whose conditions are watched.
 _WATCHED_MAX = 10_000
+# A step of a program counts as this many calls.
+_PROGRAM_STEP = 25
 # The modules whose events are left over from the time of the faults.
 _OF_FAULTS = ("happysim.sim.nemesis", "happysim.sim.faults")
 
@@ -81,7 +83,8 @@ class _Run:
 
     @property
     def calls(self) -> int:
-        return self.simulation.handled - self._handled
+        weight = _PROGRAM_STEP if self.simulation.initial_world.tables.has_programs else 1
+        return weight * (self.simulation.handled - self._handled)
 
     @property
     def is_long(self) -> bool:

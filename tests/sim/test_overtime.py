@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
+
 import pytest
 
-from happysim import World, check, eventually, eventually_always, swarm
+from happysim import World, check, eventually, eventually_always, program, swarm, uniform
 from happysim.sim import overtime
 from properties.support.sizes import sized
 from tests.models import slow_recoveries as m
@@ -64,3 +66,17 @@ def test_a_timeout_that_is_out_of_reach_gets_a_warning(kind, why):
     slow = verdict(kind, beat=0.1)
     assert slow.unknown
     assert [why in each for each in slow.notes] == [True]
+
+
+async def sleeps_often():
+    for _ in range(5000):
+        await asyncio.sleep(0.1)
+
+
+@pytest.mark.parametrize("by", [swarm(runs=1, menu=(), workers=1), uniform(runs=1)])
+@pytest.mark.slow
+def test_a_program_that_counts_gets_a_warning(by):
+    prop = eventually(World.of(program("app", sleeps_often)))(lambda world: world["app"].is_done)
+    slow = check(prop, by=by)
+    assert slow.unknown
+    assert any("may only be counting" in each for each in slow.notes)

@@ -11,19 +11,27 @@ from happysim.spec.liveness.branch_distances import Distances
 from happysim.spec.liveness.stall import COUNTS, Suspicion
 from happysim.worlds.tables.renumber import renumber, with_faults
 
+_OF_PROGRAMS = "a program may only be counting towards a limit; check it by=swarm() to decide"
 _NAME = re.compile(r"\w*")
 
 
-def only_suspected(walk: Walk, lasso: Lasso | None) -> Suspicion | None:
-    """Return a suspicion if `walk` has stayed hot after `lasso`, but is counting to a limit."""
+def only_suspected(walk: Walk, lasso: Lasso | None, is_new: bool = False) -> Suspicion | None:
+    """Return a suspicion if `walk` has stayed hot after `lasso`, but may be counting to a limit.
+
+    The cached steps of programs cannot be watched. So their run is only suspected if it `is_new`,
+    and is otherwise accepted, as saved traces may hold one.
+    """
     old = walk.space
-    if lasso is None or not lasso.hot or old.tables.has_programs:
+    if lasso is None or not lasso.hot or (old.tables.has_programs and not is_new):
         return None
+    later, distances = walk.schedule[len(lasso.schedule) :], Distances()
+    unmet = old.unmet_reason(walk.states[-1]) or ""
+    if old.tables.has_programs:
+        return Suspicion(_OF_PROGRAMS, unmet, len(later), (), lasso.schedule)
     # New tables have no cached steps, so each handler runs again.
     tables = with_faults(old.tables, old.tables.faults)
     tables.caches_by_field = False
     space = ProductSpace(old.prop, tables, None, old.history)
-    later, distances = walk.schedule[len(lasso.schedule) :], Distances()
     with tables.using_up(True):
         first = space.first(renumber(walk.states[0].world, tables))
         at = Prefix(space, first).along(lasso.schedule)
@@ -34,5 +42,4 @@ def only_suspected(walk: Walk, lasso: Lasso | None) -> Suspicion | None:
                 at = at and at.then(choice)
     if distances.is_quiet(len(later)):
         return None
-    unmet = old.unmet_reason(walk.states[-1]) or ""
     return Suspicion(COUNTS.format(distances.place), unmet, len(later), (), lasso.schedule)

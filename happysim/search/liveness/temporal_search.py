@@ -172,7 +172,7 @@ class TemporalSearch(CheckedSearch):
             lasso = walk.continue_fairly(
                 policy.steps if needs_proof else max(policy.steps, HOT_STEPS)
             )
-            if not needs_proof and (suspicion := only_suspected(walk, lasso)):
+            if not needs_proof and (suspicion := only_suspected(walk, lasso, is_new=True)):
                 self.suspect(suspicion)
                 lasso = None
         self._note_marks(walk)

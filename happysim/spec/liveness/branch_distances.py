@@ -56,6 +56,7 @@ _CONTAINERS = (list, tuple, dict, set, frozenset, deque, str, bytes, bytearray)
 _LOOKUPS = (dict.get, dict.pop, OrderedDict.pop)
 _TAKING = (list.pop, set.pop, dict.popitem, deque.pop, deque.popleft)
 _DIGITS, _NO_DIGIT = re.compile("[0-9]+"), re.compile("[^0-9]")
+_RESUMABLE = inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
 _ROUNDING = (int, round, math.floor, math.ceil)
 # The seconds after which these attributes of a date or a duration change, and start over.
 _UNITS = {"second": (1, 60), "minute": (60, 3600), "hour": (3600, 86_400), "day": (86_400,)}
@@ -429,7 +430,7 @@ def _conditions(code: CodeType) -> dict[int, tuple[int, _Measure]]:
             found[begin] = 1, partial(_from_units, _UNITS[step.argval])
         elif name == "SEND":
             found[begin] = 2, lambda iterator, _: _from_end(iterator) or ()
-        elif name == "FOR_ITER" and code.co_flags & inspect.CO_GENERATOR:
+        elif name == "FOR_ITER" and code.co_flags & _RESUMABLE:
             # Other loops end within their step.
             found[begin] = 1, _from_end
         begin = None
