@@ -111,7 +111,7 @@ ORDERS = {
         "simulation",
         "lasting_faults",
         "error_counterexample liveness replay",
-        "single_run",
+        "overtime single_run",
         "run_series",
         "simulated_strategy",
         "scripted simulate swarm",
