@@ -39,9 +39,6 @@ class DefaultCalm(float):
     __slots__ = ()
 
 
-DEFAULT_CALM = DefaultCalm(30.0)
-
-
 class Overtime(NamedTuple):
     """What became of the goals that a run had missed. Those in neither list were reached.
 

@@ -29,7 +29,7 @@ from happysim.sim.faults.network import Clog, Echo, Partition
 from happysim.sim.faults.node import Crash, Pause
 from happysim.sim.liveness import check_core
 from happysim.sim.nemesis import At, Randomly, plans_of, randomly
-from happysim.sim.overtime import DEFAULT_CALM
+from happysim.sim.overtime import DefaultCalm
 from happysim.sim.runtime.disk import Disk
 from happysim.sim.runtime.event_queue import NS
 from happysim.sim.simulated_strategy import Simulated, check_count, check_time
@@ -43,6 +43,8 @@ Menu = tuple[tuple[str, Fault], ...]
 
 # The upper limit of run seeds: large enough that they seldom collide, and short enough to type.
 SEEDS = 10**9
+# The default of `calm`. Its identity distinguishes it from the same number given by a user.
+_CALM = float("30")
 
 
 def usual_faults() -> Menu:
@@ -264,7 +266,7 @@ def swarm(  # noqa: PLR0913 - each is a keyword that a user sets alone
     runs: int = 100,
     *,
     until: float = 30.0,
-    calm: float | None = DEFAULT_CALM,
+    calm: float | None = _CALM,
     faults: Sequence[At | Randomly] = (),
     menu: Menu | None = None,
     arguments: Mapping[str, Sequence[Any]] | None = None,
@@ -335,7 +337,7 @@ def swarm(  # noqa: PLR0913 - each is a keyword that a user sets alone
         runs=runs,
         until=until,
         faults=plans_of(faults, until),
-        calm=calm,
+        calm=DefaultCalm(_CALM) if calm is _CALM else calm,
         core=check_core(core),
         keep_going=keep_going,
         workers=workers,
