@@ -383,10 +383,9 @@ _MOVED = [Nanoseconds, EpochSeconds, ComputedLimit, ThreeStages, Nested, Dates, 
 _MOVED += [Mask, Wheel, Window, Heap, Ages, InTimerData, AdoptedClock]
 # The counts of these can be moved ahead, so they are told apart from their stuck variants.
 DECIDED = {each.__name__: _alone(each) for each in _MOVED}
-DECIDED |= {"token": _ring(False)}
 DECIDED |= {each: _connected(each) for each in ("by_clock", "by_date", "by_count")}
 _OTHERS = [GrowingList, ShrinkingText, AtNight, Decay, Leaky, BackOffInTicks, Odometer, Divides]
 _OTHERS += [Rounds, RarelyCounts, RarelyTries, AdoptedGenerator]
 OTHERS = {each.__name__: _alone(each) for each in _OTHERS} | {"election": election}
 OTHERS |= {each.__name__: _scripted(each) for each in (in_for_loop, in_while_loop, in_product)}
-OTHERS |= {"held_token": _ring(True)}
+OTHERS |= {"token": _ring(False), "held_token": _ring(True)}

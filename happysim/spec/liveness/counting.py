@@ -46,13 +46,15 @@ class Forecast(NamedTuple):
     """The `outlook` of a run, found with so many handler `calls`.
 
     `place` is the line of a condition that was still getting closer. `period` is the number of
-    rounds in the longest count that keeps starting over.
+    rounds in the longest count that keeps starting over. `is_random` says that a step had several
+    outcomes.
     """
 
     outlook: Outlook
     calls: int
     place: str = ""
     period: float = 0.0
+    is_random: bool = False
 
 
 def forecast(run: Continuation) -> Forecast:
@@ -130,7 +132,8 @@ class _Follower:
         if outlook is not Outlook.RECOVERS and self._recovers_blindly():
             outlook = Outlook.RECOVERS
         distances, calls = self._leg.distances, sum(each.steps.calls for each in self._runs)
-        return Forecast(outlook, calls, distances.place, distances.period)
+        is_random = any(e.choice.choosing for run in (self._first, *self._runs) for e in run.taken)
+        return Forecast(outlook, calls, distances.place, distances.period, is_random)
 
     def _past_all_limits(self) -> Outlook:
         if not is_supported() and counters_of(self._first, self._first.rounds // 2):

@@ -106,7 +106,7 @@ class DeadStates:
         longest = self._made(start, trial, RUNS - 1, _LONG_ROUNDS, is_long=True)
         if longest.ending or not self.has_failed(longest):
             return None
-        outlook, calls, place, period = forecast(longest)
+        outlook, calls, place, period, is_random = forecast(longest)
         self.steps.calls += _WATCHED_CALL * calls
         if outlook is Outlook.RECOVERS:
             self.cleared += 1
@@ -115,7 +115,7 @@ class DeadStates:
             self.undecided += 1
             self._suspect(longest, COUNTS.format(place) if place else TOO_LONG, first)
             return None
-        if not self._has_had_its_chances(start, trial, longest, period):
+        if not self._has_had_its_chances(start, trial, longest, period, is_random):
             return None
         return stall_of(first, longest, RUNS, trial.phase is not None)
 
@@ -127,11 +127,11 @@ class DeadStates:
         yield from map(Trial, range(PHASES))
 
     def _has_had_its_chances(
-        self, start: Start, trial: Trial, run: Continuation, period: float
+        self, start: Start, trial: Trial, run: Continuation, period: float, is_random: bool
     ) -> bool:
         """Return whether a run misses the goal in `ROUNDS` timeouts that count `period` rounds.
 
-        `run` is the longest from `start` so far. If it has no luck to try, it may be enough.
+        `run` is the longest from `start` so far. Unless the protocol `is_random`, that may do.
         """
         rounds = ROUNDS * period
         if run.rounds >= rounds:
@@ -139,7 +139,6 @@ class DeadStates:
         if rounds * len(run.taken) <= _STEPS_FOR_TIMEOUTS * run.rounds:
             again = self.run(start, trial, RUNS, round(rounds))
             return again.ending is None and self.has_failed(again, round(rounds))
-        is_random = any(each.choice.choosing for each in run.taken)
         if is_random or RANDOMNESS_ASSUMED in run.tables.assumptions:
             self.undecided += 1
             self._suspect(run, TOO_LONG)

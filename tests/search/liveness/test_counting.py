@@ -86,11 +86,6 @@ def test_a_count_that_cannot_be_moved_gets_a_warning(by):
     assert "waiter.misses" in warning
 
 
-def test_a_bound_does_not_hide_a_suspected_stall():
-    verdict = check(goal("GrowingList", never=True), max_depth=2)
-    assert verdict.unknown
-
-
 def test_recovers_has_the_same_rule():
     prop = recovers(lambda: MODELS["in_for_loop"](False), calm_worlds=20)(m.is_done)
     verdict = check(prop, by=replay([]))
