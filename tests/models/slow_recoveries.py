@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import heapq
 import itertools
+import math
 import random
 import time
 from dataclasses import dataclass, field
@@ -54,6 +55,14 @@ class EpochSeconds(Ticking):
 class ComputedLimit(Counting):
     def has_counted(self, host):
         return self.ticks == 173 * len(self.name) * 41
+
+
+class CloseToZero(Ticking):
+    weight: float = 1.0
+
+    def is_ready(self, host):
+        self.weight *= 0.9995
+        return math.isclose(self.weight, 0, abs_tol=1e-6)
 
 
 class ThreeStages(Ticking):
@@ -385,7 +394,7 @@ _MOVED += [Mask, Wheel, Window, Heap, Ages, InTimerData, AdoptedClock]
 DECIDED = {each.__name__: _alone(each) for each in _MOVED}
 DECIDED |= {each: _connected(each) for each in ("by_clock", "by_date", "by_count")}
 _OTHERS = [GrowingList, ShrinkingText, AtNight, Decay, Leaky, BackOffInTicks, Odometer, Divides]
-_OTHERS += [Rounds, RarelyCounts, RarelyTries, AdoptedGenerator]
+_OTHERS += [Rounds, RarelyCounts, RarelyTries, AdoptedGenerator, CloseToZero]
 OTHERS = {each.__name__: _alone(each) for each in _OTHERS} | {"election": election}
 OTHERS |= {each.__name__: _scripted(each) for each in (in_for_loop, in_while_loop, in_product)}
 OTHERS |= {"token": _ring(False), "held_token": _ring(True)}

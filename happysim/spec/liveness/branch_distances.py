@@ -378,6 +378,8 @@ def _of_call(first: Any, second: Any, *arguments: Any) -> tuple[float, ...]:
         return _from_members(arguments[0], second) if arguments else ()
     if len(arguments) == 2 and is_one_of(divmod):
         return _from_multiples(*arguments)
+    if is_one_of(math.isclose):
+        return _between(*arguments[:2])
     given: Any = arguments[0] if arguments else None
     if is_one_of(next):
         return _from_end(given) or ()
@@ -422,8 +424,8 @@ def _conditions(code: CodeType) -> dict[int, tuple[int, _Measure]]:
             found[begin] = 1, _from_false
         elif name == "BINARY_OP" and (measure := _OPERATORS.get(step.argrepr.rstrip("="))):
             found[begin] = 2, measure
-        elif name == _CALL and step.arg in (0, 1, 2):
-            found[begin] = 2 + step.arg, _of_call
+        elif name in (_CALL, "CALL_KW") and step.arg in range(5):
+            found[begin] = 2 + step.arg + (name == "CALL_KW"), _of_call
         elif name == "BINARY_SUBSCR":
             found[begin] = 2, _of_item
         elif name == "LOAD_ATTR" and step.argval in _UNITS:
