@@ -14,6 +14,7 @@ from typing import Any
 
 from happysim.sandbox.early_bindings import MODULES
 from happysim.sandbox.intercept import is_exempt
+from happysim.sandbox.other_tools import PACKAGES
 from happysim.sandbox.patching import CLOCKS, PATCHES
 
 
@@ -21,7 +22,9 @@ class LoggedImports:
     """Finds modules through the finders behind it in `sys.meta_path`, and wraps their loaders."""
 
     def find_spec(self, name: str, path: Any = None, target: Any = None) -> ModuleSpec | None:
-        if PATCHES.level or is_exempt(name) or self not in sys.meta_path:
+        # Such a tool must store the original clocks, also after it has imported its dependencies.
+        is_tool = name.partition(".")[0] in PACKAGES or PATCHES.is_lifted
+        if PATCHES.level or is_tool or is_exempt(name) or self not in sys.meta_path:
             return None
         others = sys.meta_path[sys.meta_path.index(self) + 1 :]
         specs = (

@@ -131,7 +131,7 @@ def _package_of(value: Any) -> str:
 
 class _Patches:
     def __init__(self) -> None:
-        self.level = NOTHING
+        self.level, self.is_lifted = NOTHING, False
         # The monotonic time of the latest `release`, or 0 while clock readings are logged.
         self.released_ns = 0
         # Each adds the patches that newly imported modules need. It gets the level that follows.
@@ -223,12 +223,13 @@ class _Patches:
     def lifted(self) -> Iterator[None]:
         """Undo all patches for the block, in which another tool finds or patches the originals."""
         with self._lock:
-            level = self.level
+            level, was_lifted, self.is_lifted = self.level, self.is_lifted, True
             self._move_to(NOTHING)
             self._thawed.close()
             try:
                 yield
             finally:
+                self.is_lifted = was_lifted
                 # A freeze that began inside the check is meant for it.
                 if self._checks and other_tools.freezes() <= self._freezes:
                     self._thawed.enter_context(other_tools.real_clocks())

@@ -1,8 +1,8 @@
 """Checks a simulated counterexample against its links, its fault plans and its clients' scripts.
 
 It extends the strict replay, which checks handlers, timers and the order of links, and which
-neither a strategy nor a shrinker uses. If it is not known what a run may do, as with a user-defined
-fault or the links of a saved trace, that part is accepted.
+neither a strategy nor a shrinker uses. A user-defined fault may do anything, so a run with one is
+accepted. So are the links and the faults of a saved trace, which does not record their limits.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from happysim.errors import HappysimError, ScheduleError
 from happysim.model.choice import Choice, Kind
 from happysim.model.link import Link
 from happysim.sim.faults import Fault, disk, network, node
-from happysim.sim.nemesis import At
+from happysim.sim.nemesis import At, is_built_in
 from happysim.sim.replay.scripted_client import ScriptedClient
 from happysim.sim.replay.scripted_cluster import ScriptedCluster
 from happysim.sim.replay.scripted_node import Impossible, ScriptedNode
@@ -49,6 +49,8 @@ def forbidden_in_time(
     world: World, schedule: Sequence[Choice], course: Course
 ) -> ForbiddenStep | None:
     """Return the first step of the timed `schedule` that `world` or `course` forbids, or None."""
+    if not all(is_built_in(fault) for fault, _ in _faults_of(course)):
+        return None
     run = _CheckedRun(in_form(world), schedule, course)
     for number, choice in enumerate(schedule, 1):
         try:
@@ -83,7 +85,7 @@ def _is_planned(choice: Choice, course: Course, down: int) -> bool:
         return True
     for fault, plan in _faults_of(course):
         if type(fault) not in _BEGINS:
-            return True
+            return True  # It draws or injects other faults.
         is_alike = _BEGINS[type(fault)] is kind and _has_its_names(fault, choice)
         if is_alike and down < getattr(fault, "down_max", inf) and _is_due(plan, choice, course):
             return True

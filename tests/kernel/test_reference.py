@@ -150,7 +150,9 @@ SHAPES = list(product([unordered, ordered, duplicating], FAULTS))
 def counted_once(network: Any, faults: str, histories: bool) -> tuple[int, int, int, int]:
     """Run the naive search, cached so that the tests of both kernels share the result."""
     declared, depth = FAULTS[faults]
-    return naive(start(network, declared), histories, depth, uses_up=True)
+    world = start(network, declared)
+    world.tables.include_all_crashes()  # As for any `quiescent` property.
+    return naive(world, histories, depth, uses_up=True)
 
 
 @pytest.mark.parametrize(

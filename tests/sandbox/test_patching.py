@@ -15,6 +15,7 @@ import queue
 import random
 import select
 import selectors
+import shutil
 import signal
 import socket
 import sqlite3
@@ -240,43 +241,43 @@ def test_a_patch_that_a_mock_puts_back_is_undone_too() -> None:
 def test_a_module_that_a_check_imports_gets_the_real_functions_afterwards(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    (tmp_path / "imported_late.py").write_text(
+    (tmp_path / "imported_by_a_check.py").write_text(
         "from time import time\nKEPT = {'both': (time, 1)}\ndef read(clock=time): return clock()\n"
     )
     monkeypatch.syspath_prepend(tmp_path)
     stored = []
 
     def scenario() -> World:
-        stored.append(importlib.import_module("imported_late").time)
+        stored.append(importlib.import_module("imported_by_a_check").time)
         return World.of(Counter("a"))
 
     class Late(Node):
         @action()
         def go(self, host: Host) -> None:
-            sys.modules["imported_late"].read()
+            sys.modules["imported_by_a_check"].read()
 
     try:
         assert check(always(scenario)(lambda world: True)).holds
-        late = sys.modules["imported_late"]
+        late = sys.modules["imported_by_a_check"]
         assert [late.time, late.KEPT["both"][0], *late.read.__defaults__] == [time.time] * 3
         assert pickle.loads(pickle.dumps(stored[0])) is time.time
         with pytest.raises(DeterminismError, match=r"calls time\.time"):
             holds(Late("a"))
     finally:
-        del sys.modules["imported_late"]
+        del sys.modules["imported_by_a_check"]
 
 
 def test_a_module_that_a_later_test_imports_notices_nothing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    (tmp_path / "imported_later.py").write_text(
+    (tmp_path / "imported_by_a_checkr.py").write_text(
         "import warnings\nfrom time import time\nwarnings.warn('old', stacklevel=2)\n"
     )
     monkeypatch.syspath_prepend(tmp_path)
     before = process_state()
     with pytest.warns(UserWarning, match="old") as caught:
-        __import__("imported_later")
-    assert sys.modules.pop("imported_later").time is time.time
+        __import__("imported_by_a_checkr")
+    assert sys.modules.pop("imported_by_a_checkr").time is time.time
     assert (caught[0].filename, process_state()) == (__file__, before)
 
 
@@ -370,3 +371,19 @@ def test_the_first_check_of_a_process_may_run_under_a_tool(
         check=False,
     )
     assert "4 passed" in done.stdout, done.stdout + done.stderr
+
+
+VENDORED = """
+from happysim import program
+from time import time
+from freezegun import freeze_time
+with freeze_time("2001-01-01"):
+    assert time() == 978307200
+"""
+
+
+def test_freezegun_works_from_a_folder_of_the_project(tmp_path: Path) -> None:
+    for name in ("freezegun", "dateutil"):
+        shutil.copytree(Path(sys.modules[name].__file__).parent, tmp_path / name)
+    (tmp_path / "frozen.py").write_text(VENDORED, encoding="utf-8")
+    subprocess.run([sys.executable, "frozen.py"], cwd=tmp_path, check=True)

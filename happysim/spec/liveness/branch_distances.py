@@ -425,7 +425,7 @@ def _conditions(code: CodeType) -> dict[int, tuple[int, _Measure]]:
         elif name == "BINARY_OP" and (measure := _OPERATORS.get(step.argrepr.rstrip("="))):
             found[begin] = 2, measure
         elif name in (_CALL, "CALL_KW") and step.arg in range(5):
-            found[begin] = 2 + step.arg + (name == "CALL_KW"), _of_call
+            found[begin] = 2 + (step.arg or 0) + (name == "CALL_KW"), _of_call
         elif name == "BINARY_SUBSCR":
             found[begin] = 2, _of_item
         elif name == "LOAD_ATTR" and step.argval in _UNITS:
