@@ -374,7 +374,7 @@ def test_the_first_check_of_a_process_may_run_under_a_tool(
 
 
 VENDORED = """
-from happysim import program
+import time_machine
 from time import time
 from freezegun import freeze_time
 with freeze_time("2001-01-01"):
@@ -383,7 +383,8 @@ with freeze_time("2001-01-01"):
 
 
 def test_freezegun_works_from_a_folder_of_the_project(tmp_path: Path) -> None:
-    for name in ("freezegun", "dateutil"):
-        shutil.copytree(Path(sys.modules[name].__file__).parent, tmp_path / name)
+    for name in ("freezegun", "time_machine", "dateutil"):
+        shutil.copytree(Path(importlib.import_module(name).__file__).parent, tmp_path / name)
     (tmp_path / "frozen.py").write_text(VENDORED, encoding="utf-8")
-    subprocess.run([sys.executable, "frozen.py"], cwd=tmp_path, check=True)
+    script = "from happysim import program; import frozen"
+    subprocess.run([sys.executable, "-c", script], cwd=tmp_path, check=True)
