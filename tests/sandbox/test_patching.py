@@ -377,8 +377,9 @@ VENDORED = """
 import time_machine
 from time import time
 from freezegun import freeze_time
-with freeze_time("2001-01-01"):
-    assert time() == 978307200
+def test():
+    with freeze_time("2001-01-01"):
+        assert time() == 978307200
 """
 
 
@@ -386,5 +387,5 @@ def test_freezegun_works_from_a_folder_of_the_project(tmp_path: Path) -> None:
     for name in ("freezegun", "time_machine", "dateutil"):
         shutil.copytree(Path(importlib.import_module(name).__file__).parent, tmp_path / name)
     (tmp_path / "frozen.py").write_text(VENDORED, encoding="utf-8")
-    script = "from happysim import program; import frozen"
+    script = "from happysim import program; import frozen; frozen.test()"
     subprocess.run([sys.executable, "-c", script], cwd=tmp_path, check=True)
