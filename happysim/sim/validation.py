@@ -166,10 +166,10 @@ class _Cluster(ScriptedCluster):
         return route
 
 
-def _longest(link: Link, count: int) -> int:
-    """Return the most nanoseconds that message number `count` can take on `link`."""
+def _longest(link: Link) -> int:
+    """Return the most nanoseconds that a message can take on `link`, once it has left."""
     parts = link.latency, link.jitter, link.held_back if link.reorder else None
-    return sum(each.max_ns for each in parts if each is not None) + count * link.occupied_ns
+    return sum(each.max_ns for each in parts if each is not None)
 
 
 class _CheckedRun(ScriptedSimulation):
@@ -235,7 +235,8 @@ class _CheckedRun(ScriptedSimulation):
             message.may_vanish = True
             return
         message.first = now + min(link.latency.min_ns for link in route.links)
-        message.last = now + max(_longest(link, route.sent) for link in route.links)
+        queued = route.sent * max(link.occupied_ns for link in route.links)
+        message.last = now + queued + max(map(_longest, route.links))
         has_drops = route.ordered and not route.is_reliable
         message.may_vanish = has_drops or any(link.loss or link.corrupt for link in route.links)
         self._excuse(route, message)

@@ -29,12 +29,16 @@ from happysim.worlds.state_texts import message_text
 
 
 class LinkLimits(NamedTuple):
-    """The least and most nanoseconds that a message takes, and whether it may be lost or copied."""
+    """The least and most nanoseconds that a message takes, and whether it may be lost or copied.
+
+    With `queues`, it first waits for bandwidth.
+    """
 
     low: int
     high: int
     loses: bool = False
     duplicates: bool = False
+    queues: bool = True
 
 
 class Window(NamedTuple):
@@ -106,7 +110,7 @@ class WindowRoute(GuidedRoute):
         limits = self.driver.limits(self)
         if self.echoes or self.ordered:
             limits = limits._replace(duplicates=False)
-        left = now + (self._queue(now) if self._occupied_ns else 0)
+        left = now + (self._queue(now) if self._occupied_ns and limits.queues else 0)
         first, last = left + min(max(limits.low, 1), limits.high), left + limits.high
         if self.ordered and self.flights:
             first, last = max(first, self.flights[-1].first), max(last, self.flights[-1].last)

@@ -72,7 +72,8 @@ class Links:
         parts = [each for each in (link.latency, link.jitter) if each is not None]
         held_back = [link.reorder_by or link.latency] if link.reorder else []
         low, high = sum(each.min_ns for each in parts), sum(map(self._most, parts + held_back))
-        return LinkLimits(low, high, bool(link.loss or link.corrupt), bool(link.duplicate))
+        loses = bool(link.loss or link.corrupt)
+        return LinkLimits(low, high, loses, bool(link.duplicate), bool(link.occupied_ns))
 
     def _most(self, latency: Latency) -> int:
         return latency.max_ns if self._has_tails or latency.line else latency.ns_at(_USUAL)
