@@ -192,10 +192,16 @@ def _unload(root: Path) -> dict[str, ModuleType]:
     found = []
     for name, module in [*sys.modules.items()]:
         known = getattr(module, "__dict__", {})
-        # A namespace package has no file, but keeps its submodules as attributes.
-        file = known.get("__file__") or next((f"{e}/_.py" for e in known.get("__path__", ())), "")
+        # A namespace package has no file, but keeps its submodules as attributes. To iterate over
+        # its `__path__` would look up its parent, which may be unloaded.
+        folders = getattr(path := known.get("__path__", ()), "_path", path)
+        file = known.get("__file__") or next((f"{each}/_.py" for each in folders), "")
         is_own = str(file).endswith(".py") and Path(file).is_relative_to(root)
-        if is_own and name != "__main__" and not is_installed(file):
+        if (
+            is_own
+            and name.partition(".")[0] not in ("__main__", "happysim")
+            and not is_installed(file)
+        ):
             found.append(name)
     return {name: sys.modules.pop(name) for name in found}
 
