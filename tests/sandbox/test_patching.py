@@ -51,7 +51,6 @@ from happysim import (
     uniform,
 )
 from happysim.errors import DeterminismError
-from happysim.programs.errors import ProgramError
 from happysim.sandbox.patching import PATCHES
 from properties.support.sizes import sized
 from tests.test_lazy import run as run_python
@@ -214,9 +213,22 @@ def test_workers_are_not_started_under_pyfakefs() -> None:
         assert "500 random runs" in str(check(prop, by=uniform(1, runs=500, workers=2), seconds=30))
 
 
-def test_a_program_may_not_use_the_files_of_pyfakefs() -> None:
-    with Patcher(), pytest.raises(ProgramError, match="pyfakefs"):
-        holds(program("p", writer))
+UNDER_PYFAKEFS = """
+import pytest
+from pyfakefs.fake_filesystem_unittest import Patcher
+from happysim import World, always, check, program
+from happysim.programs.errors import ProgramError
+def writer():
+    open("note", "w").close()
+with Patcher(), pytest.raises(ProgramError, match="pyfakefs"):
+    check(always(lambda: World.of(program("p", writer)))(lambda world: True))
+"""
+
+
+def test_a_program_may_not_use_the_files_of_pyfakefs(tmp_path: Path) -> None:
+    # pyfakefs scans each module once in a process, so earlier tests decide what it patches.
+    (tmp_path / "faked.py").write_text(UNDER_PYFAKEFS, encoding="utf-8")
+    subprocess.run([sys.executable, "faked.py"], cwd=tmp_path, check=True)
 
 
 @pytest.mark.parametrize("tool", ["time-machine", "freezegun"])

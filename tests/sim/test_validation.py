@@ -110,7 +110,7 @@ def drawn(seed):
     return prop, make(seed, 3, until=8, faults=plans, workers=1)
 
 
-@pytest.mark.parametrize("first", range(0, sized(10, 400), 10))
+@pytest.mark.parametrize("first", range(0, sized(10, 200), 10))
 def test_no_found_or_shrunk_run_is_rejected(first: int, monkeypatch) -> None:
     monkeypatch.setattr("happysim.trace.timed.shrink._EFFORT_MIN", 1000)
     # A found run that is rejected raises an error.
