@@ -43,7 +43,7 @@ _QUIET = 3
 _RECORDS = 6
 # If jumps are needed to end a count that starts over, it is followed to its end this many times.
 _EXPIRIES = 8
-# Conditions are told apart by how often they have run in their step, up to this number.
+# Conditions are distinguished by how often they have run in their step, up to this number.
 _REPEATS_MAX = 32
 # A limit that is more rounds away than this, such as the range of a 32-bit integer, does not count.
 _HORIZON = 5e8
