@@ -9,6 +9,7 @@ from typing import Any
 
 from happysim.conformance.mapping import Log, LogError, LogMapping, Source, log_mapping, own_format
 from happysim.conformance.matching import arguments_of
+from happysim.conformance.names import Names
 from happysim.conformance.search import Candidate, Search
 from happysim.conformance.values import differences
 from happysim.conformance.verdict import LogVerdict, shown
@@ -57,7 +58,8 @@ def check_log(
         memory_mib: The limit on memory.
 
     Raises:
-        LogError: If a log cannot be read or mapped, or no line is an event.
+        LogError: If a log cannot be read or mapped, no line is an event, or the check ends at a
+            name that no step of the model can have.
     """
     if isinstance(model, Property):
         model = log_mapping(model.scenario, properties=[model])
@@ -68,6 +70,8 @@ def check_log(
     worlds, files = [*scenario.worlds.values()], [Log(e, f"log {n}") for n, e in enumerate(logs, 1)]
     if worlds[0].tables.has_programs:
         raise LogError(f"{scenario} runs programs; a log needs a model that is made of nodes")
+    known = Names(worlds)
+    known.check_unlogged(mapping.unlogged)
     try:
         for log in files:
             log.read(mapping, worlds[0].tables.names, limits)
@@ -82,12 +86,9 @@ def check_log(
         free = Search(files, mapping, [])
         free.reads = found.reads
         free.run(worlds, max_states, limits)
-    if found.is_complete:
-        verdict = _accepted(found, scenario)
-    elif free.level > found.level:
-        verdict = _violation(found, free, scenario)
-    else:
-        verdict = _mismatch(free, scenario)
+    verdict = (
+        _accepted(found, scenario) if found.is_complete else _failed(found, free, known, scenario)
+    )
     verdict.events, verdict.unmapped = events, unmapped
     if mapping.function is not own_format:
         verdict._module = mapping.function.__module__
@@ -153,6 +154,19 @@ def _accepted(search: Search, scenario: Scenario) -> LogVerdict:
                     name = f"{kind.__name__}.{each}"
                     is_used[name] = is_used.get(name, False) or each in used
     made.unexercised = [name for name, each in is_used.items() if not each]
+    return made
+
+
+def _failed(search: Search, free: Search, known: Names, scenario: Scenario) -> LogVerdict:
+    """Report why `search` is not complete. Raises `LogError` if a typo may be the cause."""
+    for number, log in enumerate(free.logs):
+        reached = max((each.positions[number] for each in free.furthest), default=0)
+        for entry in log.entries[: reached + 1]:
+            known.check_entry(entry)
+    is_violation, matcher = free.level > search.level, free.matcher
+    made = _violation(search, free, scenario) if is_violation else _mismatch(free, scenario)
+    if unseen := ", ".join(known.undeclared(matcher.mapping.unlogged - matcher.seen_unlogged)):
+        made.notes.append(f"no step of unlogged= was named {unseen}; check the spelling")
     return made
 
 

@@ -38,10 +38,15 @@ class Outcome(NamedTuple):
 
 
 class Matcher:
-    """Matches events with steps. `limits` has the declarations that ruled out a fault."""
+    """Matches events with steps.
+
+    `limits` has the declarations that ruled out a fault. `seen_unlogged` has the names of the steps
+    that could be taken without an event.
+    """
 
     def __init__(self, mapping: LogMapping) -> None:
         self.mapping, self.limits, self._messages = mapping, set[str](), dict[Any, Step]()
+        self.seen_unlogged = set[str]()
 
     def outcomes(self, world: World, entry: Entry) -> Iterator[Outcome]:
         """Yield the steps of `world` with the name and the arguments of `entry`, right or wrong."""
@@ -112,6 +117,7 @@ class Matcher:
         names = self.mapping.unlogged
         for step in self.steps(world, "", names) if names else ():
             if not names.isdisjoint((step.name, step.kind, step.node)):
+                self.seen_unlogged.add(step.name)
                 for choice, slot, move in self._moves(world, step.choice, True):
                     if not getattr(move, "raised", None) and (uses_up or not is_ignored(move)):
                         yield Outcome(Step(world, choice), _after(world, choice, slot, move))

@@ -151,7 +151,7 @@ class Step:
             method, values = process.kind.happysim_handlers.timers[timer.name], [thaw(timer.data)]
         else:
             return {}
-        return dict(zip(_parameters(getattr(process.kind, method)), values, strict=False))
+        return dict(zip(parameters_of(getattr(process.kind, method)), values, strict=False))
 
 
 def fields_of(message: Any) -> dict[str, Any]:
@@ -163,6 +163,6 @@ def fields_of(message: Any) -> dict[str, Any]:
 
 
 @cache
-def _parameters(method: Any) -> list[str]:
+def parameters_of(method: Any) -> list[str]:
     """Return the names of the parameters of a handler `method` that follow `self` and `host`."""
     return list(inspect.signature(method).parameters)[2:]

@@ -370,6 +370,52 @@ def test_bad_input_is_an_error_with_its_place(data, error, tmp_path) -> None:
         check_log(peers, tmp_path / "log")
 
 
+@pytest.mark.parametrize(
+    ("line", "error"),
+    [
+        (give("a", 1, name="giv"), "no step 'giv'; it has Add, forget, give, and kinds"),
+        (give("a", 1, name=["forget", "giv"]), "no step 'giv'"),
+        (give("a", 1, arguments={"sum": 1}), "give has no argument 'sum'; it has amount"),
+        (add("b", 2, arguments={"sum": 2}), "Add has no argument 'sum'"),
+        (give("b", 2, name="deliver", arguments={"sum": 2}), "deliver has no argument 'sum'"),
+        ({"choice": "act a giv(1)"}, "the action giv; it has give"),
+        (give("a", 1, sent=[{"to": "b"}]), "`sent` has no key 'to'"),
+        (give("a", 1, sent=[{"target": "B"}]), "no node 'B'"),
+        (give("a", 1, sent=[{"name": "Ad"}]), "no step 'Ad'"),
+        ({"node": "a", "sent": [{"arguments": {"sum": 2}}]}, "no argument 'sum'"),
+    ],
+)
+def test_a_name_that_the_model_cannot_have_is_an_error_and_not_a_mismatch(line, error) -> None:
+    with pytest.raises(LogError, match=f"log 1, line 2: .*{error}"):
+        check_log(peers, [give("a", 2), line])
+    assert check_log(peers, [give("a", 5), give("a", 0), line]).line == 1
+
+
+def test_an_unknown_name_in_unlogged_is_an_error() -> None:
+    with pytest.raises(LogError, match="unlogged=: the model has no step 'giv'"):
+        check_log(log_mapping(peers, ("a", "crash", "giv")), [add("b", 1)])
+
+
+class Listener(Node):
+    heard: int = 0
+
+    @action(when=lambda self: not self.heard)
+    def greet(self, host):
+        host.send(self.name, {"type": "hello"})
+
+    @on.foreign
+    def hear(self, host, sender, sent):
+        self.heard = 1
+
+
+def test_with_a_catch_all_handler_a_mismatch_names_the_unlogged_steps_that_never_occurred() -> None:
+    model, lines = World.of(Listener("n")), [{"name": "greet"}, {"state": {"heard": 1}}]
+    assert_log(log_mapping(model, "hello"), lines)
+    assert_log(model, [lines[0], {"name": "hello", "arguments": {"type": "hello"}}])
+    verdict = check_log(log_mapping(model, ("helo", "crash")), lines)
+    assert "no step of unlogged= was named helo; check the spelling" in verdict.notes
+
+
 def test_an_exception_of_the_mapping_has_its_line() -> None:
     with pytest.raises(LogError, match="log 1, line 1: the mapping raised KeyError"):
         check_log(log_mapping(peers)(lambda line: line["event"]), [{}])
@@ -451,6 +497,8 @@ def test_a_request_of_a_script_is_named_by_its_class_or_as_invoke(name, argument
     answer = {"node": "c", "name": "answer", "arguments": {"result": 2}}
     assert_log(served, [asks, answer, asks, {"node": "c", "name": "timeout"}], [serves])
     assert check_log(served, [asks, serves | {"state": {"total": 1}}]).line == 2
+    with pytest.raises(LogError, match="answer has no argument 'value'; it has call, result"):
+        check_log(served, [asks, serves, answer | {"arguments": {"value": 2}}])
     verdict = check_log(served, [{"node": "c", "name": name, "arguments": {"amount": 3}}])
     assert [(field, logged) for field, logged, _ in verdict.differences] == [
         ("arguments.amount", 3)
