@@ -347,16 +347,11 @@ def _shown(prop: Property, verdict: Broken | Holds | None) -> dict[str, Any]:
 
 def _violation(prop: Property, run: Run) -> Run | None:
     """Return `run` as far as its first step that violates or reaches `prop`, or None."""
-    checker, error = checker_of(prop), raised(run)
-    if prop.sort is Sort.NO_RAISE:
-        return replace(run, wrong=error) if (error := error or checker.last(run.world)) else None
-    said, count = checker.first(run.worlds[0]), 0
-    while said is None and count + 1 < len(run.worlds):
-        said = checker.step(run.worlds[count], run.schedule[count], run.worlds[count + 1])
-        count += 1
-    if said is not None:
-        return Run(run.schedule[:count], run.worlds[: count + 1], said)
-    may_be_stuck = prop.is_of_liveness and not prop.scenario.loose and not error
+    if prop.sort is not Sort.EVENTUALLY:  # A goal need not hold yet where a path ends.
+        found = follow(run.worlds[0], run.schedule, prop)
+        if found.wrong is not None:
+            return found
+    may_be_stuck = prop.is_of_liveness and not prop.scenario.loose and not raised(run)
     return (lasso_of(run, prop) or _stall(prop, run)) if may_be_stuck else None
 
 

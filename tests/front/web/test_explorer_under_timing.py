@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from happysim import step_always
 from happysim.front.commands.explore import subject_of
 from happysim.front.web.explorer_model import ExploreError, ExplorerModel, Subject, properties_over
 from happysim.search.timing import by_hand
@@ -81,3 +82,16 @@ def test_a_saved_path_replays_and_opens_with_its_times(tmp_path: Path) -> None:
     assert replayed.as_recorded
     opened = ExplorerModel(subject_of(str(saved), ROOT), tmp_path, 1)
     assert opened.look("", None, 0)["path"] == path
+
+
+def test_a_step_property_does_not_see_an_ignored_delivery(tmp_path: Path) -> None:
+    @step_always(lease)
+    def moves(before: Any, after: Any) -> bool:
+        return before["lender"].is_lent != after["lender"].is_lent or any(
+            before[name].phase != after[name].phase for name in "ab"
+        )
+
+    model = ExplorerModel(Subject(moves.scenario, [moves]), tmp_path, 60)
+    path = [*HELD, "0 s: act b ask", "0 s: deliver b -> lender Ask()"]
+    assert model.look("", path, 0)["run"]["wrong"] == []
+    assert model.look("", [*path, "0 s: crash lender"], 0)["run"]["wrong"] == [6]
