@@ -8,15 +8,14 @@ from __future__ import annotations
 
 import dis
 import inspect
-import sys
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from functools import partial
 from operator import attrgetter
 from types import FrameType, FunctionType, MethodType
 from typing import Any
 
 from happysim.errors import ProtocolError
+from happysim.sandbox.cpython import profiling
 
 # A frame also "returns" if it raises or yields, but then at another instruction.
 _RETURNS = {dis.opmap[name] for name in ("RETURN_VALUE", "RETURN_CONST") if name in dis.opmap}
@@ -40,7 +39,7 @@ class FlushWatch:
 
     def run(self, call: Callable[[], Any]) -> Any:
         """Return `call()`. Raises `ProtocolError` if a flush cannot be placed or seen."""
-        with _profiling(self._see if self._function else None):
+        with profiling(self._see if self._function else None):
             result = call()
         if self._error is not None:
             raise self._error
@@ -104,16 +103,3 @@ def _function_of(method: Any) -> FunctionType | None:
         method = method.func if type(method) is partial else method.__func__
     method = inspect.unwrap(method) if callable(method) else None
     return method if type(method) is FunctionType else None
-
-
-@contextmanager
-def _profiling(function: Any) -> Iterator[None]:
-    other: Any = sys.getprofile()
-    sys.setprofile(function)
-    try:
-        yield
-    finally:
-        if other is None or callable(other):
-            sys.setprofile(other)
-        else:
-            other.enable()  # cProfile, which is written in C

@@ -10,11 +10,11 @@ from __future__ import annotations
 import asyncio
 import traceback
 from pathlib import Path
-from types import CodeType, TracebackType
+from types import CodeType
 
 from happysim.errors import HappysimError, InternalError
 from happysim.programs.errors import ProgramError
-from happysim.sandbox.internal_errors import DELIBERATE, PROBES, instruction_at
+from happysim.sandbox.internal_errors import DELIBERATE, PROBES, entries_of, instruction_at
 
 _PACKAGE = Path(__file__).parents[1]
 _FOLDERS = tuple(f"{_PACKAGE / each}{Path('/')}" for each in ("programs", "sandbox"))
@@ -56,7 +56,7 @@ def _seen(error: BaseException) -> BaseException | None:
 
 def is_internal_error(error: BaseException) -> bool:
     """Return whether happysim's emulation has raised `error` unintentionally."""
-    trace = _innermost(error)
+    *_, trace = None, *entries_of(error)
     if (
         type(error) not in INTERNAL_ERROR_TYPES
         or trace is None
@@ -74,7 +74,7 @@ def is_internal_error(error: BaseException) -> bool:
 
 
 def _is_missing_from_shim(error: BaseException) -> bool:
-    trace = _innermost(error)
+    *_, trace = None, *entries_of(error)
     if type(error) is AttributeError:
         # Tasks, futures and the loop inherit all that the real ones have.
         is_complete = issubclass(type(error.obj), asyncio.Future | asyncio.BaseEventLoop)
@@ -86,13 +86,6 @@ def _is_missing_from_shim(error: BaseException) -> bool:
 
 def _is_shim(value: object) -> bool:
     return str(type(value).__module__).startswith("happysim.programs.")
-
-
-def _innermost(error: BaseException) -> TracebackType | None:
-    trace = error.__traceback__
-    while trace is not None and trace.tb_next is not None:
-        trace = trace.tb_next
-    return trace
 
 
 class EmulationError(ProgramError, InternalError):

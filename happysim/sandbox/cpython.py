@@ -121,6 +121,15 @@ def names_in(code: types.CodeType) -> frozenset[str]:
 
 
 @lru_cache(maxsize=4096)
+def closure_of(function: Any) -> dict[str, Any]:
+    """Return the present values of the variables in the closure of `function`, by name."""
+    found = {}
+    for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
+        with suppress(ValueError):  # The variable is not assigned yet.
+            found[name] = cell.cell_contents
+    return found
+
+
 def imports_in(code: types.CodeType) -> list[tuple[str, Any, int]]:
     """Return the module name, member names and level of each import in or below `code`."""
     found = []
@@ -182,6 +191,19 @@ def suspended_state(owner: Any, frame: types.FrameType) -> tuple[list[str], list
 
 class _Unused(Exception):
     """A thread has not touched a `threading.local` yet."""
+
+
+@contextmanager
+def profiling(function: Any) -> Iterator[None]:
+    """Make `function` the profile function of this thread during the block."""
+    other: Any = sys.getprofile()
+    sys.setprofile(function)
+    try:
+        yield
+    finally:
+        sys.setprofile(other if callable(other) else None)
+        if hasattr(other, "enable"):  # cProfile, which is written in C
+            other.enable()
 
 
 def local_values(objects: Iterable[threading.local]) -> list[dict[str, Any]]:

@@ -71,7 +71,7 @@ def _accident(error: BaseException, is_wrapped: bool) -> TracebackType | None:
         return None
     ours: list[TracebackType] = []
     is_called = False
-    for trace in _frames(error):
+    for trace in entries_of(error):
         owner = owner_of_file(trace.tb_frame.f_code.co_filename)
         if owner is Owner.ENGINE:
             ours.append(trace)
@@ -119,7 +119,8 @@ def _is_engine_object(value: object) -> bool:
     return value is None or type(value).__module__.startswith("happysim.")
 
 
-def _frames(error: BaseException) -> Iterator[TracebackType]:
+def entries_of(error: BaseException) -> Iterator[TracebackType]:
+    """Yield the entries of the traceback of `error`. It was raised in the last one."""
     trace = error.__traceback__
     while trace is not None:
         yield trace

@@ -17,7 +17,7 @@ from importlib.util import find_spec, resolve_name
 from types import CodeType, FunctionType, MethodType, ModuleType
 from typing import Any
 
-from happysim.sandbox.cpython import names_in
+from happysim.sandbox.cpython import closure_of, names_in
 from happysim.sandbox.ownership import Owner, Ownership
 
 _FOLLOWED = (Owner.USER, Owner.GENERATED)
@@ -92,9 +92,7 @@ class ReachableCode:
         found += self._imported_by(function.__code__, function.__globals__.get("__package__"))
         found += [sys.modules[name] for name in names & sys.modules.keys()]
         found += [*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()]
-        for cell in function.__closure__ or ():
-            with suppress(ValueError):  # The variable is not assigned yet.
-                found.append(cell.cell_contents)
+        found += closure_of(function).values()
         return found
 
     def _imported_by(self, code: CodeType, package: str | None) -> list[ModuleType]:

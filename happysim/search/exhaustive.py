@@ -50,19 +50,17 @@ OBJECTS_PER_COLLECTION = 200_000
 EXTERNAL_STOPS = ("seconds", "memory", "disk full", "disk", "interrupt")
 
 
-def check_memory(policy: str, memory: Memory) -> Memory:
-    """Return the `memory=` argument of the strategy named `policy`, or raise `ScenarioError`."""
+def check_memory(policy: str, memory: Memory) -> None:
+    """Raise `ScenarioError` if the `memory=` argument of the strategy `policy` is invalid."""
     if memory not in get_args(Memory):
         known = ", ".join(map(repr, get_args(Memory)))
         raise ScenarioError(f"{policy}(memory={memory!r}): write one of {known}")
-    return memory
 
 
-def check_reduce(policy: str, reduce: bool) -> bool:
-    """Return `reduce`, or raise `ScenarioError` if it is not a bool."""
+def check_reduce(policy: str, reduce: bool) -> None:
+    """Raise `ScenarioError` if `reduce` is not a bool."""
     if not isinstance(reduce, bool):
         raise ScenarioError(f"{policy}(reduce={reduce!r}): write True or False")
-    return reduce
 
 
 class Exhaustive(CheckedSearch):

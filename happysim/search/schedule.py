@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from itertools import accumulate
 from typing import Any
 
+from happysim.content.value_diff import common_length
 from happysim.errors import HandlerRaised, NoClock, ScenarioError, ScheduleError
 from happysim.model.choice import Choice, Kind
 from happysim.model.disk import budget_of
@@ -245,13 +246,13 @@ def similar_choice(world: World, wanted: Choice) -> tuple[Choice, int, Move | in
             if source == wanted.source and message_class(text) == sort
         ]
         if texts:
-            best = max(range(len(texts)), key=lambda at: (_common(texts[at], wanted.what), at))
-            return find(world, replace(wanted, what=texts[best]))
+            best = max(reversed(texts), key=lambda text: common_length(text, wanted.what))
+            return find(world, replace(wanted, what=best))
     if wanted.kind is Kind.INVOKE:
         slot = world.tables.slot_of.get(wanted.node, -1)
         moves = world.tables.moves(slot, world.cells[slot])[0] if slot >= 0 else ()
         if requests := [move for move in moves if move.choice.kind is Kind.INVOKE]:
-            move = max(requests, key=lambda each: _common(each.choice.choosing, wanted.choosing))
+            move = max(requests, key=lambda e: common_length(e.choice.choosing, wanted.choosing))
             return move.choice, slot, move
     if wanted.kind in (Kind.CRASH, Kind.RESTART) and " " in wanted.what:
         return _other_fault(world, wanted)
@@ -281,9 +282,3 @@ def _most_similar(texts: Sequence[str], wanted: str) -> str:
         return sum(abs(int(one) - other) for one, other in pairs)
 
     return min(texts, key=distance)
-
-
-def _common(one: str, other: str) -> int:
-    """Return the length of the common prefix of `one` and `other`."""
-    pairs = zip(one, other, strict=False)
-    return next((at for at, (a, b) in enumerate(pairs) if a != b), min(len(one), len(other)))

@@ -203,7 +203,3 @@ class ServerMonitor:
         `before` and `now` are copies of the server's `FIELDS`.
         """
         raise NotImplementedError
-
-    def is_majority(self, count: int) -> bool:
-        """Return whether `count` is more than half of the servers that this monitor has seen."""
-        return 2 * count > len(self.servers)

@@ -32,7 +32,7 @@ from happysim.model.adopted import Adopted, Saved
 from happysim.model.host import Host
 from happysim.model.message import message
 from happysim.model.node import Node
-from happysim.sandbox.cpython import attributes_of, base_in_c
+from happysim.sandbox.cpython import attributes_of, base_in_c, closure_of
 from happysim.sandbox.intercept import _Interceptor
 from happysim.sandbox.ownership import Owner, owner_of_file
 
@@ -270,7 +270,7 @@ class Expressions:
         if tree is None or not (is_data or _is_copied(getattr(home, "__file__", ""))):
             return self._without_source(kind)
         methods = [inspect.unwrap(it) for it in vars(kind).values() if type(it) is FunctionType]
-        cells = {name: it for method in methods for name, it in _closure(method).items()}
+        cells = {name: it for method in methods for name, it in closure_of(method).items()}
         cells |= {base.__name__: base for base in kind.__bases__ if "<" in base.__qualname__}
         name = self._name(kind)
         self._define(name, syntax.replaced(tree, partial(self._resolved, cells, vars(home))))
@@ -295,7 +295,7 @@ class Expressions:
     def _function(self, value: Any) -> str:
         function = inspect.unwrap(value)
         tree = self._source(function)
-        resolve = partial(self._resolved, _closure(function), function.__globals__)
+        resolve = partial(self._resolved, closure_of(function), function.__globals__)
         if isinstance(tree, ast.Lambda):
             return f"({ast.unparse(self._with_defaults(function, tree, resolve))})"
         name = self._name(value)
@@ -378,7 +378,7 @@ class Expressions:
             for name, each in given.items()
         ):
             return ""
-        outer = partial(self._resolved, _closure(function), function.__globals__)
+        outer = partial(self._resolved, closure_of(function), function.__globals__)
         body = syntax.replaced(
             body, lambda it, at: (given[it], 0) if it in given else outer(it, at)
         )
@@ -432,11 +432,3 @@ def _is_hashed_by_value(value: Any) -> bool:
 
 def _is_sync_hook(value: Any) -> bool:
     return type(value) is partial and value.func is connected_calls.synced
-
-
-def _closure(function: Any) -> dict[str, Any]:
-    found = {}
-    for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
-        with suppress(ValueError):  # The variable is not assigned yet.
-            found[name] = cell.cell_contents
-    return found

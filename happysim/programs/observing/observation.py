@@ -18,6 +18,7 @@ from happysim.programs.observing.observer import Observer
 from happysim.programs.states.instance import BEGIN, Instance
 from happysim.programs.states.replay import Recorded
 from happysim.programs.states.transition_cache import TransitionCache
+from happysim.sandbox.cpython import profiling
 from happysim.sandbox.debugger import PROMPT
 
 
@@ -72,15 +73,11 @@ class _Observation:
 
     @contextmanager
     def _profiled(self) -> Iterator[None]:
-        other: Any = sys.getprofile()
-        sys.setprofile(self._profile)
-        try:
-            yield
-        finally:
-            self._current = None
-            sys.setprofile(other if callable(other) else None)
-            if hasattr(other, "enable"):  # cProfile
-                other.enable()
+        with profiling(self._profile):
+            try:
+                yield
+            finally:
+                self._current = None
 
     @contextmanager
     def _observed(

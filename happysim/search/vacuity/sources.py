@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import ast
 import dis
-from contextlib import suppress
 from functools import lru_cache
 from types import CodeType, FunctionType
 from typing import Any, TypeGuard
 
-from happysim.sandbox.cpython import nested_code
+from happysim.sandbox.cpython import closure_of, nested_code
 from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.sandbox.reachable_code import ReachableCode
 from happysim.spec.assertions.explanation import syntax_of
@@ -54,9 +53,7 @@ def value_of(node: ast.expr, function: FunctionType) -> Any:
         return None
     code, name = function.__code__, node.id
     if name in code.co_freevars:
-        with suppress(ValueError):  # The variable is not assigned.
-            return (function.__closure__ or ())[code.co_freevars.index(name)].cell_contents
-        return None
+        return closure_of(function).get(name)
     if name in (*code.co_varnames, *code.co_cellvars):
         parameters = reversed(code.co_varnames[: code.co_argcount])
         defaults = dict(zip(parameters, reversed(function.__defaults__ or ()), strict=False))

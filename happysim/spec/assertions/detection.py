@@ -13,15 +13,17 @@ from types import CodeType
 from typing import Any
 
 from happysim.sandbox.cpython import nested_code
+from happysim.sandbox.internal_errors import entries_of
 from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.sandbox.reachable_code import ReachableCode
-from happysim.spec.assertions.explanation import innermost, syntax_of
+from happysim.spec.assertions.explanation import syntax_of
 
 
 def is_failed_assertion(error: BaseException) -> bool:
     """Return whether `error` comes from `pytest.fail`, or from an assertion outside the engine."""
     if isinstance(error, AssertionError):
-        return owner_of_file(innermost(error).tb_frame.f_code.co_filename) is not Owner.ENGINE
+        *_, entry = entries_of(error)
+        return owner_of_file(entry.tb_frame.f_code.co_filename) is not Owner.ENGINE
     return type(error) is getattr(_of_pytest("fail"), "Exception", None)
 
 

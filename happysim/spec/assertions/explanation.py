@@ -14,12 +14,13 @@ import linecache
 import re
 from collections.abc import Iterator
 from functools import lru_cache
-from types import CodeType, FrameType, ModuleType, TracebackType
+from types import CodeType, FrameType, ModuleType
 from typing import Any, NamedTuple
 
 from happysim.content.describe import describe
 from happysim.content.freeze import freeze
 from happysim.errors import FreezeError
+from happysim.sandbox.internal_errors import entries_of
 from happysim.sandbox.type_calls import with_redirected_calls
 from happysim.worlds.views.nodes_by_name import NodesByName
 from happysim.worlds.views.view import Message, NodeView
@@ -77,18 +78,9 @@ def _parsed(source: str) -> Syntax | None:
         return None  # The file was edited after it was imported.
 
 
-def innermost(error: BaseException) -> TracebackType:
-    """Return the entry of the traceback in which `error` was raised."""
-    entry = error.__traceback__
-    assert entry is not None
-    while entry.tb_next is not None:
-        entry = entry.tb_next
-    return entry
-
-
 def explain(error: BaseException) -> str:
     """Return the reason for a failed assertion, on one line."""
-    entry = innermost(error)
+    *_, entry = entries_of(error)
     frame = entry.tb_frame
     asserts = _asserts_at(frame.f_code, frame.f_code.co_filename, entry.tb_lineno)
     if asserts and type(error) is AssertionError:

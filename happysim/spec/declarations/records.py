@@ -9,7 +9,6 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Mapping
-from contextlib import suppress
 from dataclasses import dataclass, field
 from inspect import CO_OPTIMIZED
 from pathlib import Path
@@ -17,7 +16,7 @@ from types import CodeType, FrameType, FunctionType, ModuleType
 from typing import Any
 from weakref import ReferenceType, WeakKeyDictionary, ref
 
-from happysim.sandbox.cpython import names_in
+from happysim.sandbox.cpython import closure_of, names_in
 from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.spec.declarations.call_sites import is_operand, warn_if_dropped
 
@@ -180,8 +179,4 @@ def _record(
 def outer_values(function: FunctionType) -> dict[str, Any]:
     """Return the present values of the closure of `function`, and of globals that it may name."""
     code, known = function.__code__, function.__globals__
-    values = {name: known[name] for name in names_in(code) if name in known}
-    for name, cell in zip(code.co_freevars, function.__closure__ or (), strict=True):
-        with suppress(ValueError):  # The variable is not assigned yet.
-            values[name] = cell.cell_contents
-    return values
+    return {name: known[name] for name in names_in(code) if name in known} | closure_of(function)
