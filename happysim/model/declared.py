@@ -50,6 +50,11 @@ class Declared:
         return bool(self.faults.drops) and not self.faults.droppable
 
     @property
+    def must_arrive(self) -> bool:
+        """Whether only a fault can lose a message, also in a check of safety."""
+        return self.is_ordered or not (self.timing is None or self.timing.loses)
+
+    @property
     def duplicates(self) -> bool:
         """Whether a message may arrive twice."""
         return bool(self.faults.duplicates) or self.network.kind == "duplicating"
@@ -100,7 +105,7 @@ class Declared:
         if self.timing is None:
             return link
         may_drop = self.faults.drops and self.faults.may_drop(source, target)
-        if not may_drop and (self.is_ordered or not self.timing.loses):
+        if not may_drop and self.must_arrive:
             link = link.with_(loss=0.0, corrupt=0.0)
         return bounded_link(link, *self.latency_ns(source, target))
 

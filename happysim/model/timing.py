@@ -129,6 +129,14 @@ class Timing:
         """Return the maximum drift of the clock of `node`."""
         return exact(self.drifts.get(node, self.drift), "drift")
 
+    def nearest_clock(
+        self, node: str, ahead: Fraction, drift: Fraction
+    ) -> tuple[Fraction, Fraction]:
+        """Return the allowed offset and drift of `node` that are closest to `ahead` and `drift`."""
+        (least, most), limit = self.offsets, self.drift_of(node)
+        ahead = max(least, ahead if most is None else min(ahead, most))
+        return ahead, max(1 / (1 + limit) - 1, min(drift, 1 / (1 - limit) - 1))
+
     def timer(self, name: str, seconds: tuple[Any, Any]) -> tuple[Fraction, Fraction | None]:
         """Return the range of the delay of timer `name`, if its handler set it to `seconds`."""
         return _exact_range(self.timers.get(name_of(name), seconds))

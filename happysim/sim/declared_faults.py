@@ -56,9 +56,7 @@ def within_timing(
     elif isinstance(fault, Clog | Echo):
         is_bounded = any(declared.latency_ns(*ends)[1] < inf for ends in permutations(names, 2))
         times = 0 if is_bounded else inf
-    elif (
-        declared.is_ordered or declared.programs or (declared.timing and not declared.timing.loses)
-    ):
+    elif declared.must_arrive or declared.programs:
         # On other networks a cut only loses messages, which needs no budget.
         times = faults.cuts if getattr(fault, "one_way", False) else faults.partitions
     if options and times:

@@ -40,10 +40,7 @@ def is_clock_start(choice: Choice) -> bool:
 
 def clocks_within(timing: Timing, starts: Iterable[Choice]) -> Iterator[Choice]:
     """Yield the recorded `starts`, each changed as little as the current `timing` needs."""
-    least, most = timing.offsets
     for each in starts:
-        text, drift = read_clock(each.what), timing.drift_of(each.node)
+        text = read_clock(each.what)
         assert text is not None
-        ahead = max(least, text.ahead if most is None else min(text.ahead, most))
-        second = min(max(1 / (1 + text.drift), 1 - drift), 1 + drift)
-        yield clock_start(each.node, ahead, 1 / second - 1)
+        yield clock_start(each.node, *timing.nearest_clock(each.node, text.ahead, text.drift))

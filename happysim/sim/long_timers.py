@@ -11,7 +11,7 @@ ROUNDS = 4
 # It is not extended beyond this many events, or this often: a backoff may grow without end.
 _EVENTS_MAX, _EXTENSIONS_MAX = 20_000, 4
 # A step of a program counts as this many.
-_PROGRAM_STEP = 25
+PROGRAM_STEP = 25
 
 
 class DefaultUntil(float):
@@ -25,7 +25,7 @@ def outlast_timers(simulation: Simulation) -> int:
 
     Return the time up to which it has run, or would have without a violation.
     """
-    left = _EVENTS_MAX // (_PROGRAM_STEP if simulation.initial_world.tables.has_programs else 1)
+    left = _EVENTS_MAX // (PROGRAM_STEP if simulation.initial_world.tables.has_programs else 1)
     for _ in range(_EXTENSIONS_MAX):
         timers = [each for live in simulation.nodes for each in live.host.first_set.values()]
         end = max((max(ROUNDS * delay, at + delay) for at, delay in timers), default=0)

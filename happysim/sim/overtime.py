@@ -16,6 +16,7 @@ from happysim.errors import HandlerRaised
 from happysim.model.timer import name_of
 from happysim.sim.error_counterexample import noted_errors
 from happysim.sim.liveness import unmet_after
+from happysim.sim.long_timers import PROGRAM_STEP
 from happysim.sim.runtime.event_queue import NS
 from happysim.sim.simulation import Simulation
 from happysim.spec.liveness.branch_distances import Distances
@@ -31,8 +32,6 @@ _CALLS_MIN, _CALLS_MAX = 10_000, 100_000
 _GROWTH_MAX, _PART_IF_GROWN = 2_000, 0.1
 # The most handler calls whose conditions are watched.
 _WATCHED_MAX = 10_000
-# A step of a program counts as this many calls.
-_PROGRAM_STEP = 25
 # The modules whose events are left over from the time of the faults.
 _OF_FAULTS = ("happysim.sim.nemesis", "happysim.sim.faults")
 
@@ -88,7 +87,7 @@ class _Run:
 
     @property
     def calls(self) -> int:
-        weight = _PROGRAM_STEP if self.simulation.initial_world.tables.has_programs else 1
+        weight = PROGRAM_STEP if self.simulation.initial_world.tables.has_programs else 1
         return weight * (self.simulation.handled - self._handled)
 
     @property

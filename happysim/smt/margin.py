@@ -49,7 +49,7 @@ from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Broken
 from happysim.step.local_step import NEW
 from happysim.worlds.assembly import require_timer
-from happysim.worlds.schedule_steps import node_names, schedule_start, schedule_steps
+from happysim.worlds.schedule_steps import schedule_start, schedule_steps
 from happysim.worlds.tables.renumber import renumber, with_faults
 from happysim.worlds.world import World
 
@@ -233,7 +233,7 @@ class _MarginFinder:
             declared = replace(declared, faults=replace(faults, pauses=0, pause_max=None))
         finder = ZoneMargin(self.z3, self.prop, self.parameter, self.safe, declared)
         zones = partial(self._by_zones, finder)
-        slots = [tables.slot_of[name] for name in node_names(self.first)]
+        slots = [tables.slot_of[name] for name in self.first.node_classes]
         starts_late = any(each.read(("status", slot)) == NEW for each in starts for slot in slots)
         is_plain = is_fresh and self.timing.loses and not (faults.pauses or faults.fills)
         if self.is_ruled and (starts_late or declared.is_ordered or not is_plain):
@@ -311,7 +311,7 @@ class _MarginFinder:
         if not boxes:
             return
         z3 = self.z3
-        terms = TimingTerms(z3, node_names(start), self.timing, self.parameter)
+        terms = TimingTerms(z3, start.node_classes, self.timing, self.parameter)
         encoding = TimedEncoding(closure, terms, schedule_start(start))
         goal = z3.Or([encoding.ends_in(box) for box in merge_boxes(boxes)])
         while True:
@@ -368,7 +368,7 @@ class _MarginFinder:
         """
         z3 = self.z3
         schedule: tuple[Choice, ...] = run.schedule
-        terms = TimingTerms(z3, node_names(start), self.timing, self.parameter)
+        terms = TimingTerms(z3, start.node_classes, self.timing, self.parameter)
         at = [z3.Real(f"t{number}") for number in range(len(schedule) + 1)]
         formula = ScheduleFormula(
             terms,

@@ -9,10 +9,9 @@ removed.
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from fractions import Fraction
-from functools import partial
 from typing import Any
 
 from happysim.errors import ScheduleError
@@ -23,6 +22,7 @@ from happysim.model.timing import Timing
 from happysim.search.schedule import initial_world
 from happysim.search.timing.precedence import precedence
 from happysim.search.timing.validation import forbidden_by_timing
+from happysim.sim.first_clocks import is_clock_start
 from happysim.smt.solver import Effort, SolverMissingError, fresh_z3, z3_error
 from happysim.smt.timed.ruled_formula import (
     PAUSES,
@@ -38,7 +38,6 @@ from happysim.spec.verdict import Broken, Holds, Verdict
 from happysim.worlds.schedule_steps import (
     ScheduleStep,
     hidden_timer_resets,
-    node_names,
     schedule_start,
     schedule_steps,
 )
@@ -160,9 +159,7 @@ def realise_schedule(
     try:
         realiser = kind(world, schedule, timing, deadline, Effort(effort))
         return realiser.in_any_order() if reorder else realiser.run()
-    except _UndecidedError as error:
-        return Undecided(str(error))
-    except SolverMissingError as error:
+    except (_UndecidedError, SolverMissingError) as error:
         return Undecided(str(error))
     except KeyboardInterrupt:
         return Undecided("interrupted")
@@ -172,9 +169,8 @@ def realise_schedule(
 
 def _is_declared(choice: Choice, world: World) -> bool:
     """Return whether `choice` is a timing fault that a search under a `Timing` has too."""
-    if choice.kind is Kind.CLOCK:
-        return (text := read_clock(choice.what)) is not None and text.starts
-    return choice.kind in PAUSES or (bool(choice.link) and not is_skipped(choice, world))
+    is_cut = bool(choice.link) and not is_skipped(choice, world)
+    return is_cut or choice.kind in PAUSES or is_clock_start(choice)
 
 
 class _UndecidedError(Exception):
@@ -201,45 +197,31 @@ class _Realiser:
     def _steps_of(self, schedule: Sequence[Choice | str]) -> list[ScheduleStep]:
         return list(schedule_steps(self.world, schedule))
 
+    def _times(self) -> list[Any]:
+        """Return the z3 variables of the start and of each step's time."""
+        return [self.z3.Real(f"t{number}") for number in range(len(self.steps) + 1)]
+
     def run(self) -> Realisation:
-        z3, count = self.z3, len(self.steps)
-        reals = [z3.Real(f"t{number}") for number in range(count + 1)]
-        formula = self._formula(reals)
+        formula = self._formula(self._times())
         clash = self._minimal_unsat_core(formula)
         if clash is not None:
             return self._result_of_conflict(formula, clash)
         exact_clocks = self._exact_clocks(formula)
-        gap = self._widest_gap(reals, exact_clocks)
-        return self._in_nanoseconds(exact_clocks, gap)
+        value = self._widest(exact_clocks)
+        self.widest_rates = {node: value(each) for node, each in formula.terms.second.items()}
+        return self._in_nanoseconds(exact_clocks, value(self.z3.Real("gap")))
 
     def in_any_order(self) -> Realisation:
         """Like `run`, but allow independent steps to be reordered."""
-        reals = [self.z3.Real(f"t{number}") for number in range(len(self.steps) + 1)]
-        pairs = precedence(self.world, self.steps)
-        formula = self._formula(reals, pairs=pairs)
+        at, pairs = self._times(), precedence(self.world, self.steps)
+        formula = self._formula(at, pairs=pairs)
         clash = self._minimal_unsat_core(formula)
         if clash is not None:
             return self._result_of_conflict(formula, clash, in_any_order=True)
-        schedule = [self.steps[number - 1].choice for number in self._widest_order(reals, pairs)]
-        self.steps = self._steps_of(schedule)
+        value = self._widest((), pairs)
+        order = sorted(range(1, len(at)), key=lambda number: value(at[number]))
+        self.steps = self._steps_of([self.steps[number - 1].choice for number in order])
         return self.run()
-
-    def _widest_order(self, at: Sequence[Any], pairs: Sequence[tuple[int, int]]) -> list[int]:
-        """Return the step numbers in an order that satisfies the timing bounds with the most slack.
-
-        `at` has the z3 variables of the steps' times. `pairs` must stay in order, and the smallest
-        gap between them is maximized.
-        """
-        optimize, gap = self.z3.Optimize(), self.z3.Real("gap")
-        formula = self._formula(at, gap, pairs)
-        optimize.add(*formula.order, *(rule for rule, _ in formula.rules))
-        optimize.add(gap >= 0, gap <= formula.terms.number(_GAP_MAX))
-        optimize.add(*(at[other] - at[one] >= gap for one, other in pairs))
-        optimize.maximize(gap)
-        self._check(optimize)
-        model = optimize.model()
-        moment = [fraction_of(model.eval(each, model_completion=True)) for each in at]
-        return sorted(range(1, len(at)), key=lambda number: (moment[number], number))
 
     def _result_of_conflict(
         self, formula: ScheduleFormula, clash: tuple[str, ...], *, in_any_order: bool = False
@@ -261,7 +243,7 @@ class _Realiser:
         self, at: Sequence[Any], spare: Any = 0, pairs: Sequence[tuple[int, int]] | None = None
     ) -> ScheduleFormula:
         return ScheduleFormula(
-            TimingTerms(self.z3, node_names(self.world), self.timing),
+            TimingTerms(self.z3, self.world.node_classes, self.timing),
             self.start,
             self.steps,
             at,
@@ -298,54 +280,40 @@ class _Realiser:
                 kept = rest
         return tuple(text for _, _, text in kept)
 
-    def _exact_clocks(self, formula: ScheduleFormula) -> list[tuple[str, Fraction]]:
-        """Greedily choose nodes whose clocks need not drift. Return (node, rate 1) pairs."""
+    def _exact_clocks(self, formula: ScheduleFormula) -> list[Any]:
+        """Greedily choose nodes whose clocks need not drift. Return the constraint for each."""
         solver = self.z3.Solver()
         solver.add(*formula.order, *(rule for rule, _ in formula.rules))
         exact_clocks = []
-        for node, second in formula.terms.second.items():
+        for second in formula.terms.second.values():
             solver.push()
             solver.add(second == 1)
             if self._check(solver):
-                exact_clocks.append((node, Fraction(1)))
+                exact_clocks.append(second == 1)
             else:
                 solver.pop()
         return exact_clocks
 
-    def _fixed(
-        self, formula: ScheduleFormula, exact_clocks: Sequence[tuple[str, Fraction]]
-    ) -> list[Any]:
-        seconds = formula.terms.second
-        return [seconds[node] == formula.terms.number(value) for node, value in exact_clocks]
+    def _widest(
+        self, exact_clocks: Sequence[Any], pairs: Sequence[tuple[int, int]] | None = None
+    ) -> Callable[[Any], Fraction]:
+        """Maximize the variable "gap", up to `_GAP_MAX`, between the steps that stay in order.
 
-    def _widest_gap(
-        self, at: Sequence[Any], exact_clocks: Sequence[tuple[str, Fraction]]
-    ) -> Fraction:
-        """Return the largest gap in seconds, up to `_GAP_MAX`, that fits between any two steps.
-
-        `at` has the z3 variables of the steps' times. The clocks in `exact_clocks` do not drift.
+        Those are `pairs`, and by default all. Return a function that evaluates terms there.
         """
-        optimize = self.z3.Optimize()
-        gap = self.z3.Real("gap")
-        formula = self._formula(at, gap)
-        optimize.add(*formula.order, *(rule for rule, _ in formula.rules))
-        optimize.add(*self._fixed(formula, exact_clocks))
+        optimize, gap, at = self.z3.Optimize(), self.z3.Real("gap"), self._times()
+        formula = self._formula(at, gap, pairs)
+        optimize.add(*formula.order, *(rule for rule, _ in formula.rules), *exact_clocks)
         optimize.add(gap >= 0, gap <= formula.terms.number(_GAP_MAX))
-        optimize.add(*self._apart(formula.at, gap))
+        optimize.add(*(at[other] - at[one] >= gap for one, other in formula.pairs))
         optimize.maximize(gap)
         self._check(optimize)
-        value = partial(optimize.model().eval, model_completion=True)
-        self.widest_rates = {e: fraction_of(value(v)) for e, v in formula.terms.second.items()}
-        return fraction_of(value(gap))
-
-    def _apart(self, at: Sequence[Any], gap: Any) -> list[Any]:
-        return [at[number] - at[number - 1] >= gap for number in range(1, len(at))]
+        model = optimize.model()
+        return lambda term: fraction_of(model.eval(term, model_completion=True))
 
     # -- the run ---------------------------------------------------------------------------------
 
-    def _in_nanoseconds(
-        self, exact_clocks: Sequence[tuple[str, Fraction]], gap: Fraction
-    ) -> Realisation:
+    def _in_nanoseconds(self, exact_clocks: Sequence[Any], gap: Fraction) -> Realisation:
         """Assign each step the earliest possible time in whole nanoseconds.
 
         Steps stay half of `gap` seconds apart, and the clocks in `exact_clocks` do not drift.
@@ -356,9 +324,8 @@ class _Realiser:
         least = int(gap * _NS / 2)
         formula = self._formula([z3.ToReal(each) / _NS for each in whole], _in_seconds(z3, least))
         optimize = z3.Optimize()
-        optimize.add(whole[0] == 0, *(rule for rule, _ in formula.rules))
-        optimize.add(*self._fixed(formula, exact_clocks))
-        optimize.add(*self._apart(whole, least))
+        optimize.add(whole[0] == 0, *(rule for rule, _ in formula.rules), *exact_clocks)
+        optimize.add(*(whole[other] - whole[one] >= least for one, other in formula.pairs))
         optimize.minimize(z3.Sum(whole))
         if not self._check(optimize):
             raise _NotWholeError("it can happen, but not at whole nanoseconds")
@@ -406,7 +373,7 @@ class _RuledRealiser(_Realiser):
             step = forbidden_by_timing(self.world, found.schedule, timing=self.timing)
             return Undecided(f"the times that were found break a rule: {step}") if step else found
         self.slack = _SLACK
-        formula = self._formula([self.z3.Real(f"t{each}") for each in range(len(self.steps) + 1)])
+        formula = self._formula(self._times())
         if (clash := self._minimal_unsat_core(formula)) is None:
             return Undecided("it depends on how timers are rounded to nanoseconds")
         return self._result_of_conflict(formula, clash)

@@ -6,7 +6,7 @@ receives, and which timers it sets with which delays.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from fractions import Fraction
 from itertools import product
 from types import MappingProxyType
@@ -62,10 +62,36 @@ class ScheduleStart(NamedTuple):
     timers: dict[str, dict[str, tuple[Any, Any] | None]]
 
 
-def node_names(world: World) -> list[str]:
-    """Return the names of the nodes, each of which has its own clock."""
-    processes = world.tables.processes
-    return [each.name for each in processes if isinstance(each, NodeProcess)]
+class TimerSpan(NamedTuple):
+    """A timer that was set to `seconds`, from the step that set it to the one that ended it.
+
+    Steps are numbered from 1, and 0 is the start.
+    """
+
+    node: str
+    timer: str
+    seconds: Any
+    set_by: int = 0
+    ended_by: int = 0
+    fires: bool = False
+
+
+def timer_spans(start: ScheduleStart, steps: Sequence[ScheduleStep]) -> Iterator[TimerSpan]:
+    """Yield each timer once it fires, is reset or is cancelled, or else after the last step."""
+    pending = {
+        (node, timer): TimerSpan(node, timer, seconds)
+        for node, timers in start.timers.items()
+        for timer, seconds in timers.items()
+    }
+    for number, step in enumerate(steps, 1):
+        for node, timer in [key for key in pending if key[0] == step.node]:
+            fires = step.choice.kind is Kind.FIRE and step.choice.what == timer
+            if fires or timer in step.delays or timer not in step.timers:
+                yield pending.pop((node, timer))._replace(ended_by=number, fires=fires)
+        for timer, seconds in step.delays.items():
+            if timer in step.timers:
+                pending[step.node, timer] = TimerSpan(step.node, timer, seconds, number)
+    yield from (each._replace(ended_by=len(steps)) for each in pending.values())
 
 
 def schedule_start(world: World) -> ScheduleStart:
@@ -73,13 +99,10 @@ def schedule_start(world: World) -> ScheduleStart:
     tables = world.tables
     if (known := tables.starts.get(world.numbers)) is not None:
         return known  # type: ignore[no-any-return]
-    in_flight: list[MessageContent] = []
+    in_flight = [_content(world, tables.envelopes.values[e]) for e in tables.in_flight(world.cells)]
     timers: dict[str, dict[str, tuple[Any, Any] | None]] = {}
-    for slot, number in enumerate(world.cells):
-        cell: Cell = tables.cells[slot].values[number]
-        for envelope, copies in tables.network.waiting(cell.inbox):
-            in_flight += [_content(world, tables.envelopes.values[envelope])] * copies
-        state, process = tables.states[slot].values[cell.state], tables.processes[slot]
+    for slot, process in enumerate(tables.processes):
+        state = tables.states[slot].values[tables.state(slot, world.cells[slot])]
         name = tables.names[slot]
         if isinstance(process, ScriptProcess):
             timers[name] = dict(script_delays(process, state))

@@ -373,7 +373,7 @@ def compare(seed: int) -> None:
         visits = [each[0] for each in graph.seen.values()]
         states = [each.edges[-1].state for each in visits]
         assert {
-            shown(steps.world(each), tuple("ab"[at] for at, _ in each.paused), sees_messages)
+            shown(checks.world(each), tuple("ab"[at] for at, _ in each.paused), sees_messages)
             for each in states
         } == {shown(plain.world(numbers), paused, sees_messages) for numbers, paused in reached}
         for visit in visits[:: len(visits) // 8 + 1]:

@@ -9,7 +9,6 @@ from typing import Any
 from happysim.content.freeze import freeze
 from happysim.errors import FreezeError
 from happysim.kernel.contract import DONE, FOUND, Numbers
-from happysim.model.network import Inbox
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.search.guided import values
 from happysim.search.liveness.monitor_state import MonitorState
@@ -17,7 +16,7 @@ from happysim.search.property_checker import Finding, PropertyChecker
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import PropertyError, Sort
 from happysim.worlds.local_world import EmptyCells, LocalWorld, MessagesRead
-from happysim.worlds.tables.rows import Cell, Effect
+from happysim.worlds.tables.rows import Effect
 from happysim.worlds.world import World
 
 # An addition to the flags of `kernel/contract.py`: a property has read a new part of the state, so
@@ -190,18 +189,7 @@ class GuidedChecker:
 
     def _with_messages(self, state: State) -> Numbers:
         states, flight, fault_state, history = state
-        tables = self.tables
-        inboxes: list[Inbox] = [()] * len(states)
-        for message in flight:
-            source, target = tables.envelopes.values[message][:2]
-            inbox = inboxes[target]
-            inboxes[target] = tables.network.put(inbox, message, source, tables.envelopes.rank)
-        parts = zip(tables.cells, states, inboxes, strict=True)
-        return (
-            *[cells.number(Cell(each, inbox)) for cells, each, inbox in parts],
-            fault_state,
-            history,
-        )
+        return *self.tables.cells_of(states, flight), fault_state, history
 
 
 def _numbered(novelty: Novelty) -> Callable[[World], str]:

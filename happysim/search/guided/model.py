@@ -172,10 +172,9 @@ class Model:
         """Return the initial states."""
         tables, found = self.tables, list[State]()
         for world in self.starts:
-            cells = [tables.cells[slot].values[cell] for slot, cell in enumerate(world.cells)]
-            waiting = (each for cell in cells for each in tables.network.waiting(cell.inbox))
-            flight = [message for message, copies in waiting for _ in range(copies)]
-            found.append(([c.state for c in cells], flight, world.ledger, world.history_number))
+            states = [tables.state(slot, cell) for slot, cell in enumerate(world.cells)]
+            flight = tables.in_flight(world.cells)
+            found.append((states, flight, world.ledger, world.history_number))
         return found
 
     # -- steps -----------------------------------------------------------------------------------

@@ -26,10 +26,7 @@ _RUNS_MAX = 2000
 
 def point_after(follower: Follower, schedule: Sequence[Choice]) -> Point:
     """Return the state after `schedule`, or after the closest run that the timing allows."""
-    clocks, plan = follower.plan_for(schedule)
-    first = follower.first(clocks)
-    points = follower.follow(first, plan, Manner(is_patient=True))
-    return [first, *points][-1]
+    return follower.run(*follower.plan_for(schedule), Manner(is_patient=True))[-1]
 
 
 def next_steps(follower: Follower, moment: Moment) -> dict[tuple[Choice, int], Moment]:

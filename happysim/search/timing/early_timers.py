@@ -30,6 +30,7 @@ from happysim.worlds.schedule_steps import (
     ScheduleStep,
     schedule_start,
     schedule_steps,
+    timer_spans,
 )
 from happysim.worlds.world import World
 
@@ -46,8 +47,8 @@ class TimerLife(NamedTuple):
     low: int
     high: int
     set_by: int
-    ended_by: int = 0
-    fires: bool = False
+    ended_by: int
+    fires: bool
 
     def __str__(self) -> str:
         ends = (seconds_text(Fraction(each, NS_PER_S)) for each in sorted({self.low, self.high}))
@@ -127,22 +128,11 @@ class _Finder:
     def _lives(self, steps: list[ScheduleStep]) -> Iterator[TimerLife]:
         """Yield each timer of `steps` that has a declared delay."""
         start, declared = schedule_start(self.world), self.world.tables.declared
-        first = [
-            ScheduleStep(Choice(Kind.START), node, delays=delays, timers=(*delays,))
-            for node, timers in (start.timers.items() if start.is_fresh else ())
-            if (delays := {timer: seconds for timer, seconds in timers.items() if seconds})
-        ]
-        pending: dict[tuple[str, str], TimerLife] = {}
-        for number, step in [*((0, each) for each in first), *enumerate(steps, 1)]:
-            for node, timer in [key for key in pending if key[0] == step.node]:
-                fires = step.choice.kind is Kind.FIRE and step.choice.what == timer
-                if fires or timer in step.delays or timer not in step.timers:
-                    yield pending.pop((node, timer))._replace(ended_by=number, fires=fires)
-            for timer, seconds in step.delays.items():
-                if timer in step.timers and not isinstance(seconds[0], DefaultDelay):
-                    low, high = declared.delay_ns(timer, *seconds)
-                    pending[step.node, timer] = TimerLife(step.node, timer, low, int(high), number)
-        yield from (each._replace(ended_by=len(steps)) for each in pending.values())
+        for node, timer, seconds, set_by, *end in timer_spans(start, steps):
+            is_known = seconds and (start.is_fresh or set_by)
+            if is_known and not isinstance(seconds[0], DefaultDelay):
+                low, high = declared.delay_ns(timer, *seconds)
+                yield TimerLife(node, timer, low, int(high), set_by, *end)
 
     def _is_harmless(self, life: TimerLife, late: int) -> bool:
         """Return whether a violation remains if `life` is reset, or fires for `late` ns more."""

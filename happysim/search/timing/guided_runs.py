@@ -263,8 +263,9 @@ class _Episode:
             stepper.at.idle_calls += (moment.states == before.states) * _IDLE_CALL
         is_step = choice.kind not in (Kind.PAUSE, Kind.RESUME)
         is_inside = not is_step or stepper.admit(before, slot, is_step=not moment.is_ignored)
-        if is_inside and self._checks_ends and not any(moment.timers):
-            self._check_end(moment, steps)
+        is_idle = self._checks_ends and not any(moment.timers)
+        if is_inside and is_idle and all(each.has_come for each in steps.coming(moment)):
+            stepper.check_end()
         if len(self._checker.findings) > len(self.hits):
             self._note_hits(moment, steps, before.start)
         if is_inside:
@@ -272,10 +273,6 @@ class _Episode:
             if is_new and slot != NOWHERE:
                 self._observe(before, moment, slot, adversary)
         return is_inside
-
-    def _check_end(self, moment: Moment, steps: Steps) -> None:
-        if not any(not each.has_come for each in steps.coming(moment)):
-            self._stepper.check_end()
 
     def _note_hits(self, moment: Moment, steps: Steps, start: int) -> None:
         for prop in self._checker.findings:

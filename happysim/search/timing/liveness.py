@@ -131,8 +131,7 @@ class TimedStalls(Stalls):
         clocks, plan = follower.plan_for(schedule)
         longer = plan + plan[len(plan) - cycle :] * _ROUNDS
         for manner in (Manner(is_patient=True), Manner(is_loose=True)):
-            points = [follower.first(clocks)]
-            points += follower.follow(points[0], longer, manner)
+            points = follower.run(clocks, longer, manner)
             last = points[-1]
             if last.wrong is not None or last.moment.raised is not None:
                 return Violation(follower.steps.schedule_of(last.moment))

@@ -126,17 +126,10 @@ class Follower:
             clocks.append(self.nearest_clock(slot, ahead, drift))
         return tuple(clocks), plan
 
-    @staticmethod
-    def steps_max(plan: Sequence[Step]) -> int:
-        """Return how many steps are worth taking for `plan`, with those that become due."""
-        return _ADDED_STEPS + _LONGER * len(plan)
-
     def nearest_clock(self, slot: int, ahead: Fraction, drift: Fraction) -> tuple[int, Fraction]:
         """Return the clock of process `slot` that is closest to `ahead` seconds and `drift`."""
-        timing, name = self.steps.timing, self.steps.tables.names[slot]
-        (least, most), limit = timing.offsets, timing.drift_of(name)
-        offset = round(NS_PER_S * max(least, ahead if most is None else min(ahead, most)))
-        drift = max(1 / (1 + limit) - 1, min(drift, 1 / (1 - limit) - 1))
+        ahead, drift = self.steps.timing.nearest_clock(self.steps.tables.names[slot], ahead, drift)
+        offset = round(NS_PER_S * ahead)
         return EXACT if self.steps.is_script[slot] or not (offset or drift) else (offset, drift)
 
     @property
@@ -159,12 +152,17 @@ class Follower:
             return Point(moment, memory, memory.wrong)
         return Point(moment, None, self._checker.first(world))
 
+    def run(self, clocks: Clocks, plan: Sequence[Step], manner: Manner) -> list[Point]:
+        """Return the states of the run that follows `plan`, from the initial one with `clocks`."""
+        first = self.first(clocks)
+        return [first, *self.follow(first, plan, manner)]
+
     def follow(self, start: Point, plan: Sequence[Step], manner: Manner) -> Iterator[Point]:
         """Yield the state after each step of the run that follows `plan` from `start`.
 
-        It ends after `steps_max`, because it may wait for a timer that is reset for ever.
+        Its length is limited, because it may wait for a timer that is reset for ever.
         """
-        return islice(self._follow(start, plan, manner), self.steps_max(plan))
+        return islice(self._follow(start, plan, manner), _ADDED_STEPS + _LONGER * len(plan))
 
     def _follow(self, start: Point, plan: Sequence[Step], manner: Manner) -> Iterator[Point]:
         point, target = start, start.moment.now

@@ -15,6 +15,7 @@ from happysim.search.checked_search import CheckedSearch
 from happysim.search.liveness.stuck_search import has_timers, stuck_work
 from happysim.search.runs import work as prices
 from happysim.search.timing.guided_runs import GuidedRuns
+from happysim.search.zones.checks import looks_ahead
 from happysim.search.zones.search import ZoneSearch
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.liveness.stall import Suspicion
@@ -213,7 +214,7 @@ class Zones(Search):
         super().__init__(search)
         self._zones: ZoneSearch | None = None
         self._states_max = search.bounds.max_worlds or (unlimited if is_alone else _ZONES_MAX)
-        self.declined = {each: "" for each in search.properties if _looks_ahead(each)}
+        self.declined = {each: "" for each in search.properties if looks_ahead(each)}
 
     def advance(self, properties: list[Property]) -> None:
         """See `Search`."""
@@ -221,13 +222,14 @@ class Zones(Search):
         zones = self._zones = self._zones or ZoneSearch(search.scenario, properties, search.bounds)
         zones.keep_only(properties)
         zones.advance(self.work + _TURN)
-        self.work, self.is_complete = zones.work, zones.is_complete
+        counts = zones.counts
+        self.work, self.is_complete = counts.work, zones.is_complete
         self.share = Zones.share if self.work < _SMALL_PROOF else Zones.share / 2
-        self.is_over = zones.is_over or zones.states >= self._states_max
+        self.is_over = zones.is_over or counts.states >= self._states_max
         stopped = None if zones.is_complete else "done"
         if self.is_over and not zones.is_over and search.bounds.max_worlds is not None:
             stopped = "worlds"
-        self.explored = Exploration(zones.states, zones.steps, zones.depth, stopped=stopped)
+        self.explored = Exploration(counts.states, counts.steps, counts.depth, stopped=stopped)
         self.declined |= zones.declined
         self._hits = [(prop, *hit[:2]) for prop, hit in zones.found.items() if prop in properties]
         has_raised = any(each.sort is Sort.NO_RAISE for each in zones.found)
@@ -239,11 +241,9 @@ class Zones(Search):
         search, depth = self.search, self.search.bounds.max_depth
         limits = [f"depth {depth}"] * (depth is not None)
         limits += ["the state constraint"] * (search.bounds.within is not None)
-        bounds, under = (
-            " and ".join(limits * zones.was_cut),
-            f"under {search.tables.declared.timing}",
-        )
-        if not zones.states:
+        bounds = " and ".join(limits * zones.counts.was_cut)
+        under = f"under {search.tables.declared.timing}"
+        if not zones.counts.states:
             return Unknown(prop, reason="no initial state satisfies the constraint `within`")
         if prop.sort is not Sort.REACHABLE:
             is_mid_run = not all(schedule_start(each).is_fresh for each in search.starts.values())
@@ -256,7 +256,7 @@ class Zones(Search):
         """See `Search`."""
         if self._zones is None or prop in self.declined:
             return super().why_not(prop)
-        return f"the exhaustive search had not ended after {self._zones.states:,} states"
+        return f"the exhaustive search had not ended after {self._zones.counts.states:,} states"
 
 
 class Live(Search):
@@ -267,7 +267,7 @@ class Live(Search):
     def __init__(self, search: CheckedSearch, seed: int) -> None:
         super().__init__(search)
         self._seed, self._series = seed, dict[str, Any]()
-        self.declined = {each: "" for each in search.properties if _looks_ahead(each)}
+        self.declined = {each: "" for each in search.properties if looks_ahead(each)}
 
     def advance(self, properties: list[Property]) -> None:
         """See `Search`."""
@@ -284,11 +284,8 @@ class Live(Search):
             return
         result = self._series[start].run([each for each in properties if each is not no_raise])
         self.work, self.runs = self.work + result.work, self.runs + 1
-        steps, depth = (
-            self.explored.steps + max(1, result.steps),
-            max(self.explored.depth, result.steps),
-        )
-        self.explored = Exploration(steps, steps, depth)
+        steps = self.explored.steps + max(1, result.steps)
+        self.explored = Exploration(steps, steps, max(self.explored.depth, result.steps))
         self._hits = [(prop, start, schedule) for prop, schedule in result.hits.items()]
 
     def declines(self, error: HappysimError, is_about_time: bool) -> bool:
@@ -327,7 +324,3 @@ class Guided(Search):
     def reject(self, prop: Property) -> None:
         """See `Search`."""
         self._series.forget(prop)
-
-
-def _looks_ahead(prop: Property) -> bool:
-    return prop.is_of_liveness or prop.sort is Sort.QUIESCENT or not prop.liveness.can_simulate

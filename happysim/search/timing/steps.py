@@ -26,7 +26,7 @@ from happysim.step.local_step import DOWN, FAILING, NEW, UP, Event
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.schedule_steps import schedule_start, script_delays
 from happysim.worlds.step_lookup import find
-from happysim.worlds.tables.rows import DROP, FREE, IGNORED, Cell, Effect, is_ignored
+from happysim.worlds.tables.rows import DROP, FREE, IGNORED, Effect, is_ignored
 from happysim.worlds.world import World
 
 # Other steps that have a deadline are kept among the timers, under names that no timer has.
@@ -144,7 +144,7 @@ class Steps:
         self.timing = declared.timing or Timing()
         self.is_ordered = declared.is_ordered
         self.is_duplicating = declared.network.kind == "duplicating"
-        self.must_arrive = must_arrive or self.is_ordered or not self.timing.loses
+        self.must_arrive = must_arrive or declared.must_arrive
         self.is_script = [isinstance(each, ScriptProcess) for each in self.tables.processes]
         self.nodes = [slot for slot, is_script in enumerate(self.is_script) if not is_script]
         self.calls = self.taken = 0
@@ -168,27 +168,17 @@ class Steps:
         new.now = new.depth = new.faults = new.pauses = 0
         new.fault_state, new.history = world.ledger, world.history_number
         new.states = [*map(world.state_number, range(len(tables.names)))]
-        new.timers, new.flights = [{} for _ in new.states], []
+        new.timers = [{} for _ in new.states]
+        new.flights = [self._flight(number, 0) for number in tables.in_flight(world.cells)]
         for slot, name in enumerate(tables.names):
             delays = self._start.timers.get(name, {}).items()
             self._set_timers(new, slot, [(timer, *(each or (1, 1))) for timer, each in delays])
-            for number, copies in tables.network.waiting(self._inbox(slot)):
-                new.flights += [self._flight(number, 0)] * copies
         return new
-
-    def _inbox(self, slot: int) -> Any:
-        return self.tables.cells[slot].values[self.world.cells[slot]].inbox
 
     def world_of(self, moment: Moment) -> World:
         """Return the untimed state of `moment`, with its messages."""
-        tables, inboxes = self.tables, [()] * len(moment.states)
-        for number in moment:
-            source, target = tables.envelopes.values[number][:2]
-            inbox = tables.network.put(inboxes[target], number, source, tables.envelopes.rank)
-            inboxes[target] = inbox
-        parts = zip(tables.cells, moment.states, inboxes, strict=True)
-        cells = tuple(each.number(Cell(state, inbox)) for each, state, inbox in parts)
-        return World(tables, cells, moment.fault_state, moment.history)
+        cells = self.tables.cells_of(moment.states, moment)
+        return World(self.tables, cells, moment.fault_state, moment.history)
 
     def schedule_of(self, moment: Moment) -> tuple[Choice, ...]:
         """Return the timed steps to `moment`. Only those that read the clock have a reading."""
@@ -333,7 +323,7 @@ class Steps:
         return [e for e in effects if not e.cost or pay(moment.fault_state, e.cost) >= 0], reading
 
     def _run(self, slot: int, state: int, cause: Cause, readings: tuple[int, ...]) -> list[Effect]:
-        tables, name = self.tables, self.tables.names[slot]
+        tables = self.tables
         self.calls += 1
         if cause is CRASH or cause == FAIL:
             return tables.crash_effects(slot, state)
@@ -342,19 +332,17 @@ class Steps:
             assert cause.choice is not None
             event = cause.event._replace(readings=readings)
             return tables.effects_of(slot, state, event, cause.choice, cause.cost)
-        if type(cause) is Flight:
-            if not readings:
-                effects = tables.delivery_effects(slot, state, cause.number)
-                with tables.using_up(True):
-                    return tables.ignored_effects(slot, state, cause.number) + effects
-            event, choice = tables.arrival(cause.number)
-        else:
-            event = cause if type(cause) is Event else Event("fire", cause)
-            event = Event("start") if cause == START else event
-            if not readings:
-                return tables.event_effects(slot, state, event)
-            choice = Choice(Kind(event.kind), name, "", str(event.what or ""))
-        return tables.effects_of(slot, state, event._replace(readings=readings), choice, FREE)
+        if isinstance(cause, Flight):
+            if readings:
+                return tables.reading_effects(slot, state, cause.number, readings)
+            effects = tables.delivery_effects(slot, state, cause.number)
+            with tables.using_up(True):
+                return tables.ignored_effects(slot, state, cause.number) + effects
+        event = cause if type(cause) is Event else Event("fire", cause)
+        event = Event("start") if cause == START else event
+        if readings:
+            return tables.reading_effects(slot, state, event, readings)
+        return tables.event_effects(slot, state, event)
 
     # -- steps: each returns a new state, at a time `at` that the caller has checked ---------------
 
@@ -363,7 +351,7 @@ class Steps:
     ) -> Moment:
         """Apply `effect`, one of the `outcomes` of `cause`."""
         age = at - cause.sent if type(cause) is Flight else 0
-        new = self._after(moment, Taken(moment.path, effect.choice, at, reading, age))
+        new = self._after(moment, effect.choice, at, reading, age)
         if effect.raised is not None:
             new.raised = effect
             return new
@@ -381,28 +369,21 @@ class Steps:
         if is_fault and self.is_ordered:
             self._break_links(new, slot, effect)
             self._reopen(moment, new)
-        new.flights += [self._flight(number, at) for number in self.sent_by(effect)]
+        new.flights += [self._flight(number, at) for number in self.tables.sent_by(effect)]
         if effect.state != moment.states[slot] or effect.delays:
             self._set_timers(new, slot, effect.delays)
         return new
 
-    def sent_by(self, effect: Effect) -> list[int]:
-        """Return the numbers of the messages that `effect` sends."""
-        batches = (self.tables.batches.values[batch] for _, batch in effect.sends)
-        return [*effect.own, *(each for batch in batches if batch[0] != "cut" for each in batch)]
-
     def pause(self, moment: Moment, slot: int, at: int) -> Moment:
         """Pause node `slot`."""
-        choice = Choice(Kind.PAUSE, self.tables.names[slot])
-        new = self._after(moment, Taken(moment.path, choice, at))
+        new = self._after(moment, Choice(Kind.PAUSE, self.tables.names[slot]), at)
         new.timers[slot] = {**new.timers[slot], RESUME: (at, at + self.declared.pause_max_ns)}
         new.pauses, new.faults = new.pauses + 1, new.faults + 1
         return new
 
     def resume(self, moment: Moment, slot: int, at: int) -> Moment:
         """Resume node `slot`. What it has missed is due at once."""
-        choice = Choice(Kind.RESUME, self.tables.names[slot])
-        new = self._after(moment, Taken(moment.path, choice, at))
+        new = self._after(moment, Choice(Kind.RESUME, self.tables.names[slot]), at)
         timers = new.timers[slot].items()
         new.timers[slot] = {name: (a, max(b, at)) for name, (a, b) in timers if name != RESUME}
         is_late = (each.target == slot and each.last < at for each in new.flights)
@@ -413,7 +394,7 @@ class Steps:
     def change_network(self, moment: Moment, change: tuple[int, Choice], at: int) -> Moment:
         """Take a partition, heal, cut or mend: `change` has the next fault state and the step."""
         fault_state, choice = change
-        new = self._after(moment, Taken(moment.path, choice, at))
+        new = self._after(moment, choice, at)
         new.fault_state, new.faults = fault_state, new.faults + 1
         if self.is_ordered:
             self._reopen(moment, new)
@@ -424,9 +405,7 @@ class Steps:
         tables, envelope = self.tables, self.tables.envelopes.values[number]
         source, target = tables.names[envelope.source], tables.names[envelope.target]
         kind = Kind.DROP if cost == DROP else Kind.DUPLICATE
-        new = self._after(
-            moment, Taken(moment.path, Choice(kind, target, source, envelope.text), at)
-        )
+        new = self._after(moment, Choice(kind, target, source, envelope.text), at)
         new.fault_state, new.faults = tables.pay(new.fault_state, cost), new.faults + 1
         link = [each for each in new.flights if each[1:3] == envelope[:2]]
         like = [each for each in link[: 1 if self.is_ordered else None] if each.number == number]
@@ -449,16 +428,19 @@ class Steps:
             new.lost = each.number, new.lost
         return new
 
-    def _after(self, moment: Moment, step: Taken) -> Moment:
-        """Return a copy of `moment` at the time of `step`, without the messages that expire."""
+    def _after(
+        self, moment: Moment, choice: Choice, at: int, reading: int | None = None, age: int = 0
+    ) -> Moment:
+        """Return a copy of `moment` whose path ends in `choice`, without expired messages."""
         self.taken += 1
-        late = [] if self.is_ordered else [each for each in moment.flights if each.last < step.at]
+        late = [] if self.is_ordered else [each for each in moment.flights if each.last < at]
         if late:
             is_paused = (RESUME in moment.timers[each.target] for each in late)
             pairs = zip(late, is_paused, strict=True)
             late = [each for each, waits in pairs if not (waits and self.is_open(moment, each))]
         new = self.without(moment, late)
-        new.now, new.path, new.depth = step.at, step, new.depth + 1
+        new.path = Taken(moment.path, choice, at, reading, age)
+        new.now, new.depth = at, new.depth + 1
         return new
 
     def _break_links(self, new: Moment, slot: int, effect: Effect) -> None:

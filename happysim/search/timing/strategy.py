@@ -290,11 +290,10 @@ class TimedCheck:
 def timed_like(follower: Follower, schedule: Sequence[Choice]) -> tuple[Choice, ...]:
     """Return a violating timed run that is close to `schedule`, or () if there is none."""
     clocks, plan = follower.plan_for(schedule)
-    first = follower.first(clocks)
     for manner in (Manner(is_patient=True), Manner(is_loose=True)):
-        for point in follower.follow(first, plan, manner):
-            if point.wrong is not None:
-                return follower.steps.schedule_of(point.moment)
+        *earlier, last = follower.run(clocks, plan, manner)
+        if earlier and last.wrong is not None:
+            return follower.steps.schedule_of(last.moment)
     return ()
 
 

@@ -12,13 +12,14 @@ from happysim.search.liveness.monitor_state import MonitorState
 from happysim.search.property_checker import STATE_SORTS, bound, reads_messages
 from happysim.search.run_checker import moves_a_process
 from happysim.search.runs.work import CALL, call_cost
-from happysim.search.zones.limits import Limits
-from happysim.search.zones.steps import State, Steps
+from happysim.search.zones.steps import State
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, PropertyError, Sort, noted
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.worlds.world import World
 from happysim.worlds.world_parts import IgnoredNotUsedUp
+
+_LOOKS_AHEAD = "zones check neither liveness nor quiescent states"
 
 
 class Checks:
@@ -30,16 +31,14 @@ class Checks:
         self.bounds, self.sees_messages = bounds, bounds.all_crashes
         is_of_clients = any(prop.sort.is_of_clients for prop in properties)
         self.history = is_of_clients if bounds.history is None else bounds.history
-        self.declined = {prop: why for prop in properties if (why := _why_not(prop))}
+        self.declined = dict.fromkeys(filter(looks_ahead, properties), _LOOKS_AHEAD)
         self.open = [prop for prop in properties if prop not in self.declined]
-        steps = Steps(scenario.tables, Limits(declared, {}), self.sees_messages)
         # A crash that sends fewer messages is new if they must arrive. Other searches may be using
         # the scenario's own tables without such crashes.
-        if steps.faults.crashes and (steps.must_arrive or self.sees_messages):
+        if scenario.tables.faults.crashes and (declared.must_arrive or self.sees_messages):
             scenario = scenario if scenario.tables.has_all_crashes else scenario.with_new_tables()
             scenario.tables.include_all_crashes()
         self.starts, self.tables = scenario.worlds, scenario.tables
-        self._world = Steps(self.tables, steps.limits, self.sees_messages).world
         self.call_work = CALL * call_cost(next(iter(self.starts.values())))
         self._within = bounds.within and MemoizedProperty("within", bound(bounds.within))
         self._cached = {
@@ -58,6 +57,12 @@ class Checks:
         """The number of calls of properties and monitors."""
         return len(self._moves) + sum(each.evaluations for each in self._cached.values())
 
+    def world(self, state: State) -> World:
+        """Return `state` as a world, which has no messages unless `sees_messages` is set."""
+        messages = [each.message for each in state.trips] if self.sees_messages else ()
+        cells = self.tables.cells_of(state.locals, messages)
+        return World(self.tables, cells, state.ledger, state.history)
+
     def raising(self) -> list[Property]:
         """Return the open properties that an exception in a handler violates."""
         return [prop for prop in self.open if prop.sort is Sort.NO_RAISE]
@@ -74,7 +79,7 @@ class Checks:
 
         Otherwise return the next states of the `monitors`, and the violations with their messages.
         """
-        world, wrong = self._world(after), []
+        world, wrong = self.world(after), []
         if self._within and self._ask(self._within, world) is not None:
             return None
         numbers = dict(zip(self._monitors, monitors, strict=False))
@@ -85,7 +90,7 @@ class Checks:
                     numbers[prop] = self._move(prop, numbers.get(prop, -1), choice, world)
                     reason = self._states[numbers[prop]].wrong
                 elif prop.sort is Sort.STEP_ALWAYS and before is not None:
-                    reason = self._ask(self._cached[prop], self._world(before), world)
+                    reason = self._ask(self._cached[prop], self.world(before), world)
                 elif prop.sort in STATE_SORTS:
                     reason = self._ask(self._cached[prop], world)
             except (NoClock, PropertyError) as error:
@@ -131,7 +136,6 @@ def reads_clock(error: BaseException | None) -> bool:
     return error is not None and (isinstance(error, NoClock) or reads_clock(error.__cause__))
 
 
-def _why_not(prop: Property) -> str:
-    if prop.is_of_liveness or not prop.liveness.can_simulate:
-        return "zones do not check liveness"
-    return "zones do not check quiescent states" if prop.sort is Sort.QUIESCENT else ""
+def looks_ahead(prop: Property) -> bool:
+    """Return whether `prop` depends on what can follow a state."""
+    return prop.is_of_liveness or prop.sort is Sort.QUIESCENT or not prop.liveness.can_simulate

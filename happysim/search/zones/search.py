@@ -21,7 +21,6 @@ from happysim.search.zones.steps import Steps
 from happysim.search.zones.times import constraints_of, corner_rates, drifting_nodes, timed_schedule
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.scenario import Bounds, Scenario
-from happysim.worlds.schedule_steps import node_names
 
 # The most searches of ranges of rates, and the most paths that each tries for a property.
 _SEARCHES, _PATHS = 32, 16
@@ -34,6 +33,7 @@ class ZoneSearch:
     """An exhaustive search for `properties`, which include `no_handler_raises`, in turns.
 
     Attributes:
+        counts: What it has done so far.
         found: For each violated or reached property: the name of the initial state, a timed
             schedule, and the property's message.
         declined: Why it cannot decide a property.
@@ -51,14 +51,8 @@ class ZoneSearch:
         self.is_complete, self.is_over = False, not self._wanted()
         self._turns = self._search_all_rates()
 
-    work = property(lambda self: self.counts.work, doc="Estimated microseconds so far.")
-    states = property(lambda self: self.counts.states)
-    steps = property(lambda self: self.counts.steps)
-    depth = property(lambda self: self.counts.depth)
-    was_cut = property(lambda self: self.counts.was_cut, doc="Whether a bound excluded a state.")
-
     def advance(self, work: int) -> None:
-        """Go on until `self.work` is at least `work`, or the search is over.
+        """Go on until `counts.work` is at least `work`, or the search is over.
 
         Raises `HistoryNotKept` or `IgnoredNotUsedUp` if it must start over with other bounds.
         """
@@ -81,9 +75,8 @@ class ZoneSearch:
 
     def _search_all_rates(self) -> Iterator[None]:
         timing = self.declared.timing or Timing()
-        drifts = {
-            e: timing.drift_of(e) for e in node_names(next(iter(self.checks.starts.values())))
-        }
+        nodes = next(iter(self.checks.starts.values())).node_classes
+        drifts = {name: timing.drift_of(name) for name in nodes}
         whole: Rates = {name: (1 - drift, 1 + drift) for name, drift in drifts.items()}
         # The ranges that are left, each with the properties that are not proved for it.
         left = deque([(whole, self.checks.open)])

@@ -35,7 +35,7 @@ from happysim.search.zones.matrix import Guard
 from happysim.step.local_step import DOWN, FAILING, NEW, UP, Event
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.schedule_steps import schedule_start, script_delays
-from happysim.worlds.tables.rows import DROP, DUPLICATE, IGNORED, Cell, Effect
+from happysim.worlds.tables.rows import DROP, DUPLICATE, IGNORED, Effect
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
@@ -104,8 +104,7 @@ class Steps:
     def __init__(self, tables: Tables, limits: Limits, sees_messages: bool) -> None:
         self.tables, self.limits, self.sees_messages = tables, limits, sees_messages
         self.declared, self.faults, self.kind = limits.declared, tables.faults, tables.network.kind
-        timing, faults = self.declared.timing, self.faults
-        self.must_arrive = self.kind == "ordered" or not (timing is None or timing.loses)
+        self.must_arrive, faults = self.declared.must_arrive, self.faults
         self.may_close = bool(faults.crashes or faults.fills or faults.blocks_links)
         self.has_exact_deadlines = self.may_close and self.kind != "ordered"
         self.effects, self.status = cache(self._effects), cache(self._status)
@@ -116,14 +115,11 @@ class Steps:
     def start(self, world: World, history: int) -> Edge:
         """Return the step to `world`, whose timers and messages are all new."""
         tables, start = self.tables, schedule_start(world)
-        slots = range(len(world.cells))
-        inboxes = [tables.cells[slot].values[world.cells[slot]].inbox for slot in slots]
-        waiting = [each for inbox in inboxes for each in tables.network.waiting(inbox)]
         state = State(
-            tuple(map(world.state_number, slots)),
+            tuple(map(world.state_number, range(len(world.cells)))),
             world.ledger,
             history,
-            tuple(self.trip(message) for message, copies in waiting for _ in range(copies)),
+            tuple(map(self.trip, tables.in_flight(world.cells))),
             tuple(
                 (tables.slot_of[name], timer, (0, Delay(name, timer, *(seconds or (1, 1)))))
                 for name, timers in start.timers.items()
@@ -256,17 +252,11 @@ class Steps:
         self, state: State, slot: int, effect: Effect, delays: dict[str, Source | None], ledger: int
     ) -> State:
         tables, trips, paused = self.tables, state.trips, state.paused
-        sent = [*effect.own]
-        emptied = set()
-        for target, batch in effect.sends:
-            messages = tables.batches.values[batch]
-            if messages[0] == "cut":
-                emptied.add((target, slot))
-            else:
-                sent += messages
         if effect.cost and effect.choice.is_crash:
             paused = tuple(each for each in paused if each[0] != slot)
             if self.kind == "ordered":
+                batches = tables.batches.values
+                emptied = {(to, slot) for to, batch in effect.sends if batches[batch][0] == "cut"}
                 emptied |= {(slot, source) for source in range(len(state.locals))}
                 trips = tuple(each for each in trips if self.rank(each.message) not in emptied)
         old = {timer: time for of, timer, time in state.timers if of == slot}
@@ -275,7 +265,8 @@ class Steps:
         history = state.history
         if effect.record and history >= 0:
             history = tables.record(history, effect.record)
-        locals_, trips = _spliced(state.locals, slot, effect.state), (*trips, *map(self.trip, sent))
+        trips += tuple(map(self.trip, tables.sent_by(effect)))
+        locals_ = _spliced(state.locals, slot, effect.state)
         return State(locals_, ledger, history, trips, tuple(timers), paused, state.pauses_left)
 
     def _settled(
@@ -355,17 +346,6 @@ class Steps:
         return [trip for at, trip in enumerate(trips) if at not in needless]
 
     # -- parts -----------------------------------------------------------------------------------
-
-    def world(self, state: State) -> World:
-        """Return `state` as a world, which has no messages unless `sees_messages` is set."""
-        tables, envelopes = self.tables, self.tables.envelopes
-        inboxes: list[Any] = [()] * len(state.locals)
-        for message, *_ in state.trips if self.sees_messages else ():
-            source, slot = envelopes.values[message][:2]
-            inboxes[slot] = tables.network.put(inboxes[slot], message, source, envelopes.rank)
-        parts = zip(tables.cells, state.locals, inboxes, strict=True)
-        cells = tuple([each.number(Cell(local, inbox)) for each, local, inbox in parts])
-        return World(tables, cells, state.ledger, state.history)
 
     def _trip(self, message: int) -> Trip:
         ends = [self.tables.names[slot] for slot in self.tables.envelopes.values[message][:2]]

@@ -361,12 +361,9 @@ class Adversary(TimedRun):
             ns = self.pick((longest, longest, near, self.duration()))
             # A short pause matters most if it holds up a timer.
             if ns < self.unit and self.draw() < 0.4 and (at := self._near_timer(live)):
-                self.event_queue.at(at, self._pause_for, live, ns)
+                self.event_queue.at(at, self.try_pause, live, ns)
             else:
                 self.try_pause(live, ns)
-
-    def _pause_for(self, live: LiveNode, ns: int, _: None) -> None:
-        self.try_pause(live, ns)
 
     def wake(self, live: LiveNode, life: int, _: None) -> None:
         super().wake(live, life, None)

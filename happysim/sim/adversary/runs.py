@@ -47,7 +47,7 @@ Signature = tuple[int, object, bool, type | None]
 
 
 class LiveResult(NamedTuple):
-    """The outcome of one run, which lasted `seconds` of virtual time.
+    """The outcome of one run.
 
     `work` estimates its microseconds from counts alone. `hits` has the timed schedule to each
     property that it violated or reached.
@@ -55,7 +55,6 @@ class LiveResult(NamedTuple):
 
     work: int
     steps: int
-    seconds: float
     hits: dict[Property, tuple[Choice, ...]]
 
 
@@ -130,7 +129,7 @@ class LiveRuns:
             run = _Run(self, plan, properties, is_probe)
             hits = run.finish(min(_STEPS_MAX, max(1200 if is_probe else 2000, self._steps // 8)))
         self._learn(plan, run)
-        return LiveResult(run.work, run.steps, run.adversary.now / NS, hits)
+        return LiveResult(run.work, run.steps, hits)
 
     def _next_plan(self, is_probe: bool) -> tuple[Turn, ...]:
         draw = self._draw

@@ -36,8 +36,7 @@ class Bounds:
         self.world, self.declared, names = world, world.tables.declared, world.tables.names
         self.latencies = {(a, b): self.declared.latency_ns(a, b) for a in names for b in names}
         self.first_timers = schedule_start(world).timers
-        timing = self.declared.timing
-        self.must_arrive = self.declared.is_ordered or not (timing is None or timing.loses)
+        self.must_arrive = self.declared.must_arrive
 
 
 @dataclass(eq=False, slots=True)
@@ -366,16 +365,15 @@ class TimedRun(Controls):
         if live.status == DOWN and self._pay(RESTART):
             self._change_links(lambda: live.start(Kind.RESTART))
 
-    def try_pause(self, live: LiveNode, ns: int) -> bool:
-        """Pause `live` for at most `ns` nanoseconds if that is allowed. Return whether it is."""
+    def try_pause(self, live: LiveNode, ns: int, _: None = None) -> None:
+        """Pause `live` for at most `ns` nanoseconds if that is allowed."""
         declared = self.bounds.declared
         if live.gate is not None or not (self.pauses_left and declared.may_pause(live.name)):
-            return False
+            return
         self.pauses_left, self.has_paused = self.pauses_left - 1, True
         self.note(Kind.PAUSE, "", live.name)
         live.pause()
         self.event_queue.at(self.now + min(ns, declared.pause_max_ns), self.wake, live, live.life)
-        return True
 
     def wake(self, live: LiveNode, life: int, _: None) -> None:
         """Resume `live` unless it has crashed since `life`. What is overdue comes in any order."""

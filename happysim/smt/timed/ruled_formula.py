@@ -22,7 +22,6 @@ from happysim.step.local_step import DOWN, FAILING, NEW, UP
 from happysim.worlds.schedule_steps import (
     MessageContent,
     ScheduleStep,
-    node_names,
     schedule_start,
     schedule_steps,
 )
@@ -89,7 +88,7 @@ class RoundedTerms(TimingTerms):
     def __init__(
         self, z3: Any, line: Timeline, rates: Mapping[str, Fraction] | None, slack: Fraction
     ) -> None:
-        super().__init__(z3, node_names(line.worlds[0]), line.declared.timing or Timing())
+        super().__init__(z3, line.worlds[0].node_classes, line.declared.timing or Timing())
         self.declared, self.rates, self.slack = line.declared, rates, slack
         if rates is not None:
             self.second = {name: self.number(rates.get(name, Fraction(1))) for name in self.second}

@@ -21,7 +21,7 @@ from happysim.model.timer import name_of
 from happysim.model.timing import seconds_text
 from happysim.search.timing.precedence import total_order
 from happysim.smt.timed.timing_terms import TimingTerms
-from happysim.worlds.schedule_steps import MessageContent, ScheduleStart, ScheduleStep
+from happysim.worlds.schedule_steps import MessageContent, ScheduleStart, ScheduleStep, timer_spans
 
 
 class SentCopy(NamedTuple):
@@ -49,8 +49,8 @@ class TimerRun(NamedTuple):
     ended_by: int
     fires: bool
     # The minimum and maximum real duration, if the delay is known.
-    least: Any = None
-    most: Any = None
+    least: Any
+    most: Any
 
 
 class ScheduleFormula:
@@ -165,32 +165,16 @@ class ScheduleFormula:
     # -- timers ----------------------------------------------------------------------------------
 
     def _timers(self) -> None:
-        running: dict[tuple[str, str], TimerRun] = {}
-        for node, timers in self.start.timers.items():
-            for timer, seconds in timers.items():
-                at = self._before(f"timer {timer} of {node}")
-                running[node, timer] = self._timer_run(node, timer, 0, at, seconds)
-        for number, step in enumerate(self.steps, 1):
-            if not step.node:
-                continue
-            for key in [key for key in running if key[0] == step.node]:
-                fires = step.choice.kind is Kind.FIRE and step.choice.what == key[1]
-                if fires or key[1] in step.delays or key[1] not in step.timers:
-                    self._end_timer(running.pop(key), number, fires)
-            for timer, seconds in step.delays.items():
-                run = self._timer_run(step.node, timer, number, self.at[number], seconds)
-                running[step.node, timer] = run
-        for run in running.values():
-            self._end_timer(run, len(self.steps), False)
+        for node, timer, seconds, set_by, ended_by, fires in timer_spans(self.start, self.steps):
+            at = self.at[set_by] if set_by else self._before(f"timer {timer} of {node}")
+            least = most = None
+            if seconds is not None or name_of(timer) in self.terms.timing.timers:
+                least, most, _ = self.terms.timer(node, timer, seconds or (0, 0))
+            self._end_timer(TimerRun(node, timer, set_by, at, ended_by, fires, least, most))
 
-    def _timer_run(self, node: str, timer: str, by: int, at: Any, seconds: Any) -> TimerRun:
-        if seconds is None and name_of(timer) not in self.terms.timing.timers:
-            return TimerRun(node, timer, by, at, by, False)
-        least, most, _ = self.terms.timer(node, timer, seconds or (0, 0))
-        return TimerRun(node, timer, by, at, by, False, least, most)
-
-    def _end_timer(self, run: TimerRun, number: int, fires: bool) -> None:
-        self.timer_runs.append(run._replace(ended_by=number, fires=fires))
+    def _end_timer(self, run: TimerRun) -> None:
+        self.timer_runs.append(run)
+        number, fires = run.ended_by, run.fires
         passed = self.at[number] - run.at
         set_by = f"{self.step_text(run.set_by)} set it"
         if fires and run.least is not None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 from typing import Any
@@ -44,7 +44,7 @@ class TimingTerms:
     """
 
     def __init__(
-        self, z3: Any, nodes: Sequence[str], timing: Timing, parameter: Parameter | None = None
+        self, z3: Any, nodes: Iterable[str], timing: Timing, parameter: Parameter | None = None
     ) -> None:
         self.z3, self.timing, self.parameter = z3, timing, parameter
         self.rules: list[tuple[Any, str]] = []

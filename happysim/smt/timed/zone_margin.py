@@ -35,7 +35,6 @@ from happysim.smt.timed.timing_terms import Parameter, TimingTerms, delay_of
 from happysim.spec.property import Property, no_handler_raises
 from happysim.spec.scenario import Bounds
 from happysim.spec.verdict import Broken
-from happysim.worlds.schedule_steps import node_names
 from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp
 
 # An open bound is closed this much further in, relative to its denominator. To tell the two apart,
@@ -115,7 +114,7 @@ class ZoneMargin:
         self.z3, self.prop, self.parameter, self.safe = z3, prop, parameter, safe
         self.declared, self.timing = declared, declared.timing or Timing()
         self.scenario = prop.scenario.afresh()
-        self.nodes = node_names(next(iter(self.scenario.worlds.values())))
+        self.nodes = [*next(iter(self.scenario.worlds.values())).node_classes]
         self.least = exact(self.timing.latency[0], "") * (parameter.kind == "latency")
         self.best: tuple[Fraction | float, Broken] | None = None
 

@@ -24,7 +24,7 @@ from happysim.spec.liveness.fairness import Duty
 from happysim.step.local_step import DOWN, FAILING, Event
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.local_world import EmptyCells, LocalWorld
-from happysim.worlds.tables.rows import FREE, IGNORED, Cell, Effect
+from happysim.worlds.tables.rows import IGNORED, Cell, Effect
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
@@ -140,13 +140,7 @@ class Steps:
         tables = self.tables
         self.calls += 1
         if readings:
-            if isinstance(cause, int):
-                event, choice = tables.arrival(cause)
-            else:
-                event = cause
-                choice = Choice(Kind(event.kind), tables.names[slot], "", str(event.what or ""))
-            event = event._replace(readings=readings)
-            effects = tables.effects_of(slot, state, event, choice, FREE)
+            effects = tables.reading_effects(slot, state, cause, readings)
         elif isinstance(cause, int):
             effects = tables.delivery_effects(slot, state, cause)
             effects = effects + tables.ignored_effects(slot, state, cause)
@@ -158,8 +152,7 @@ class Steps:
         if not isinstance(cause, int) and cause.kind == "act":
             # An outcome that changes nothing does not count as taking its action.
             effects = [each for each in effects if not each.idle or each.delays] or effects
-        batches = tables.batches.values
-        return [(e, [*e.own, *(m for _, at in e.sends for m in batches[at])]) for e in effects]
+        return [(each, tables.sent_by(each)) for each in effects]
 
 
 class Continuation:
@@ -203,7 +196,7 @@ class Continuation:
         self._down = [self._status(slot) == DOWN for slot in range(len(self.states))]
         cells = [each.values[at] for each, at in zip(self.tables.cells, world.cells, strict=True)]
         self._inboxes = [each.inbox for each in cells] if steps.needs_inboxes else None
-        self._begin(start, cells, phase)
+        self._begin(start, phase)
         self._begin_round()
         self._check_recovery(self.observer.wait is None)
 
@@ -266,15 +259,11 @@ class Continuation:
 
     # -- the event queue -------------------------------------------------------------------------
 
-    def _begin(self, start: Start, cells: list[Cell], phase: int) -> None:
+    def _begin(self, start: Start, phase: int) -> None:
         tables = self.tables
-        for cell in cells:
-            for message, copies in tables.network.waiting(cell.inbox):
-                is_due = message not in start.lost and (
-                    start.fresh is None or message in start.fresh
-                )
-                for _ in range(copies * is_due):
-                    self._send(message)
+        for message in tables.in_flight(start.world.cells):
+            if message not in start.lost and (start.fresh is None or message in start.fresh):
+                self._send(message)
         for slot, process in enumerate(tables.processes):
             initial = process.site.initial_delays or {}
             for event in self.steps.events(slot, self.states[slot]):

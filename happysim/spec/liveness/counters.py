@@ -29,7 +29,6 @@ from happysim.spec.liveness.branch_distances import amount
 from happysim.spec.liveness.continuation import Continuation, Start
 from happysim.step.local_step import NodeState
 from happysim.worlds.tables.renumber import with_faults
-from happysim.worlds.tables.rows import Cell
 from happysim.worlds.world import World
 
 # No counter is moved by more rounds than this, because a handler may loop over it.
@@ -63,8 +62,8 @@ def counters_of(run: Continuation, since: int) -> list[Counter]:
     for at, effect in enumerate(run.taken[begin:], begin):
         slot, now = tables.slot_of[effect.choice.node], bisect_right(run.round_ends, at)
         held = [*_holders(slot, tables.states[slot].values[effect.state])]
-        sent = *effect.own, *(m for _, batch in effect.sends for m in tables.batches.values[batch])
-        for envelope in map(tables.envelopes.values.__getitem__, sent if has_messages else ()):
+        for message in tables.sent_by(effect) if has_messages else ():
+            envelope = tables.envelopes.values[message]
             held.append((_route(envelope), envelope.message))
         for holder, value in held:
             samples.setdefault(holder, []).append((now, value))
@@ -100,7 +99,7 @@ def moved_on(run: Continuation, counters: list[Counter], rounds: int) -> Start:
                 value = _moved(value, each.path, by)
         return value
 
-    cells, messages, delays = [], [], run.delays_left()
+    states, messages, delays = [], [], run.delays_left()
     for slot, number in enumerate(run.states):
         state = old.states[slot].values[number]
         if isinstance(state, NodeState):
@@ -110,19 +109,17 @@ def moved_on(run: Continuation, counters: list[Counter], rounds: int) -> Start:
             delays |= {(slot, renamed[e]): delays[slot, e] for e in renamed if (slot, e) in delays}
             pending = sorted({renamed.get(each, each) for each in state.timers})
             state = state._replace(fields=fields, timers=tuple(pending))
-        cells.append(tables.cells[slot].number(Cell(tables.states[slot].number(state), ())))
+        states.append(tables.states[slot].number(state))
     for each in map(old.envelopes.values.__getitem__, run.in_flight):
         message = moved(_route(each), each.message)
         number = tables.envelopes.sent(each.source, each.target, message, each.operation)
         number = number if each.stamp is None else tables.envelopes.stamped(number, each.stamp)
-        batch = tables.batches.number((number,))
         messages.append(number)
-        cells[each.target] = tables.put(each.target, cells[each.target], batch)
     fault_state = tables.fault_budgets.number(old.fault_budgets.values[run.fault_state])
     history = run.history
     if history >= 0:
         history = tables.histories.number(World(old, (), run.fault_state, history).history)
-    world = World(tables, tuple(cells), fault_state, history)
+    world = World(tables, tables.cells_of(states, messages), fault_state, history)
     start = Start(world, partial(run.observer.moved_to, world), delays)
     return run.resumed(start, messages, rounds)
 

@@ -70,9 +70,7 @@ class Divergence:
         if not futures.is_settled(states, (), may_skip):
             return False
         world._read_all()
-        inboxes = (tables.cells[at].values[cell].inbox for at, cell in enumerate(world.cells))
-        waiting = (each for inbox in inboxes for each in tables.network.waiting(inbox))
-        messages = [tables.envelopes.values[at] for at, copies in waiting for _ in range(copies)]
+        messages = [tables.envelopes.values[each] for each in tables.in_flight(world.cells)]
         return not (world.partition or world.cut_links) and futures.is_settled(states, messages)
 
     def is_differing(self, world: Any) -> bool:
@@ -144,11 +142,8 @@ class _Futures:
         is_proved = self._closure_keeps(values, numbers, sent)
         if is_proved is False:
             return False
-        cells = [dead.steps.empty_cells[slot][state] for slot, state in enumerate(numbers)]
-        for each in sent:
-            slot = tables.envelopes.values[each].target
-            cells[slot] = tables.put(slot, cells[slot], tables.batches.number((each,)))
-        start = Start(World(tables, tuple(cells), 0, -1), partial(_Watch, self, values))
+        world = World(tables, tables.cells_of(numbers, sent), 0, -1)
+        start = Start(world, partial(_Watch, self, values))
         before = dead.steps_taken
         with tables.using_up(True):
             # A run that stops leads to a quiescent state, which is the better counterexample.

@@ -18,7 +18,7 @@ from happysim.spec.liveness.continuation import LATENCY, Continuation, Start, St
 from happysim.step.local_step import Event
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.schedule_steps import script_delays
-from happysim.worlds.tables.rows import Cell, Effect
+from happysim.worlds.tables.rows import Effect
 
 
 class Times(NamedTuple):
@@ -57,7 +57,7 @@ class TimedContinuation(Continuation):
         )
         return start._replace(kind=partial(TimedContinuation, times))
 
-    def _begin(self, start: Start, cells: list[Cell], phase: int) -> None:
+    def _begin(self, start: Start, phase: int) -> None:
         for message, low, high in self._times.flights:
             if message not in start.lost:
                 self._send(message, (max(0, low), high))

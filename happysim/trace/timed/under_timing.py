@@ -59,8 +59,7 @@ class SearchUnderTiming:
         clocks, plan = follower.plan_for(self._schedule, self._sent)
         paths = []
         for manner in _MANNERS:
-            first = follower.first(clocks)
-            points = [first, *follower.follow(first, plan, manner)]
+            points = follower.run(clocks, plan, manner)
             schedule = follower.steps.schedule_of(points[-1].moment)
             self.runs += 1
             self.followed = max(self.followed, steps_in_common(self._schedule, schedule))

@@ -359,6 +359,17 @@ class LocalSteps:
             known = self._by_event[slot][key] = self.effects_of(slot, state, event, choice, FREE)
         return known
 
+    def reading_effects(
+        self, slot: int, state: int, cause: int | Event, readings: tuple[int, ...]
+    ) -> list[Effect]:
+        """Run the handler of the message or event `cause` with clock `readings`, uncached."""
+        if isinstance(cause, int):
+            event, choice = self.arrival(cause)
+        else:
+            event = cause
+            choice = Choice(Kind(event.kind), self.names[slot], "", str(event.what or ""))
+        return self.effects_of(slot, state, event._replace(readings=readings), choice, FREE)
+
     def effects_of(
         self, slot: int, state: int, event: Event, choice: Choice, cost: int
     ) -> list[Effect]:

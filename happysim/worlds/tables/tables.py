@@ -286,6 +286,26 @@ class Tables(LocalSteps):
             inbox = self.network.put(inbox, number, source, self.envelopes.rank)
         return self.cells[slot].number(Cell(state, inbox))
 
+    def in_flight(self, cells: Sequence[int]) -> list[int]:
+        """Return the number of each message in the inboxes of `cells`, once for each copy."""
+        inboxes = (self.cells[slot].values[cell].inbox for slot, cell in enumerate(cells))
+        waiting = (each for inbox in inboxes for each in self.network.waiting(inbox))
+        return [number for number, copies in waiting for _ in range(copies)]
+
+    def cells_of(self, states: Sequence[int], messages: Iterable[int]) -> tuple[int, ...]:
+        """Return the cells of the local `states`, with `messages` in flight in that order."""
+        inboxes: list[Inbox] = [()] * len(states)
+        for number in messages:
+            source, target = self.envelopes.values[number][:2]
+            inboxes[target] = self.network.put(inboxes[target], number, source, self.envelopes.rank)
+        parts = zip(self.cells, states, inboxes, strict=True)
+        return tuple([cells.number(Cell(state, inbox)) for cells, state, inbox in parts])
+
+    def sent_by(self, effect: Effect) -> list[int]:
+        """Return the numbers of the messages that `effect` sends."""
+        batches = (self.batches.values[batch] for _, batch in effect.sends)
+        return [*effect.own, *(each for batch in batches if "cut" not in batch for each in batch)]
+
     def can_take(self, fault_state: int, move: Move, slot: int) -> bool:
         """Return whether `fault_state` does not block `move`, and has the budget for it."""
         if self.blocked(fault_state, move.source, slot):

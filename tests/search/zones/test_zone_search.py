@@ -204,9 +204,9 @@ def test_bounds_cut_the_search_and_say_so() -> None:
     prop = one_holder.over(timed, latency=2)
     for bounds in {"max_depth": 7}, {"within": lambda world: world["b"].phase == "idle"}:
         search = searched(prop, **bounds)
-        assert (search.is_complete, search.was_cut, search.found) == (True, True, {})
+        assert (search.is_complete, search.counts.was_cut, search.found) == (True, True, {})
     assert result(prop, max_depth=8) == "found"
-    assert not searched(one_holder.over(timed), max_depth=30).was_cut
+    assert not searched(one_holder.over(timed), max_depth=30).counts.was_cut
 
 
 def test_a_property_that_reads_messages_needs_a_search_that_keeps_them() -> None:
@@ -249,5 +249,5 @@ def test_work_depends_neither_on_turns_nor_on_cached_steps() -> None:
     whole = searched(prop)
     search = ZoneSearch(prop.scenario, [prop, no_handler_raises(prop.scenario)], Bounds())
     while not search.is_over:
-        search.advance(search.work + 1)
+        search.advance(search.counts.work + 1)
     assert search.counts == whole.counts
