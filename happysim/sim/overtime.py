@@ -27,9 +27,10 @@ from happysim.spec.property import Property
 _ROUNDS = 8
 # The handler calls that it takes at least, because it may need luck, and at most.
 _CALLS_MIN, _CALLS_MAX = 10_000, 100_000
-# An adopted object is copied in each step. So if such objects have grown by this many values, as by
-# a result for each retry, only this part of those calls is made for luck.
-_GROWTH_MAX, _PART_IF_GROWN = 2_000, 0.1
+# An adopted object is copied in each step, and may keep a result for each retry of a client. So if
+# such objects have grown by this many values, and the history by this many events, only this part
+# of those calls is made. An object that grows by itself may be counting, and gets them all.
+_GROWTH_MAX, _EVENTS_MIN, _PART_IF_GROWN = 2_000, 200, 0.1
 # The most handler calls whose conditions are watched.
 _WATCHED_MAX = 10_000
 # The modules whose events are left over from the time of the faults.
@@ -76,7 +77,7 @@ class _Run:
         self.longest = 0.0
         self._note_timers()
         self.why = ""
-        self._first_size = self._size()
+        self._first_size, self._first_events = self._size(), simulation.cluster.history.version
 
     def _size(self) -> int:
         return sum(_adopted_values(each.fields()) for each in self.simulation.nodes)
@@ -111,7 +112,8 @@ class _Run:
 
     def _has_made(self, calls: int) -> bool:
         if calls * _PART_IF_GROWN <= self.calls < calls:
-            return self._size() > self._first_size + _GROWTH_MAX
+            events = self.simulation.cluster.history.version - self._first_events
+            return events > _EVENTS_MIN and self._size() > self._first_size + _GROWTH_MAX
         return self.calls >= calls
 
     def is_counting(self) -> bool:

@@ -3,15 +3,29 @@
 from __future__ import annotations
 
 import asyncio
+from collections import deque
 
 import pytest
 
-from happysim import World, check, eventually, eventually_always, program, simulate, swarm, uniform
+from happysim import (
+    Node,
+    Script,
+    World,
+    check,
+    eventually,
+    eventually_always,
+    on,
+    program,
+    simulate,
+    swarm,
+    uniform,
+)
+from happysim.clients import call, sleep
 from happysim.sans_io import connect
 from happysim.sim import overtime
 from properties.support.sizes import sized
 from tests.models import slow_recoveries as m
-from tests.models.stalls import Beating, LongLease, Waiting
+from tests.models.stalls import Ask, Beating, LongLease, Waiting
 
 
 @pytest.fixture(autouse=True)
@@ -91,10 +105,41 @@ class Remembers:
         self.results.append(0)
 
 
-def test_an_object_that_grows_in_each_step_gets_fewer_steps(monkeypatch):
+class Denies(Node):
+    @on(Ask)
+    def deny(self, host, sender, request):
+        host.reply("no")
+
+
+def retries():
+    while True:
+        yield call("server", Ask(1))
+        yield sleep(1)
+
+
+def test_an_object_that_grows_while_a_client_retries_gets_fewer_steps(monkeypatch):
     monkeypatch.setattr(overtime, "_GROWTH_MAX", 50)
-    world = World.of(connect(Remembers, tick="tick", seconds=1)("n"))
+    monkeypatch.setattr(overtime, "_EVENTS_MIN", 20)
+    server, client = Denies("server"), Script("client", retries)
+    world = World.of(connect(Remembers, tick="tick", seconds=1)("n"), server, client)
     goal = eventually(world)(lambda world: world["n"].impl.ticks > 0)
     run = simulate(world, until=5)
     assert overtime.overtime(run, [goal], 5).stuck == [goal]
     assert run.handled < overtime._CALLS_MIN
+
+
+class Window:
+    """Forgets a ban after 900 ticks. No condition shows that it is getting closer."""
+
+    def __init__(self, name):
+        self.recent = deque(["ban"], maxlen=900)
+
+    def tick(self):
+        self.recent.append(0)
+
+
+def test_an_object_that_grows_by_itself_gets_all_its_time(monkeypatch):
+    monkeypatch.setattr(overtime, "_GROWTH_MAX", 50)
+    world = World.of(connect(Window, tick="tick", seconds=1)("n"))
+    goal = eventually(world)(lambda world: "ban" not in world["n"].impl.recent)
+    assert overtime.overtime(simulate(world, until=5), [goal], 5)[:2] == ([], [])
