@@ -116,6 +116,12 @@ class TimedCheck:
         """The properties without a verdict, with `no_handler_raises` last."""
         return [each for each in self.search.properties if each not in self.verdicts]
 
+    @property
+    def _has_raised(self) -> bool:
+        """Whether a handler has raised in a possible run, which leaves states unexplored."""
+        verdict = self.verdicts.get(self.search.properties[-1])
+        return verdict is not None and verdict.broken
+
     def report(self) -> Report:
         """Search, and return the report."""
         stopped: str | None = "schedule"
@@ -166,7 +172,7 @@ class TimedCheck:
             wanted = [
                 each for each in asked if each is not no_raise or not self.search.properties[1:]
             ]
-            if no_raise in self.verdicts and self.verdicts[no_raise].broken:
+            if self._has_raised:
                 wanted = [each for each in wanted if each.must_break]
             if wanted and all(map(_is_hidden, wanted)):
                 is_broken = any(each.broken for each in self.verdicts.values())
@@ -209,7 +215,7 @@ class TimedCheck:
                 search.reject(prop)
         for prop in [each for each in asked if each.is_of_liveness]:
             self._suspicions[prop] = shortest(self._suspicions.get(prop), search.suspicion)
-        for prop, verdict in search.proved.items():
+        for prop, verdict in () if self._has_raised else search.proved.items():
             self.verdicts.setdefault(prop, verdict)
 
     def _follow(self, replay: Replay) -> None:
@@ -266,7 +272,7 @@ class TimedCheck:
         no_raise = self.search.properties[-1]
         if self._replay is not None:
             return Unknown(prop, reason="not violated on this schedule, at times that are possible")
-        if prop is not no_raise and no_raise in self.verdicts and self.verdicts[no_raise].broken:
+        if prop is not no_raise and self._has_raised:
             return Unknown(prop, reason="a handler raised, so some states were not explored")
         if (
             stopped == "done"

@@ -19,11 +19,13 @@ from happysim import (
     bfs,
     check,
     dfs,
+    explore,
     guided,
     linearizable,
     margin,
     message,
     monitor,
+    must_break,
     on,
     portfolio,
     quiescent,
@@ -81,6 +83,22 @@ def test_what_holds_without_time_is_proved_without_zones():
     verdict = check(prop)
     assert verdict.holds
     assert "this does not depend on the timing" in verdict.notes
+
+
+class Failing(Holder):
+    @on.timer("trust")
+    def stop(self, host):
+        raise ValueError
+
+
+def test_nothing_is_proved_once_another_search_has_seen_a_handler_raise():
+    def world():
+        return World.of(Lender("lender", False), Holder("a"), Failing("b"), timing=Timing())
+
+    prop = one_holder.over(world)
+    # The search goes on after the exception only for a property that must break.
+    report = explore(prop.scenario, prop, must_break(replace(prop)), by=bfs())
+    assert "a handler raised" in report.verdicts[prop].reason
 
 
 def test_a_model_that_reads_its_clock_is_only_sampled():
