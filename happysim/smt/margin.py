@@ -268,6 +268,8 @@ class _MarginFinder:
         for name, start in self.prop.scenario.afresh().worlds.items():
             if self.within is None or self.within(start) is None:
                 self._find_from(name, start, steps_max)
+            else:
+                self.outside = True
 
     def _timed(self, broken: Broken, value: Fraction | float) -> Broken | None:
         """Return `broken` with times, at `value` or as little beyond it as whole ones need."""
