@@ -108,3 +108,9 @@ def clock_start(node: str, ahead: Fraction, drift: Fraction) -> Choice:
     """Return the step that starts the clock of `node` `ahead` seconds ahead, gaining `drift`."""
     text = f"starts by {seconds_text(ahead)} s" + (f" drifting {drift}" if drift else "")
     return Choice(Kind.CLOCK, node, what=text, at=0)
+
+
+def is_clock_start(choice: Choice) -> bool:
+    """Return whether `choice` sets a clock from time 0 on, and so is not a fault."""
+    text = read_clock(choice.what) if choice.kind is Kind.CLOCK else None
+    return text is not None and text.starts

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from fractions import Fraction
 
 from happysim.content.prng import Random
-from happysim.model.choice import Choice, Kind
+from happysim.model.choice import Choice
 from happysim.model.clock import clock_start, read_clock
 from happysim.model.timing import Timing
 
@@ -30,12 +30,6 @@ def _between(random: Random, low: Fraction, high: Fraction) -> Fraction:
     """Draw a number, which is an end of its range two times in three."""
     grains = random.choice((0, _GRAINS, random.below(_GRAINS)))
     return low + (high - low) * grains / _GRAINS
-
-
-def is_clock_start(choice: Choice) -> bool:
-    """Return whether `choice` sets a clock from time 0 on, and so is not a fault."""
-    text = read_clock(choice.what) if choice.kind is Kind.CLOCK else None
-    return text is not None and text.starts
 
 
 def clocks_within(timing: Timing, starts: Iterable[Choice]) -> Iterator[Choice]:

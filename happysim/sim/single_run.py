@@ -14,11 +14,11 @@ from happysim.content.garbage_collection import no_collection
 from happysim.content.prng import Random
 from happysim.errors import HandlerRaised
 from happysim.model.choice import Choice
+from happysim.model.clock import is_clock_start
 from happysim.model.latency import uniform_latency
 from happysim.model.link import Link
 from happysim.sandbox.watchdog import interruptible
 from happysim.sim.error_counterexample import broken_by, noted_errors
-from happysim.sim.first_clocks import is_clock_start
 from happysim.sim.liveness import draw_core, heal_core, unmet_after
 from happysim.sim.long_timers import DefaultUntil, outlast_timers
 from happysim.sim.nemesis import At, Randomly

@@ -15,11 +15,12 @@ from typing import Any
 
 from happysim.errors import HappysimError, ScheduleError
 from happysim.model.choice import Choice, Kind
+from happysim.model.clock import is_clock_start
 from happysim.model.declared import is_of_stream
 from happysim.model.link import Link
 from happysim.sim.fault_text import clocks_of
 from happysim.sim.faults import Fault, disk, network, node
-from happysim.sim.first_clocks import clocks_within, is_clock_start
+from happysim.sim.first_clocks import clocks_within
 from happysim.sim.nemesis import At, is_built_in
 from happysim.sim.replay.scripted_client import ScriptedClient
 from happysim.sim.replay.scripted_cluster import ScriptedCluster

@@ -16,13 +16,12 @@ from typing import Any
 
 from happysim.errors import ScheduleError
 from happysim.model.choice import Choice, Kind
-from happysim.model.clock import read_clock
+from happysim.model.clock import is_clock_start, read_clock
 from happysim.model.network import reject_causal
 from happysim.model.timing import Timing
 from happysim.search.schedule import initial_world
 from happysim.search.timing.precedence import precedence
 from happysim.search.timing.validation import forbidden_by_timing
-from happysim.sim.first_clocks import is_clock_start
 from happysim.smt.solver import Effort, SolverMissingError, fresh_z3, z3_error
 from happysim.smt.timed.ruled_formula import (
     PAUSES,

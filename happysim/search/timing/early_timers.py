@@ -128,11 +128,11 @@ class _Finder:
     def _lives(self, steps: list[ScheduleStep]) -> Iterator[TimerLife]:
         """Yield each timer of `steps` that has a declared delay."""
         start, declared = schedule_start(self.world), self.world.tables.declared
-        for node, timer, seconds, set_by, *end in timer_spans(start, steps):
+        for node, timer, seconds, set_by, ended_by, fires in timer_spans(start, steps):
             is_known = seconds and (start.is_fresh or set_by)
             if is_known and not isinstance(seconds[0], DefaultDelay):
                 low, high = declared.delay_ns(timer, *seconds)
-                yield TimerLife(node, timer, low, int(high), set_by, *end)
+                yield TimerLife(node, timer, low, int(high), set_by, ended_by, fires)
 
     def _is_harmless(self, life: TimerLife, late: int) -> bool:
         """Return whether a violation remains if `life` is reset, or fires for `late` ns more."""

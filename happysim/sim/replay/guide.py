@@ -16,9 +16,9 @@ from functools import cached_property
 from itertools import pairwise
 
 from happysim.model.choice import OF_CUTS, Choice, Kind
+from happysim.model.clock import is_clock_start
 from happysim.model.message_class import message_class
 from happysim.sim.fault_text import pairs_of
-from happysim.sim.first_clocks import is_clock_start
 from happysim.sim.replay.fault_events import FAULT_KINDS, crashes_apart
 from happysim.sim.replay.floating_crash import FloatingCrash
 from happysim.sim.runtime.event_queue import NS

@@ -7,8 +7,8 @@ from math import inf
 from typing import NamedTuple
 
 from happysim.model.choice import Choice, Kind
+from happysim.model.clock import is_clock_start
 from happysim.sim.faults.disk import FillDisk, LoseUnsynced, LyingSync, TearWrites
-from happysim.sim.first_clocks import is_clock_start
 from happysim.sim.replay.fault_events import FAULT_KINDS, is_end
 from happysim.trace.timed.clock_changes import ClockChange, clock_changes
 

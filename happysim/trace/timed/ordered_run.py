@@ -20,9 +20,9 @@ from itertools import filterfalse
 from typing import Any, NamedTuple
 
 from happysim.model.choice import Choice, Kind
+from happysim.model.clock import is_clock_start
 from happysim.model.message_class import message_class
 from happysim.sim.fault_text import clocks_of
-from happysim.sim.first_clocks import is_clock_start
 from happysim.sim.replay.fault_events import FAULT_KINDS, crashes_apart
 from happysim.sim.replay.guide import Guide, Trip
 from happysim.sim.replay.guided import GuidedSimulation, TooLong

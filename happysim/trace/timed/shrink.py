@@ -22,6 +22,7 @@ from math import inf
 from happysim.content.garbage_collection import no_collection
 from happysim.errors import HappysimError
 from happysim.model.choice import Choice, Kind
+from happysim.model.clock import is_clock_start
 from happysim.model.external_control import children_stopped
 from happysim.model.note import info
 from happysim.model.timing import Timing
@@ -30,7 +31,6 @@ from happysim.search.schedule import follow, initial_world
 from happysim.search.shrinking.deadline import Deadline, survives_memory_error
 from happysim.search.shrinking.shrink import shrink
 from happysim.search.validation import first_valid, is_under_timing
-from happysim.sim.first_clocks import is_clock_start
 from happysim.sim.lost_messages import losses
 from happysim.sim.replay.fault_events import FAULT_KINDS, crashes_apart
 from happysim.sim.runtime.event_queue import seconds_text
