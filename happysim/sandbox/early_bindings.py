@@ -9,11 +9,11 @@ from __future__ import annotations
 import gc
 import sys
 from builtins import id
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache, partial
-from itertools import islice
-from operator import is_
+from itertools import compress, count, islice
+from operator import is_, is_not
 from types import BuiltinFunctionType, FunctionType, MethodType, ModuleType, SimpleNamespace
 from typing import Any
 
@@ -45,7 +45,8 @@ class _ModuleSearch:
 
     def __init__(self) -> None:
         self._modules: list[Any] = []
-        self._seen: dict[int, Any] = {}
+        # How often each module, by its `id`, is in `_modules`.
+        self._counts: Counter[int] = Counter()
         self._interceptors = 0
         # The user's modules that ran while patches were in place.
         self._exposed: dict[int, dict[str, Any]] = {}
@@ -53,12 +54,10 @@ class _ModuleSearch:
     def __call__(self, level: int) -> None:
         modules = list(sys.modules.values())
         if self._interceptors != len(INTERCEPTORS):
-            self._interceptors, self._modules, self._seen = len(INTERCEPTORS), [], {}
+            self._interceptors, self._modules, self._counts = len(INTERCEPTORS), [], Counter()
         if modules != self._modules:
-            seen, self._modules = self._seen, modules
-            self._seen = {id(each): each for each in modules}
-            for each in modules:
-                if id(each) not in seen and issubclass(type(each), ModuleType):
+            for each in self._new_in(modules):
+                if issubclass(type(each), ModuleType):
                     self._search(namespace_of(each))
         if level == CLOCKS and not PATCHES.level:  # The imports that are running go on.
             frame: Any = sys._getframe()
@@ -70,6 +69,19 @@ class _ModuleSearch:
             for space in exposed:
                 _rebind_keys(space, [*space])
             _rebind_all(value for each in exposed for value in _own_values(each))
+
+    def _new_in(self, modules: list[Any]) -> list[Any]:
+        """Return those of `modules` that the previous list lacked.
+
+        The common start of the lists is skipped, because each `id` calls the audit hooks.
+        """
+        before, self._modules = self._modules, modules
+        changes = compress(count(), map(is_not, before, modules))
+        start = next(changes, min(len(before), len(modules)))
+        new = [each for each in modules[start:] if not self._counts[id(each)]]
+        self._counts.subtract(map(id, before[start:]))
+        self._counts.update(map(id, modules[start:]))
+        return new
 
     def expose(self, space: dict[str, Any]) -> None:
         """Record that the module with the globals `space` may have stored interceptors."""

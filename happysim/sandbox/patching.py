@@ -195,10 +195,19 @@ class _Patches:
         """Undo the patches that are not kept, unless a check is running."""
         if self._checks:
             return
-        if self.level or self._applied:
+        if self.level or (self._applied and max(self._floors)):
             self._move_to(max(self._floors))
+        elif self._applied:  # A mock covers them, maybe for good, so skip the costly finders.
+            self._undo_above(NOTHING)
         if is_between_tests:
             self.released_ns = 0 if self.level else _REAL[0]()
+
+    def _undo_above(self, level: int) -> None:
+        """Undo the patches above `level`, also those that a mock has put back since it ended."""
+        with self._lock:
+            for patch in reversed([*self._applied]):
+                if patch.level > level and patch.undo():
+                    del self._applied[patch]
 
     def _move_to(self, level: int) -> None:
         with self._lock:
@@ -206,11 +215,8 @@ class _Patches:
                 find(level)
             while self._undo and level < SHIMS:
                 self._undo.pop()()
-            # This includes the patches that a mock has put back after their level was removed.
             lower = self.level = min(level, self.level)
-            for patch in reversed([*self._applied]):
-                if patch.level > lower and patch.undo():
-                    del self._applied[patch]
+            self._undo_above(lower)
             try:
                 for self.level in range(lower + 1, level + 1):
                     for patch in [*self._by_level[self.level].values()]:
