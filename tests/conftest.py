@@ -5,21 +5,31 @@ import os
 import signal
 import sys
 import threading
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 
 import pytest
 from _pytest import pytester
 from hypothesis import settings
+from hypothesis.internal.conjecture import providers
 
 import happysim
 from happysim.cluster import forked_workers
 from properties.support.sizes import sized
 from tests.quality import bugs
 
+try:
+    import fcntl
+except ImportError:
+    fcntl = None
+
 # Use the same examples on every run and machine, so that failures are reproducible. There is no
 # deadline, because an example's duration depends on the machine.
 settings.register_profile("happysim", derandomize=True, deadline=None, max_examples=sized(15, 100))
 settings.load_profile("happysim")
+
+# Hypothesis draws some values from the constants of the project's code. Finding them takes seconds.
+if sized(True, False):
+    providers.is_local_module_file = lambda path: False
 
 # With the default threshold, garbage collection takes a tenth of the test time.
 gc.set_threshold(500_000)
@@ -28,7 +38,8 @@ gc.set_threshold(500_000)
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
-if "PYTEST_XDIST_WORKER" in os.environ:
+_IS_WORKER = "PYTEST_XDIST_WORKER" in os.environ
+if _IS_WORKER:
     # xdist already uses every CPU. Tests that need several workers set the number themselves.
     forked_workers.processors = lambda: 1
     # Its thread, which `threading` does not count, would make each worker a new interpreter.
@@ -50,7 +61,24 @@ pytester.SysModulesSnapshot = lambda preserve: _Snapshot(_is_installed)
 
 
 @pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report(collector: pytest.Collector) -> Generator[None, object, object]:
+    """Let one worker of xdist rewrite the assertions of a file, and the others read its cache."""
+    if not (_IS_WORKER and fcntl and isinstance(collector, pytest.File)):
+        return (yield)
+    with collector.path.open("rb") as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        try:
+            return (yield)
+        finally:
+            fcntl.flock(file, fcntl.LOCK_UN)  # A forked child may still have the file open.
+
+
+@pytest.hookimpl(wrapper=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
+    for each in items:
+        # `make check` runs it on every push, and must be able to import it without pytest.
+        if each.nodeid.startswith("properties/main_invariants.py::"):
+            each.add_marker(pytest.mark.slow)
     # Searches are shared among the tests that `-m` and `-k` have left.
     yield
     bugs.share_searches(items)
