@@ -22,6 +22,7 @@ LIKELY = {
     "ForgetsWhomItMet": "converges[4_nodes_blackout]",
     "KnowsItsSeedsAlone": "converges[4_nodes_blackout]",
     "LeavesItToWhoLeft": "full_membership[4_nodes_leave]",
+    "LeavesTheDeadAlone": "converges[4_nodes_outages]",
     "LeavesWhoLeftAlone": "converges[4_nodes_blackout]",
     "TakesAnyAckOfItsTarget": "justified_verdicts[random_faults]",
     "WaitsForARefutation": "converges[4_nodes_monitoring]",

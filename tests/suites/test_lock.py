@@ -73,7 +73,12 @@ def broken_classes(module: Any) -> list[type]:
 
 # For bugs that the suite reaches late, the member that catches each.
 LIKELY = {
+    "CountsTokensAlone": "mutual_exclusion[random_faults]",
+    "ForgetsTheNewestToken": "store_is_fenced[random_faults]",
     "LastComeFirstServed": "first_come_first_served[queue]",
+    "LeavesWaitersInTheQueue": "progress[random_faults]",
+    "RenewsInWordsAlone": "mutual_exclusion[random_faults]",
+    "TrustsItsOwnClock": "tables_agree[random_faults]",
     "WaitsForEver": "waiters_are_blocked[withdrawal]",
 }
 

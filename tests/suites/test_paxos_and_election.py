@@ -204,6 +204,7 @@ LIKELY = {
     "election.IsContentWithHalf": "elected_by_majority[randomized_4_nodes_guided]",
     "election.KeepsItsVote": "single_vote_per_term[randomized_3_nodes]",
     "flexible_paxos.TakesAnyQuorums": "safe_proposals[disjoint_halves_duel]",
+    "multi_paxos.AppliesAgain": "state_matches_log[1_nodes_guided]",
     "multi_paxos.CountsAnswersOfAnyBallot": "chosen_in_one_ballot[4_nodes_reelection]",
     "multi_paxos.KnowsBallotsByName": "chosen_in_one_ballot[4_nodes_reelection]",
     "multi_paxos.LeadsOnAfterBeingOvertaken": "votes_are_promised[3_nodes_handover]",

@@ -346,7 +346,7 @@ def test_a_cluster_that_does_not_recover_is_stuck():
 @slow
 def test_the_command_saves_a_trace_that_replays(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    text = f"from {__name__} import store\nsuite = store('no sync')\n"
+    text = f"from {__name__} import *\nsuite = register(on_a_loop, submit=apply_later)\n"
     (tmp_path / "forgetful.py").write_text(text)
     assert main(["check", "forgetful.py::suite.linearizable[power_losses]", "--save", "saved"]) == 1
     capsys.readouterr()
