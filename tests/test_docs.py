@@ -45,6 +45,8 @@ LINES_MAX = 300
 # The examples of these pages take seconds, and other tests cover their features.
 COSTLY = (
     "hypothesis.md",
+    "implementations.md",
+    "liveness.md",
     "postgres.md",
     "servers.md",
     "services.md",

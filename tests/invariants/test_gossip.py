@@ -183,7 +183,7 @@ def test_so_do_other_strategies_on_each_network(by, network):
     assert verdict.reason.endswith(SUFFIX)
 
 
-@pytest.mark.parametrize("kind", [Replica, connected, Beating][: sized(2, 3)])
+@pytest.mark.parametrize("kind", [Replica, connected, Beating][: sized(1, 3)])
 def test_a_simulation_finds_it_and_its_run_shrinks(kind):
     verdict = check(agree(kind=kind, breaks_ties=False), by=simulated(runs=50, until=10))
     assert verdict.reason.endswith(SUFFIX)

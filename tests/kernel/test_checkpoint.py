@@ -260,6 +260,7 @@ class Fork(Node):
         self.went = 4
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("bounds", "said"),
     [

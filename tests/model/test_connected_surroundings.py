@@ -27,6 +27,7 @@ from happysim import (
 from happysim.front.reporting.results import with_approximations
 from happysim.sans_io import PEERS, Timeout, connect
 from happysim.search.schedule import follow
+from properties.support.sizes import sized
 
 START = datetime(2024, 1, 1)
 
@@ -320,7 +321,9 @@ def _spinning(it):
         pass
 
 
-@pytest.mark.parametrize("poll", [_until_deadline, _some_times, _counting, _spinning])
+@pytest.mark.parametrize(
+    "poll", [_until_deadline, _some_times, _counting, _spinning][: sized(3, 4)]
+)
 def test_a_loop_that_polls_is_an_error(poll):
     with pytest.raises(ProtocolError, match=r"waits in a loop around time\.(sleep|monotonic)"):
         run_in("connected", poll)

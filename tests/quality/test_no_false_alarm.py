@@ -148,12 +148,12 @@ def may_be_rejected(network: str, strategy: str) -> bool:
     return network == "causal" or strategy == "smt"
 
 
-def numbered(cases, step: int, always_taken=()):
+def numbered(cases, step: int | None, always_taken=()):
     """Return `cases` with their numbers: for `make test`, every `step`th and `always_taken`."""
     return [
         pytest.param(number, *case, id="-".join(case))
         for number, case in enumerate(cases)
-        if sized(number % step == 0 or case in always_taken, True)
+        if sized((step and number % step == 0) or case in always_taken, True)
     ]
 
 
@@ -213,7 +213,10 @@ SUITES = [
 ]
 
 
-@pytest.mark.parametrize(("seed", "kind", "network"), numbered(SUITES, 100, [("log", "ordered")]))
+QUICK_SUITES = [("log", "ordered"), ("consensus", "unordered")]
+
+
+@pytest.mark.parametrize(("seed", "kind", "network"), numbered(SUITES, None, QUICK_SUITES))
 def test_no_suite_accuses(seed: int, kind: str, network: str) -> None:
     suite = general_suite(kind, random.Random(seed), network)
     for scenario, members in group_by_scenario([*suite]):

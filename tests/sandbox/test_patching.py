@@ -225,6 +225,7 @@ with Patcher(), pytest.raises(ProgramError, match="pyfakefs"):
 """
 
 
+@pytest.mark.slow
 def test_a_program_may_not_use_the_files_of_pyfakefs(tmp_path: Path) -> None:
     # pyfakefs scans each module once in a process, so earlier tests decide what it patches.
     (tmp_path / "faked.py").write_text(UNDER_PYFAKEFS, encoding="utf-8")
@@ -395,6 +396,7 @@ def test():
 """
 
 
+@pytest.mark.slow
 def test_freezegun_works_from_a_folder_of_the_project(tmp_path: Path) -> None:
     for name in ("freezegun", "time_machine", "dateutil"):
         shutil.copytree(Path(importlib.import_module(name).__file__).parent, tmp_path / name)

@@ -12,9 +12,12 @@ __all__ = ["kernel"]
 _NATIVE_FIRST = {
     Path(__file__).parent / name
     for name in (
+        "guided/test_runs.py",
+        "guided/test_styles.py",
         "liveness/test_fairness.py",
         "liveness/test_monitors.py",
         "liveness/test_piled_messages.py",
+        "liveness/test_timer_resets.py",
         "programs/test_complete_runs.py",
         "runs/test_lazy_walk.py",
         "test_causal.py",
@@ -22,8 +25,11 @@ _NATIVE_FIRST = {
         "test_outside_bound.py",
         "strategies/test_portfolio.py",
         "shrinking/test_shrink.py",
+        "timing/test_liveness.py",
         "timing/test_runs.py",
         "timing/test_strategy.py",
+        "vacuity/test_ended_programs.py",
+        "vacuity/test_ineffective_code.py",
         "vacuity/test_notes.py",
         "vacuity/test_triggers.py",
     )

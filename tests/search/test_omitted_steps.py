@@ -82,6 +82,7 @@ def test_a_proof_does_not_accept_a_bound_on_messages() -> None:
     assert not check(few_beats, by=smt()).holds
 
 
+@pytest.mark.slow
 @needs_native
 @one_kernel
 def test_a_search_starts_over_from_a_checkpoint_whose_bound_counted_ignored_messages(

@@ -117,6 +117,7 @@ def retries():
         yield sleep(1)
 
 
+@pytest.mark.slow
 def test_an_object_that_grows_while_a_client_retries_gets_fewer_steps(monkeypatch):
     monkeypatch.setattr(overtime, "_GROWTH_MAX", 50)
     monkeypatch.setattr(overtime, "_EVENTS_MIN", 20)

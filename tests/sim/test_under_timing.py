@@ -114,6 +114,7 @@ def kinds_in(world, by):
     }
 
 
+@pytest.mark.slow
 def test_the_usual_menu_has_only_declared_faults_but_a_given_one_stays():
     quick = Timing(latency=(0, 0.05), loses=False)
     assert not kinds_in(pair(quick), swarm(until=3))

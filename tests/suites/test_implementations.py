@@ -287,11 +287,20 @@ def test_a_misspelled_field_of_a_response_is_named() -> None:
         check(suites.linearizable_store(server, value="vlaue", **given))
     suite = divide_runs(suites.fenced_lock(server, token="vlaue", **given), 400)
     assert "'vlaue'" in str(check(suite["fencing_monotonic[1_nodes]"]).notes)
-    reason = check(suite["never_stuck[transient_faults]"]).reason
+
+
+@pytest.mark.slow
+def test_a_lock_that_is_stuck_by_a_misspelled_field_names_it() -> None:
+    server = connect(lambda name: Lone(lambda value: {"value": value}))
+    suite = suites.fenced_lock(
+        server, token="vlaue", submit="submit", results="impl.results", nodes=1
+    )
+    reason = check(divide_runs(suite, 400)["never_stuck[transient_faults]"]).reason
     assert "has the field 'vlaue'" in reason
     assert "got {'value': " in reason
 
 
+@pytest.mark.slow
 def test_a_lock_that_only_denies_does_not_put_its_accessor_in_doubt() -> None:
     server = connect(lambda name: Lone(lambda value: {"value": None}))
     suite = suites.fenced_lock(

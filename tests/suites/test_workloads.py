@@ -192,6 +192,7 @@ def test_tokens_increase_in_every_failover() -> None:
     assert "vacuous" not in str(verdict)
 
 
+@pytest.mark.slow
 def test_the_failover_catches_a_token_count_that_a_crash_resets() -> None:
     verdict = check(failover(CountsTokensInMemory, crashes=1))
     assert verdict.broken

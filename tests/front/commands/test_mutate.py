@@ -82,6 +82,7 @@ def test_no_mutant_is_left_as_bytecode(lamp: Project, monkeypatch: pytest.Monkey
     assert not list(lamp.root.rglob("lamp*.pyc"))
 
 
+@pytest.mark.slow
 def test_simulations_kill_mutants_too(lamp: Project) -> None:
     lamp.edit("properties/room.py", ("def room", "@bounded(by=simulated(1, 4, until=3))\ndef room"))
     assert "1 killed, 1 survived, 1 not covered" in lamp.run("mutate", "lamp.py").out

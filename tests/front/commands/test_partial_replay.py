@@ -51,6 +51,7 @@ def test_a_bad_line_is_an_error(project: Project) -> None:
     assert (said.code, "line 3: expected a number of steps" in said.err) == (2, True)
 
 
+@pytest.mark.slow
 def test_a_fix_that_is_followed_to_its_end_warns_until_it_is_recorded_again(
     project: Project,
 ) -> None:

@@ -210,6 +210,7 @@ def goal(world):
 """
 
 
+@pytest.mark.slow
 def test_the_script_has_the_readings_of_a_nodes_clock(project):
     assert script_of(project, POLLED).code == 0
     assert "a.elapsed = 4.0" in last_state(project)
@@ -433,12 +434,14 @@ def patched_script(project, monkeypatch):
     return export
 
 
+@pytest.mark.slow
 def test_the_script_patches_the_library_in_the_same_order(project, patched_script):
     said = patched_script("library.clock = STOPPED", "grow")
     assert said.code == 0, said.err
     assert "a.size = 111\n  a.files = {wal: 111}\n" in last_state(project)
 
 
+@pytest.mark.slow
 def test_the_same_exception_from_another_frame_is_not_a_reproduction(patched_script):
     said = patched_script("_ = setattr(library, 'clock', STOPPED)", "wait")
     assert (said.code, said.out) == (2, "")

@@ -65,11 +65,13 @@ def test_each_output_has_the_explanation(project):
     ]
 
 
+@pytest.mark.slow
 def test_recovers_has_the_explanation_too(project):
     write(project)
     assert explains(project.run("check", "p.py::can_be_granted", "--show").out)
 
 
+@pytest.mark.usefixtures("short_replays")
 def test_the_trace_fails_until_the_bug_is_fixed(project):
     write(project)
     path = str(project.trace("p.py::granted"))
@@ -83,7 +85,7 @@ def test_the_trace_fails_until_the_bug_is_fixed(project):
 
 
 @pytest.mark.usefixtures("short_replays")
-@pytest.mark.parametrize("name", ["granted", "can_be_granted"])
+@pytest.mark.parametrize("name", ["granted", "can_be_granted"][: sized(1, 2)])
 def test_a_stall_that_is_gone_after_the_same_states_warns_until_it_is_accepted(project, name):
     write(project)
     path = str(project.trace(f"p.py::{name}"))

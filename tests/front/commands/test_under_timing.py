@@ -76,6 +76,7 @@ def test_it_fails_after_half_a_fix_and_is_recorded_again(project: Project, trace
     assert "as recorded" in project.run("replay", str(updated)).flat
 
 
+@pytest.mark.slow
 def test_a_trace_from_before_the_timing_is_given_times(project: Project) -> None:
     timing = ", timing=Timing(latency=(0, 2))"
     project.write(FILE, SOURCE.replace(timing, ""))

@@ -111,7 +111,7 @@ def failing(project: Project, run: Runner, name: str) -> str:
     return command
 
 
-@pytest.mark.parametrize("name", PROJECTS)
+@pytest.mark.parametrize("name", [*PROJECTS][:: sized(2, 1)])
 def test_the_printed_command_fails_as_the_test_did(
     project: Project, run: Runner, name: str
 ) -> None:
@@ -137,6 +137,7 @@ def test_a_file_outside_the_import_path_is_replayed_in_its_folder(project: Proje
     assert typed(project, re.findall("replay: (.*)", said.out)[0]).code == 1
 
 
+@pytest.mark.slow
 def test_odd_names_get_portable_files_of_their_own(project: Project, run: Runner) -> None:
     names = ["a/b", "a b", "A b", "'\"$x", "c::<d>", "\xe9\u2713" * 200, "\n", "../../z"]
     made = "always(till)(lambda world, name=name: small(world))"
@@ -174,6 +175,7 @@ def test_a_trace_is_shrunk_compared_and_fixed_with_its_fixture(
     assert typed(project, command).code == 0
 
 
+@pytest.mark.slow
 def test_each_trace_of_a_command_gets_fresh_modules(project: Project, run: Runner) -> None:
     fixture = (
         "@pytest.fixture(autouse=True)\ndef dear():\n    PRICES.append(9); yield; PRICES.pop()"
@@ -185,6 +187,7 @@ def test_each_trace_of_a_command_gets_fresh_modules(project: Project, run: Runne
     assert "0 passed, 2 failed" in typed(project, f"{command} {command.split()[-1]}").out
 
 
+@pytest.mark.slow
 def test_a_trace_follows_the_renames_of_its_test(project: Project, run: Runner) -> None:
     command = failing(project, run, "autouse")
     Path("properties/it.py").unlink()
@@ -195,6 +198,7 @@ def test_a_trace_follows_the_renames_of_its_test(project: Project, run: Runner) 
     assert typed(project, command).code == 1
 
 
+@pytest.mark.slow
 def test_a_trace_does_not_pass_without_an_option_of_the_project(
     project: Project, run: Runner
 ) -> None:
@@ -249,6 +253,7 @@ def test_a_trace_uses_the_fixtures_and_the_search_of_its_collected_test(
     result.stdout.fnmatch_lines(["*in the test of its property: exhaustive"])
 
 
+@pytest.mark.slow
 def test_pytest_replays_a_trace_with_its_fixture_if_the_test_is_not_collected(
     project: Project, run: Runner
 ) -> None:

@@ -95,6 +95,7 @@ def test_a_suite_with_many_failures_stays_within_100_lines_and_names_each_invari
     assert re.search(r"and \d+ more, which the summary counts", said.out)
 
 
+@pytest.mark.slow
 def test_a_scenario_draws_other_failures_while_its_report_has_room(project):
     limits = {"long": ("up", 50), "low": ("up", 2), "same": ("up", 2), "high": ("down", 3)}
     limits |= {f"more_{n}": ("down", 51 + n) for n in range(4)}

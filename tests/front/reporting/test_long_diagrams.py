@@ -261,6 +261,7 @@ def is_heard(world):
     return world["b"].ticks < 9 or "b has given up, and c was not asked"
 
 
+@pytest.mark.slow
 def test_a_long_run_loses_a_pause_that_saved_steps() -> None:
     found = check(is_heard, by=simulated(until=99, faults=[at(9.5, Pause("c"), lasting=5)]))
     assert any(each.is_fault or each.kind.is_timed for each in found.schedule)

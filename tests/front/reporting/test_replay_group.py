@@ -89,6 +89,7 @@ def test_a_much_shorter_run_is_drawn_although_the_report_is_full(project):
     assert diagrams(report.partition("traces/z.trace")[2]) == 1
 
 
+@pytest.mark.slow
 def test_pytest_draws_as_many_unless_it_is_asked_for_all(project, pytester):
     paths, run = different_runs(project), Runner(pytester)
     result = run("traces", "-r", "N")

@@ -10,9 +10,11 @@ import pytest
 from happysim import Faults, Host, Node, World, eventual_synchrony, eventually, message, on
 from happysim.front.commands.explore import subject_of
 from happysim.front.web.explorer_model import ExplorerModel, Subject
+from happysim.spec.liveness import dead_states
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import read, save
 from happysim.trace.replay import replay
+from properties.support.sizes import sized
 from tests.front.web.test_run_page import long_run
 
 ROOT = Path(__file__).parents[3]
@@ -60,7 +62,10 @@ def reopened(model: ExplorerModel, path: list[str], name: str) -> Any:
     return ExplorerModel(subject_of(str(saved), ROOT), model.folder, 1).look("", None, 0)
 
 
-def test_a_path_into_a_dead_state_is_a_violation_and_is_saved_as_one(tmp_path: Path) -> None:
+def test_a_path_into_a_dead_state_is_a_violation_and_is_saved_as_one(
+    tmp_path: Path, monkeypatch
+) -> None:
+    monkeypatch.setattr(dead_states, "_LONG_WORK", sized(2000, dead_states._LONG_WORK))
     model = ExplorerModel(Subject(gets_the_token.scenario, [gets_the_token]), tmp_path, 5)
     assert model.look("", ["fire a beat"], 1)["properties"][0]["at"] is None
     path = ["drop a -> b Token()"]
@@ -94,6 +99,7 @@ def test_a_simulated_run_keeps_its_times_and_offers_steps_that_read_the_clock(
     ]
 
 
+@pytest.mark.slow
 def test_a_simulated_path_is_saved_with_its_times(simulated_run: ExplorerModel) -> None:
     path = simulated_run.look("", None, 0)["path"]
     assert reopened(simulated_run, path, "keeps_its_promise")["path"] == path

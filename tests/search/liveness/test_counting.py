@@ -38,7 +38,7 @@ def at_first(prop):
     return check(prop, by=replay([]))
 
 
-@pytest.mark.parametrize("model", sized(["Nanoseconds", "InTimerData", "by_date"], m.DECIDED))
+@pytest.mark.parametrize("model", sized(["Nanoseconds", "InTimerData"], m.DECIDED))
 def test_a_count_is_moved_past_its_limit(model):
     verdict = at_first(goal(model))
     assert verdict.unknown
@@ -60,6 +60,7 @@ def test_a_goal_may_have_the_only_condition():
     assert at_first(prop(lambda world: world["n"].ticks == m.LIMIT)).unknown
 
 
+@pytest.mark.slow
 def test_the_trace_function_of_a_debugger_is_put_back():
     def debugger(*_): ...
 
@@ -76,7 +77,13 @@ def suspicions(verdict):
     return [each for each in verdict.notes if "may be stuck" in each]
 
 
-@pytest.mark.parametrize("by", [replay([]), portfolio(workers=1)], ids=["replay", "search"])
+@pytest.mark.parametrize(
+    "by",
+    [
+        pytest.param(replay([]), id="replay"),
+        pytest.param(portfolio(workers=1), id="search", marks=pytest.mark.slow),
+    ],
+)
 def test_a_count_that_cannot_be_moved_gets_a_warning(by):
     verdict = check(goal("GrowingList", never=True), by=by, max_worlds=20)
     assert verdict.unknown

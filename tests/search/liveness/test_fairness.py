@@ -423,6 +423,7 @@ class Stumbler(Node):
         assert self.count < 3
 
 
+@pytest.mark.slow
 def test_a_handler_that_raises_while_a_run_goes_on_fairly_is_reported() -> None:
     prop = eventually(World.of(Stumbler("a")))(lambda world: False)
     report = explore(prop.scenario, prop, by=uniform(1, runs=1, steps=1))

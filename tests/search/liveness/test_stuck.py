@@ -93,7 +93,7 @@ KINDS = {
 }
 
 
-@pytest.mark.parametrize("kind", [*KINDS][:: sized(2, 1)])
+@pytest.mark.parametrize("kind", [*KINDS][: sized(1, None)])
 def test_a_lost_grant_is_found_although_no_cycle_closes(kind):
     verdict = shrink(check(KINDS[kind](), **FEW))
     assert texts(verdict) == [
@@ -434,7 +434,7 @@ class Gambler(Node):
         self.fate = self.fate or ("saved" if host.choose(range(4)) == self.wins else "lost")
 
 
-@pytest.mark.parametrize("wins", range(4))
+@pytest.mark.parametrize("wins", range(sized(2, 4)))
 def test_states_that_seldom_recover_cost_the_shrinker_one_attempt(wins, monkeypatch):
     monkeypatch.setattr(lasso_shrinkers, "_ATTEMPTS", 2)
     fair = [TIMELY, unfair("idle")]
@@ -458,6 +458,7 @@ class Idler:
         self.pending[:] = ["first"]
 
 
+@pytest.mark.slow
 def test_the_report_has_only_real_changes_of_an_adopted_object():
     server = connect(Idler, tick="tick")
     prop = eventually(lambda: World.of(server("n")), fair=TIMELY)(lambda world: False)

@@ -215,6 +215,7 @@ def test_no_result_depends_on_the_workers(limits):
         assert outcome(*properties, by=guided(runs=runs, executor=pool), **bounds) == alone
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("short_episodes")
 def test_no_result_of_the_portfolio_depends_on_the_workers():
     def made(workers):

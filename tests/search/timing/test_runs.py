@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from itertools import islice, product
+from itertools import islice
 
 import pytest
 
@@ -27,12 +27,14 @@ from happysim.search.timing.plans import Follower, Manner, plan_of
 from happysim.search.timing.validation import forbidden_by_timing
 from properties.support.sizes import sized
 from tests.models.leases import clock_lease, lease, one_holder
-from tests.sim.adversary.test_runs import FAULTS, NETWORKS, TIMINGS, chat
+from tests.sim.adversary.test_runs import COMBINATIONS, chat
+from tests.support.kernels import one_kernel
 
 NS = 10**9
 
 
-@pytest.mark.parametrize(("network", "timing", "faults"), [*product(NETWORKS, TIMINGS, FAULTS)])
+@one_kernel
+@pytest.mark.parametrize(("network", "timing", "faults"), COMBINATIONS)
 def test_runs_and_edited_plans_obey_the_timing(network, timing, faults):
     never = reachable(chat, network=network, timing=timing, faults=faults)(lambda world: False)
     [world] = never.scenario.worlds.values()
@@ -119,7 +121,7 @@ def test_a_schedule_that_does_not_violate_cannot_be_shrunk():
         shrink(replace(found, schedule=found.schedule[:2]))
 
 
-@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.parametrize("seed", sized([1], [1, 2, 3]))
 def test_a_shrunk_run_has_only_the_latency_that_it_needs(seed):
     def slowest(**arguments):
         broken = shrink(check(one_holder.over(lease, **arguments), by=guided(seed=seed)))
@@ -154,6 +156,7 @@ def test_a_plan_that_waits_for_a_timer_that_is_always_reset_ends():
     assert len([*islice(points, 10_000)]) < 10_000
 
 
+@pytest.mark.slow
 def test_the_schedules_that_a_shrinker_reports_are_counterexamples():
     prop, reported = one_holder.over(clock_lease, skew=3), []
     shrink(check(prop, by=guided(seed=2)), progress=reported.append)

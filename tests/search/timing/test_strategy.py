@@ -425,6 +425,7 @@ def test_an_action_waits_for_a_long_constant_of_the_code():
     assert check(prop(lambda world: not world["a"].is_forgotten), by=guided(runs=200)).broken
 
 
+@pytest.mark.slow
 def test_the_margin_of_an_unknown_timer_is_an_error():
     with pytest.raises(ScenarioError, match="has no timer 'trst'; it has 'lease', 'trust'"):
         margin(one_holder, "timer trst")

@@ -200,6 +200,7 @@ def test_a_search_that_ends_early_does_not_call_an_action_dead():
     assert briefs(reachable(late)(lambda world: world["b"].n == 1)) == []
 
 
+@pytest.mark.slow
 def test_a_resumed_search_knows_which_actions_ran_before(tmp_path, kernel):
     if kernel != "native":
         pytest.skip("only the native kernel has checkpoints")

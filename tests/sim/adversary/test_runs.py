@@ -132,7 +132,17 @@ def hits_of(
             yield schedule
 
 
-@pytest.mark.parametrize(("network", "timing", "faults"), [*product(NETWORKS, TIMINGS, FAULTS)])
+# The small sample is a Latin square, so it has each pair of values.
+COMBINATIONS = [
+    (network, timing, faults)
+    for (i, network), (j, timing), (k, faults) in product(
+        *map(enumerate, (NETWORKS, TIMINGS, FAULTS))
+    )
+    if sized((i + j + k) % 3 == 0, True)
+]
+
+
+@pytest.mark.parametrize(("network", "timing", "faults"), COMBINATIONS)
 def test_every_run_obeys_the_timing(network: str, timing: str, faults: str) -> None:
     goal = reachable(chat)(has_talked).over(chat, network=network, timing=timing, faults=faults)
     assert [*hits_of(goal, sized(4, 100))]

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from happysim import (
     Broken,
     Node,
@@ -108,6 +110,7 @@ class Log(Node):
         self.entries += (value,) * self.width
 
 
+@pytest.mark.slow
 def test_states_that_have_grown_since_the_initial_one_get_fewer_runs() -> None:
     def runs(width):
         prop = always(lambda: World.of(Log("log", width=width)))(lambda world: True)
@@ -134,6 +137,7 @@ def writers():
     return World.of(Store("store"), *(Script(f"w{each}", writer, each) for each in range(3)))
 
 
+@pytest.mark.slow
 def test_a_check_of_the_history_counts_as_more_work_than_one_of_the_state() -> None:
     of_state = always(writers)(lambda world: world["store"].value != -1)
     (world,) = of_state.scenario.worlds.values()

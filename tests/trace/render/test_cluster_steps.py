@@ -9,6 +9,8 @@ import time
 import xmlrpc.client
 import xmlrpc.server
 
+import pytest
+
 from happysim import World, always, check, program, rpc, show, simulated
 from happysim.invariants import single_leader_per_term
 
@@ -80,6 +82,7 @@ def ask_xml():
     return max(xmlrpc.client.ServerProxy("http://server").put("k", each) for each in range(5))
 
 
+@pytest.mark.slow
 def test_xmlrpc_over_http_shows_its_method_arguments_and_result() -> None:
     @always(lambda: World.of(program("server", serve_xml), program("client", ask_xml)))
     def never_ends(world):

@@ -76,6 +76,7 @@ def test_a_client_is_silenced_only_if_its_scenario_allows_that(mine):
     assert scenario_key(busy.of) == scenario_key(mine["zero[busy]"])
 
 
+@pytest.mark.slow
 def test_a_trace_with_idle_clients_replays_and_passes_after_a_fix(pytester, capsys):
     project = Project(pytester.path, capsys)
     project.write("tally.py", TALLY)
@@ -97,6 +98,7 @@ def test_a_run_with_other_arguments_replaces_a_long_one(mine):
     assert forbidden_step(shrunk) is None
 
 
+@pytest.mark.slow
 def test_the_first_run_is_kept_if_it_shrinks_further(mine, monkeypatch):
     first, other = (check(mine[f"zero[{each}]"]) for each in ("busy", "fixed"))
     monkeypatch.setattr(minimize, "failing_sooner", lambda *_: other)

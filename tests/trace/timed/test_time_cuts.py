@@ -179,6 +179,7 @@ def test_two_faults_come_closer_but_leave_room_for_what_must_happen_between(tmp_
     assert replay(read(save(trace_of(small), tmp_path)), Path.cwd()).broken
 
 
+@pytest.mark.slow
 def test_a_scheduled_fault_keeps_its_times() -> None:
     harmless = randomly(f.Pause("watcher"), every=10, lasting=0.01)
     small = shrunk(found(never_silent, at(30.5, f.Pause("sender"), lasting=4), harmless))

@@ -140,6 +140,7 @@ def test_a_setup_fills_the_private_postgres_server(project, options, code, messa
     assert (done.returncode, message in done.stdout + done.stderr) == (code, True), done
 
 
+@pytest.mark.slow
 def test_a_failure_replays_until_it_is_fixed(project) -> None:
     project.write("shop.py", HEAD + SQLITE)
     with closing(sqlite3.connect(project.root / "shop.db")) as db:

@@ -368,6 +368,7 @@ def test_an_async_test_below_a_plain_decorator_is_checked(pytester) -> None:
     assert "every order: 1 exhaustive, 0 sampled, 0 unsupported, 1 not checked" in shown
 
 
+@pytest.mark.slow
 def test_a_strict_session_fails_if_it_has_checked_nothing(pytester) -> None:
     pytester.makepyfile("def test_plain(): pass\nasync def test_single(): pass")
     strict = "-p", "no:cacheprovider", "--every-order", "--happysim-strict"
@@ -379,6 +380,7 @@ def test_a_strict_session_fails_if_it_has_checked_nothing(pytester) -> None:
     result.stdout.fnmatch_lines(["* 0 exhaustive, * 1 with one schedule, 1 not checked"])
 
 
+@pytest.mark.slow
 def test_a_pass_with_a_gap_is_named_and_fails_strict_mode(pytester) -> None:
     pytester.makepyfile("""
         import pytest
