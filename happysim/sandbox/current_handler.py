@@ -34,7 +34,7 @@ def running_in(frame: FrameType | None, home: FrameType | None) -> CurrentHandle
     for at, each in reversed(list(enumerate(stack))):
         if each.f_globals.get("__name__") in _OF_PROGRAMS:
             own = [inside for inside in stack[:at] if _is_user_code(inside.f_code.co_filename)]
-            return CurrentHandler(each, f"a program ({_place(own[0])})") if own else None
+            return CurrentHandler(each, f"a program ({place_of(own[0])})") if own else None
     inner: FrameType | None = None
     call: tuple[FrameType, str] | None = None
     while frame is not None and frame is not home:
@@ -49,7 +49,7 @@ def running_in(frame: FrameType | None, home: FrameType | None) -> CurrentHandle
         frame = frame.f_back
     if call is None:
         return None
-    where = "" if inner is None else f" ({_place(inner)})"
+    where = "" if inner is None else f" ({place_of(inner)})"
     return CurrentHandler(call[0], call[1] + where)
 
 
@@ -86,5 +86,6 @@ def _name_of(frame: FrameType) -> str:
     return f"{name} of {node}" if node else name
 
 
-def _place(frame: FrameType) -> str:
+def place_of(frame: FrameType) -> str:
+    """Format `frame` as `shop.py, line 12`."""
     return f"{Path(frame.f_code.co_filename).name}, line {frame.f_lineno}"

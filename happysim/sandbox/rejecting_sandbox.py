@@ -6,12 +6,11 @@ import gc
 import sys
 from collections.abc import Callable, Collection
 from functools import lru_cache, partial
-from pathlib import Path
 from types import CodeType, FrameType, FunctionType
 from typing import Any, TypeVar, cast
 
 from happysim.errors import DeterminismError, HappysimError, ProtocolError
-from happysim.sandbox.current_handler import node_name_in
+from happysim.sandbox.current_handler import node_name_in, place_of
 from happysim.sandbox.debugger import DebuggerQuit
 from happysim.sandbox.finalizers import ON_COLLECTION
 from happysim.sandbox.intercept import KINDS, InterceptedCall, Sandbox, apply_patches, here
@@ -167,8 +166,8 @@ def _lines(callers: list[FrameType]) -> str:
         return ""
     near, handler = own[0], own[-1]
     if near.f_code.co_filename == handler.f_code.co_filename:
-        return f" ({_place(near)})"
-    return f" ({_place(handler)}, via {_place(near)})"
+        return f" ({place_of(near)})"
+    return f" ({place_of(handler)}, via {place_of(near)})"
 
 
 def _title(callers: list[FrameType]) -> str:
@@ -199,7 +198,3 @@ def is_free(frame: FrameType) -> bool:
 
 def _top(frame: FrameType) -> str:
     return str(frame.f_globals.get("__name__", "")).partition(".")[0]
-
-
-def _place(frame: FrameType) -> str:
-    return f"{Path(frame.f_code.co_filename).name}, line {frame.f_lineno}"

@@ -25,7 +25,7 @@ def caller_of(frame: FrameType) -> FrameType | None:
 
 def warn_if_dropped(frame: FrameType | None, text: str) -> None:
     """Warn with `text` if the user's code in `frame` discards the result of its current call."""
-    if frame is None or _is_ours(frame):
+    if frame is None or is_ours(frame):
         return
     # An instruction is two bytes, and the caches behind it are zeros.
     following = next(filter(None, frame.f_code.co_code[frame.f_lasti + 2 :: 2]), 0)
@@ -46,7 +46,7 @@ def guarded_truth(frame: FrameType, problem: str, warns: bool = False) -> bool:
     Raises:
         TypeError: In an assertion, and in a call of `bool`.
     """
-    if _is_ours(frame):
+    if is_ours(frame):
         return True
     if frame.f_code.co_name.startswith("assert") or _wants_answer(frame.f_code, frame.f_lineno):
         raise TypeError(problem)
@@ -55,7 +55,8 @@ def guarded_truth(frame: FrameType, problem: str, warns: bool = False) -> bool:
     return True
 
 
-def _is_ours(frame: FrameType) -> bool:
+def is_ours(frame: FrameType) -> bool:
+    """Return whether `frame` runs code of the engine or of a shipped protocol."""
     return owner_of_file(frame.f_code.co_filename) in (Owner.ENGINE, Owner.PROTOCOL)
 
 

@@ -18,7 +18,7 @@ from weakref import ReferenceType, WeakKeyDictionary, ref
 
 from happysim.sandbox.cpython import closure_of, names_in
 from happysim.sandbox.ownership import Owner, owner_of_file
-from happysim.spec.declarations.call_sites import is_operand, warn_if_dropped
+from happysim.spec.declarations.call_sites import is_operand, is_ours, warn_if_dropped
 
 _PACKAGE = Path(__file__).parents[2]
 # Only these folders create properties for the user. Those that other parts of happysim create are
@@ -136,13 +136,9 @@ def user_frame(frame: FrameType | None) -> FrameType | None:
         file = frame.f_code.co_filename
         is_init = frame.f_code.co_name == "__init__" and owner_of_file(file) is Owner.GENERATED
         if not (is_init or file.startswith(_DECLARING) or owner_of_file(file) is Owner.PYTHON):
-            return None if _is_ours(frame) else frame
+            return None if is_ours(frame) else frame
         frame = frame.f_back
     return None
-
-
-def _is_ours(frame: FrameType) -> bool:
-    return owner_of_file(frame.f_code.co_filename) in (Owner.ENGINE, Owner.PROTOCOL)
 
 
 def _record(
@@ -150,7 +146,7 @@ def _record(
 ) -> Declaration | None:
     body: FrameType | None = frame
     while body is not None and body.f_code.co_flags & CO_OPTIMIZED:
-        if _is_ours(body) and not body.f_code.co_filename.startswith(_DECLARING):
+        if is_ours(body) and not body.f_code.co_filename.startswith(_DECLARING):
             return None
         body = body.f_back
     name = body.f_globals.get("__name__") if body else None
