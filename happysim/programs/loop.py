@@ -388,13 +388,7 @@ class Loop(TimedLoop):
                     return
 
 
-def settle(
-    future: asyncio.Future[Any], result: Any = None, error: BaseException | None = None
-) -> None:
-    """Set the `result` or the `error` of `future`, unless it is already done or cancelled."""
-    if future.done():
-        return
-    if error is None:
+def settle(future: asyncio.Future[Any], result: Any = None) -> None:
+    """Set the `result` of `future`, unless it is already done or cancelled."""
+    if not future.done():
         future.set_result(result)
-    else:
-        future.set_exception(error)

@@ -126,7 +126,7 @@ class GuidedSearch:
         return explored_by(self.tally, self.options.limits)
 
     def report(self) -> Report:
-        """See `Sampler`."""
+        """See `ReportingSampler`."""
         return self.search.report(replace(self.explored, stopped="done"), {})
 
     def advance(self, work: float, at_least: int = 0) -> Iterator[None]:

@@ -24,7 +24,7 @@ from happysim.search.liveness.recovery_runs import RecoveryRuns
 from happysim.search.liveness.stuck_search import stuck_work
 from happysim.search.runs.meter import Meter
 from happysim.search.runs.mixed_runs import MixedRuns
-from happysim.search.runs.sampler import Sampler, marks
+from happysim.search.runs.sampler import ReportingSampler, marks
 from happysim.search.runs.work import RANDOM_CALL
 from happysim.spec.liveness.recovery_search import RecoverySearch, recoveries_in
 from happysim.spec.policy import announcer_of
@@ -50,9 +50,9 @@ class Entry:
         sampler: The sampler, or None before its first turn.
     """
 
-    start: Callable[[], Sampler]
+    start: Callable[[], ReportingSampler]
     work: Callable[[Spent], float]
-    sampler: Sampler | None = None
+    sampler: ReportingSampler | None = None
 
 
 class Interleaving:
@@ -98,7 +98,7 @@ class Interleaving:
         ]
 
     @property
-    def samplers(self) -> list[Sampler]:
+    def samplers(self) -> list[ReportingSampler]:
         """The samplers that have had a turn."""
         return [each.sampler for each in self.entries if each.sampler is not None]
 
@@ -139,7 +139,7 @@ class Interleaving:
         if self.only_sampled():
             self.is_decided = not (self.undecided() or self.shares.is_young(self.spent))
 
-    def runs_of(self, sampler: Sampler, work: int) -> Iterator[None]:
+    def runs_of(self, sampler: ReportingSampler, work: int) -> Iterator[None]:
         guided = self.guided
         if guided is None or sampler is not guided:
             return sampler.advance(work)
@@ -189,7 +189,7 @@ class Interleaving:
 
     # -- the samplers ----------------------------------------------------------------------------
 
-    def started(self, entry: Entry) -> Sampler:
+    def started(self, entry: Entry) -> ReportingSampler:
         # From now on, local states are not numbered in the search's order.
         self.search.tables.states_in_order = self.meter.states
         entry.sampler = entry.sampler or entry.start()

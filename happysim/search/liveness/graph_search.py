@@ -25,7 +25,6 @@ from happysim.search.runs.sampler import HEAD_START, Sampler, Searcher, Turn, ma
 from happysim.search.runs.walk import RandomStrategy
 from happysim.search.runs.work import MONITOR_STEP
 from happysim.spec.policy import LivenessSearch
-from happysim.spec.report import Report
 from happysim.spec.stop_reason import Stop
 from happysim.spec.suite import advice
 from happysim.spec.verdict import Holds, Unknown, Verdict
@@ -101,8 +100,7 @@ class _RandomLassos:
     summary, outlook, notes = "", "", tuple[str, ...]()
 
     def __init__(self, search: TemporalSearch, policy: RandomStrategy) -> None:
-        self.search, self.policy = search, policy
-        self.found, self.handlers = search.found, dict[str, bool]()
+        self.search, self.policy, self.found = search, policy, search.found
         self.runs = self.work = 0
 
     def advance(self, work: int) -> Iterator[None]:
@@ -112,10 +110,6 @@ class _RandomLassos:
             self.runs, self.work = self.runs + 1, min(work, self.work + steps + 1)
             yield
 
-    def report(self) -> Report:
-        """See `Sampler`."""
-        return self.search.report(self.search.exploration, {})
-
 
 class DeadStateRuns:
     """The `Sampler` of a `StuckSearch`. It records its findings in `search`."""
@@ -123,7 +117,7 @@ class DeadStateRuns:
     outlook, notes = "", tuple[str, ...]()
 
     def __init__(self, search: TemporalSearch, seed: int) -> None:
-        self.search, self.found, self.handlers = search, search.found, dict[str, bool]()
+        self.search, self.found = search, search.found
         # From now on, local states are not numbered in the order of the graph.
         search.tables.states_in_order = [range(len(each)) for each in search.tables.states]
         bounds = replace(search.bounds, history=search.history)
@@ -154,10 +148,6 @@ class DeadStateRuns:
         for start, found in self.stuck.run():
             self.search.note_finding(start, found)
         self.search.suspect(self.stuck.suspicion)
-
-    def report(self) -> Report:
-        """See `Sampler`."""
-        return self.search.report(self.search.exploration, {})
 
 
 class GraphSearch:

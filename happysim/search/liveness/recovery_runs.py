@@ -61,7 +61,7 @@ class RecoveryRuns:
             yield
 
     def report(self) -> Report:
-        """See `Sampler`."""
+        """See `ReportingSampler`."""
         return self.search.report(Exploration(worlds=self._stuck.probes, stopped="done"), {})
 
 

@@ -24,7 +24,6 @@ from happysim.cluster import forked_workers
 from happysim.cluster.forked_workers import results
 from happysim.cluster.runs import results_on
 from happysim.content.prng import Random
-from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice
 from happysim.model.note import Note, info
 from happysim.search.checked_search import CheckedSearch
@@ -32,7 +31,6 @@ from happysim.search.programs.live_walk import LiveWalker, RunResult
 from happysim.search.programs.mixed_scheduler import MixedScheduler, Profile
 from happysim.search.programs.run_script import RunScript
 from happysim.spec.property import Property
-from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Verdict
 
@@ -130,11 +128,9 @@ class CompleteRuns:
     ) -> None:
         self.search, self._workers, self._executor = search, workers, executor
         self.found: dict[Property, Verdict] = {}
-        self.handlers: dict[str, bool] = {}
         self.decided: set[Property] = set()
         self.runs = self.work = self.length = self.patience_min = 0
         self.had_choice = False
-        self.explored = Exploration(stopped="done")
         bounds = replace(search.bounds, by=None)
         home = os.getpid(), threading.get_ident()
         self._plan = _Plan(search.scenario, search.properties[:-1], bounds, seed, home)
@@ -152,10 +148,6 @@ class CompleteRuns:
     def summary(self) -> str:
         """See `Sampler`."""
         return f"{self.runs:,} random run{'s' * (self.runs != 1)}"
-
-    def report(self) -> Report:
-        """See `Sampler`."""
-        return self.search.report(self.explored, {})
 
     def advance(self, work: int) -> Iterator[None]:
         """See `Sampler`."""
@@ -189,12 +181,10 @@ class CompleteRuns:
         return results_on(self._executor, job, count, _agree)
 
     def _take(self, result: _Result) -> None:
-        (steps, has_ended, had_choice, suspect), explored = result.walked, self.explored
+        steps, has_ended, had_choice, suspect = result.walked
         self.length = max(self.length, steps * has_ended)
         self.had_choice |= had_choice
         self.runs, self.work = self.runs + 1, self.work + steps + _START_WORK
-        explored.worlds, explored.steps = explored.worlds + steps + 1, explored.steps + steps
-        explored.depth = max(explored.depth, steps + 1)
         self._profile |= result.seen
         self._longest = max(self._longest, result.seen.steps * has_ended)
         if result.learned is not None:

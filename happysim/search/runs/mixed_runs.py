@@ -101,7 +101,7 @@ class MixedRuns:
             yield
 
     def report(self) -> Report:
-        """See `Sampler`."""
+        """See `ReportingSampler`."""
         return self.search.report(self.explored, {})
 
     def run(self) -> None:

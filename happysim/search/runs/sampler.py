@@ -41,17 +41,21 @@ class Sampler(Protocol):
     def outlook(self) -> str:
         """A phrase for the verdict on whether the runs still found new states; may be empty."""
 
+    def advance(self, work: int) -> Iterator[None]:
+        """Make runs until all so far have cost at least `work`, and yield after each.
+
+        The caller may stop iterating at any time. A later call continues the same series.
+        """
+
+
+class ReportingSampler(Sampler, Protocol):
+    """A `Sampler` beside a kernel's search, whose report includes its counts."""
+
     @property
     def handlers(self) -> Mapping[str, bool]:
         """Whether each handler has run, as in `Report.handlers`.
 
         It covers only runs that do not share the search's step cache, which shows the others.
-        """
-
-    def advance(self, work: int) -> Iterator[None]:
-        """Make runs until all so far have cost at least `work`, and yield after each.
-
-        The caller may stop iterating at any time. A later call continues the same series.
         """
 
     def report(self) -> Report:
