@@ -392,9 +392,12 @@ def _import_tool(name: str) -> None:
         importlib.import_module(name)
 
 
-def _audit_hook(event: str, args: tuple[Any, ...]) -> None:
-    if event in LISTENERS and here.sandbox is not None:
-        LISTENERS[event](here.sandbox, args)
+def _audit_hook(
+    event: str, args: tuple[Any, ...], listeners: Any = LISTENERS, guarded: Any = EVENTS
+) -> None:
+    # The tables are defaults because Python's last events come after it has cleared the globals.
+    if event in listeners and here.sandbox is not None:
+        listeners[event](here.sandbox, args)
     if event == "import":
         # Loading an extension module raises a second event, which names its file.
         if not PATCHES.level or args[1] is not None:
@@ -408,7 +411,7 @@ def _audit_hook(event: str, args: tuple[Any, ...]) -> None:
     elif event == "pdb.Pdb":
         for each in WHEN_DEBUGGED:
             each()
-    elif event in EVENTS:
+    elif event in guarded:
         _permit(event, args)
 
 

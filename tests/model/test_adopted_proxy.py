@@ -99,7 +99,7 @@ USES = [
 def outcome(use, value):
     try:
         return use(value)
-    except (TypeError, AttributeError, KeyError):
+    except (TypeError, AttributeError, KeyError, ValueError):
         return "raised"
 
 

@@ -7,6 +7,7 @@ callback.
 
 from __future__ import annotations
 
+import atexit
 import sys
 from functools import cache
 from types import CodeType
@@ -39,6 +40,8 @@ def watch_accidents() -> None:
         monitoring.use_tool_id(free[0], "happysim shims")
         monitoring.register_callback(free[0], monitoring.events.PY_UNWIND, _unwinds)
         monitoring.set_events(free[0], monitoring.events.PY_UNWIND)
+        # Generators are still closed after Python has cleared the globals of this module.
+        atexit.register(monitoring.set_events, free[0], 0)
 
 
 def _unwinds(code: CodeType, offset: int, error: BaseException) -> None:
