@@ -89,7 +89,7 @@ def test_a_correct_server_passes_its_whole_suite(make):
         (lock, "no sync", "fencing_monotonic[power_losses]"),
         (log, "stale votes", "single_leader_per_term"),
         (log, "any log", "leader_completeness"),
-        (store, "local reads", "linearizable"),
+        (store, "local reads", "linearizable[random_faults]"),
         (lock, "term as token", "fencing_monotonic"),
         (paxos, "breaks promises", "agreement"),
     ],

@@ -39,17 +39,33 @@ BEYOND_THE_SUITE = {
 }
 # For bugs that the suite reaches late, the member that catches each.
 LIKELY_IN_CHAIN = {
+    "AnswersByTheLeaseOfTheTail": "sound_beliefs[3_nodes_churn]",
+    "AnswersWhenTakenOut": "removed_servers_redirect[3_nodes_churn]",
+    "AnswersWithoutALease": "linearizable[3_nodes_churn]",
+    "DoesNotWaitForLeases": "sound_beliefs[3_nodes_churn]",
     "DropsUpdatesInSilence": "no_update_is_dropped[2_nodes_lossless]",
+    "ForgetsLeases": "sound_beliefs[3_nodes_churn]",
+    "GrantsByItsOwnClock": "sound_beliefs[3_nodes_churn]",
+    "IgnoresEpochs": "sound_beliefs[3_nodes_churn]",
     "LeavesNobodyWithTheState": "durability[3_nodes_false_suspicion]",
     "NeverComplains": "progress[3_nodes_one_link_cut]",
     "PingsOnce": "progress[3_nodes_first_server_isolated]",
+    "SaysWhatItHasHeard": "sound_beliefs[3_nodes_churn]",
     "TakesAnyJoining": "state_transfer[2_nodes_no_clients]",
     "TriesNoLink": "progress[3_nodes_first_server_isolated]",
 }
 LIKELY_IN_BACKUP = {
+    "AnswersAtOnce": "state_transfer[3_nodes_failover_semi_sync]",
+    "AnswersCopiesAtOnce": "replication_quorum[3_nodes_failover_semi_sync]",
+    "CountsLogsThatHaveNotJoined": "sound_confirmations[3_nodes_failover_semi_sync]",
+    "KeepsConfirmations": "sound_confirmations[3_nodes_failover_semi_sync]",
     "NeverComplains": "progress[3_nodes_one_link_cut]",
+    "ObeysDeposedPrimaries": "prefix_consistency[3_nodes_failover_semi_sync]",
+    "SendsNoSnapshot": "converges[3_nodes_churn]",
+    "SendsOnce": "retransmission[3_nodes_failover_semi_sync]",
     "SettlesAnyView": "state_transfer[2_nodes_many_views]",
     "SettlesByOldNews": "state_transfer[2_nodes_many_views]",
+    "TakesLateSnapshots": "sound_confirmations[3_nodes_churn]",
     "TakesTheFirstToAnswer": "newest_log_leads[3_nodes_failover_semi_sync]",
     "TakesTheNewestEntry": "newest_log_leads[3_nodes_failover_semi_sync]",
 }

@@ -131,13 +131,19 @@ VARIANTS = {
 }
 # For bugs that the suite reaches late, the member that catches each.
 LIKELY = {
+    "AnswersFromThePast": "session_guarantees[3_nodes_siblings]",
     "ComparesKeysOnly": "anti_entropy_continues[3_nodes_siblings]",
     "ComparesLeftSubtrees": "converges[3_nodes_repair]",
+    "ComparesOnce": "anti_entropy_continues[3_nodes_siblings]",
     "ComparesValues": "gossip_continues[3_stores_counters]",
     "CopiesReplicaIds": "unique_replica_ids[3_stores_counters]",
     "CountsEveryCopy": "exactly_once[3_stores_counters]",
     "ForgetsItsClients": "exactly_once[3_stores_counters]",
+    "ForgetsItsClock": "exactly_once[3_nodes_siblings]",
     "ForgetsItsCounts": "exactly_once[3_stores]",
+    "ForgetsWhatItDeleted": "converges[3_nodes_siblings]",
+    "ForgetsWhenItsWriterRead": "no_lost_updates[3_nodes_siblings]",
+    "ForgetsWhoLacksWhat": "converges[3_nodes_siblings]",
     "IgnoresRetries": "progress[3_stores_simulated]",
     "KeepsItsOwnOfEqualTimestamps": "no_lost_updates[3_nodes_last_writer_wins]",
     "OverwritesWhatItHasNotRead": "no_lost_updates[3_nodes_siblings]",
@@ -149,6 +155,8 @@ LIKELY = {
     "StoreOfLazySets": "updates_take_effect[3_stores_sets]",
     "StoreOfStrings": "json_round_trip[3_stores_sets]",
     "StoreOfTiedRegisters": "commutative[register_type]",
+    "TakesAnyAck": "gossip_continues[3_stores_counters]",
+    "TakesAnyEqual": "anti_entropy_continues[3_nodes_siblings]",
     "ThrowsEmptySetsAway": "monotonic[3_stores_sets]",
     "WritesInMemory": "monotonic[3_nodes]",
 }

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
+from itertools import islice
 
 import pytest
 
@@ -63,7 +64,8 @@ def cases_of(suite: Suite) -> list[str]:
 )
 def test_a_quick_member_catches_its_bug_with_at_least_two_of_four_seeds(make, kind, case) -> None:
     member = make(kind)[f"never_stuck[{case}]"]
-    assert sum(check(member, by=portfolio(seed=seed)).broken for seed in range(1, 5)) >= 2
+    catching = (seed for seed in range(1, 5) if check(member, by=portfolio(seed=seed)).broken)
+    assert len([*islice(catching, 2)]) == 2
 
 
 @pytest.mark.parametrize(
