@@ -120,7 +120,6 @@ def names_in(code: types.CodeType) -> frozenset[str]:
     return frozenset(name for each in nested_code(code) for name in each.co_names)
 
 
-@lru_cache(maxsize=4096)
 def closure_of(function: Any) -> dict[str, Any]:
     """Return the present values of the variables in the closure of `function`, by name."""
     found = {}
@@ -130,6 +129,7 @@ def closure_of(function: Any) -> dict[str, Any]:
     return found
 
 
+@lru_cache(maxsize=4096)
 def imports_in(code: types.CodeType) -> list[tuple[str, Any, int]]:
     """Return the module name, member names and level of each import in or below `code`."""
     found = []

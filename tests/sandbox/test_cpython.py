@@ -11,7 +11,14 @@ from happysim import DeterminismError, Node, World, action, always, check
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.programs.heap.fingerprint import Walk, digest
 from happysim.programs.heap.places import Slots
-from happysim.sandbox.cpython import attributes_of, base_in_c, locals_of, suspended_state
+from happysim.sandbox import intercept
+from happysim.sandbox.cpython import (
+    attributes_of,
+    base_in_c,
+    closure_of,
+    locals_of,
+    suspended_state,
+)
 
 
 class OneString:
@@ -112,3 +119,19 @@ def test_a_suspended_frame_shows_its_variables_and_its_stack() -> None:
     assert type(iter([])) in map(type, held)
     assert locals_of(generator.gi_frame) == {"bound": [7, 8], "each": 7}
     assert list(generator) == [-8, None]
+
+
+def test_a_closure_is_read_as_it_is_now() -> None:
+    def read():
+        return count
+
+    assert closure_of(read) == {}
+    count = 1
+    assert closure_of(read) == {"count": 1}
+
+
+def test_the_audit_hook_outlives_the_globals_of_its_module(monkeypatch) -> None:
+    with monkeypatch.context() as shutdown:
+        shutdown.setattr(intercept, "EVENTS", None)
+        shutdown.setattr(intercept, "LISTENERS", None)
+        assert intercept._audit_hook("cpython.PyInterpreterState_Clear", ()) is None
