@@ -57,8 +57,9 @@ def time_at(recording: Recording, place: int | None) -> str:
 
 def beginning(recording: Recording) -> float:
     """Return the offset to subtract from displayed times: the first time if it is large, or 0."""
-    first = recording.clock[0] if recording.clock else 0.0
-    return first if abs(first) > _LONG_AGO else 0.0
+    first, last = (recording.clock[0], recording.clock[-1]) if recording.clock else (0.0, 0.0)
+    hides_digits = first % 1 and abs(first) > 10 * (last - first) > 0
+    return first if abs(first) > _LONG_AGO or hides_digits else 0.0
 
 
 def span_of(call: TimedCall, recording: Recording) -> str:

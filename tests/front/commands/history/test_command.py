@@ -44,6 +44,11 @@ def test_a_stale_read_is_drawn(project: Project) -> None:
     assert project.run("history", "check", "stale.csv") == (1, PICTURE, "")
 
 
+def test_times_of_a_monotonic_clock_stay_apart(project: Project) -> None:
+    project.write("stale.csv", STALE.replace(",0.", ",48119.30"))
+    assert "bob, line 6, +0.007 to +0.008 s" in project.run("history", "check", "stale.csv")[1]
+
+
 def test_the_worst_of_several_files_is_the_exit_code(project: Project) -> None:
     project.write("good.csv", GOOD)
     project.write("stale.csv", STALE)
