@@ -8,7 +8,7 @@ from inspect import signature
 from typing import Any
 
 from happysim.conformance.mapping import Log, LogError, LogMapping, Source, log_mapping, own_format
-from happysim.conformance.matching import arguments_of
+from happysim.conformance.matching import arguments_of, may_deliver
 from happysim.conformance.names import Names
 from happysim.conformance.search import Candidate, Search
 from happysim.conformance.values import differences
@@ -227,13 +227,13 @@ def _misses(search: Search, candidate: Candidate) -> Iterator[tuple[Any, ...]]:
     """
     world, matcher = candidate.world, search.matcher
     for behind, (_, entry) in enumerate(search.next_entries(candidate)):
-        event, waits = entry.event, bool(entry.event.source)
+        event, waits = entry.event, bool(entry.event.source) or may_deliver(world, entry)
         for step, _, wrong, blamed in matcher.outcomes(world, entry):
             what = f"the result of `{step.choice}`" if step else "the state"
             reason = f"{what} differs in the model" if wrong else "the search ended here"
             yield (not wrong, behind, 0, len(wrong)), blamed or entry, candidate, reason, wrong, []
         what = f"`{entry.choice or ' or '.join(sorted(entry.names))}`"
-        what += f" from {event.source}" * (waits and not entry.choice)
+        what += f" from {event.source}" * bool(event.source and not entry.choice)
         what += f" with {shown(event.arguments)}" * bool(event.arguments)
         reason = f"{entry.node or 'the model'} cannot take the step {what}"
         for step in matcher.named(world, entry)[::-1] if event.arguments else ():

@@ -201,6 +201,13 @@ def arguments_of(step: Step) -> Record:
     return Record(step.arguments | (fields_of(step.message) if step.kind is Kind.INVOKE else {}))
 
 
+def may_deliver(world: World, entry: Entry) -> bool:
+    """Return whether `entry` names a delivery, or a class of message that its node handles."""
+    kinds = world.node_classes.get(entry.node, ())
+    handled = {each.__name__ for kind in kinds for each in kind.happysim_handlers.messages}
+    return not entry.names.isdisjoint({*handled, Kind.DELIVER, "answer"})
+
+
 def _names_of(step: Step) -> tuple[str, ...]:
     if step.kind is Kind.INVOKE:  # Its text begins with the receiver.
         return step.name, message_class(step.choice.what.partition(" ")[2])

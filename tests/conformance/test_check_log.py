@@ -149,8 +149,10 @@ def test_a_mismatch_has_its_place_both_values_and_the_last_steps() -> None:
         assert_log(peers, [add("a", 1)])
 
 
-def test_the_file_with_the_cause_is_blamed_and_not_the_one_that_waits() -> None:
-    verdict = check_log(peers, [add("a", 1)], [give("b", 0), give("b", 1, state={"total": 5})])
+@pytest.mark.parametrize("source", ["b", None])
+def test_the_file_with_the_cause_is_blamed_and_not_the_one_that_waits(source) -> None:
+    waits = add("a", 1) | {"source": source}
+    verdict = check_log(peers, [waits], [give("b", 0), give("b", 1, state={"total": 5})])
     assert (verdict.file, verdict.line) == ("log 2", 2)
 
 
