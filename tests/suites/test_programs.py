@@ -26,7 +26,15 @@ from happysim.model.submission import Submission
 from happysim.notes import NoteKind
 from happysim.suites.implementations import first_run
 from happysim.suites.implementations.clients import Failure, Interface
-from tests.support.waiting_servers import NotLeader, Paxos, Raft, SqliteVoter, Voter, factory
+from tests.support.waiting_servers import (
+    NotLeader,
+    Paxos,
+    QuorumRegister,
+    Raft,
+    SqliteVoter,
+    Voter,
+    factory,
+)
 
 slow = pytest.mark.slow
 
@@ -46,6 +54,11 @@ def log(bug="", **options):
 def store(bug=""):
     made = factory(Raft, bug)
     return suites.linearizable_store(made, submit="store", value="value", no_effect=NotLeader)
+
+
+def quorums(bug="", seed=1):
+    made, faults = factory(QuorumRegister, bug), Faults(crashes=1, restarts=0)
+    return suites.linearizable_store(made, submit="store", faults=faults, seed=seed)
 
 
 def lock(bug=""):
@@ -98,6 +111,13 @@ def test_a_planted_bug_is_caught(make, bug, member):
     verdict = check(make(bug)[member] if "[" in member else getattr(make(bug), member))
     assert verdict.broken
     assert verdict.of.name.startswith(member)
+
+
+@slow
+def test_a_read_during_a_slow_round_of_writes_shows_a_missing_write_back():
+    buggy = (quorums("no write-back", seed)["linearizable[3_nodes]"] for seed in range(1, 6))
+    assert sum(check(each).broken for each in buggy) >= 2
+    assert not check(quorums()["linearizable[3_nodes]"]).broken
 
 
 def test_the_scenarios_follow_the_faults_and_the_timing():

@@ -269,3 +269,36 @@ class SqliteVoter(Voter):
         self.db.execute("INSERT INTO votes VALUES (?, ?)", record)
         if self.bug != "no commit":
             self.db.commit()
+
+
+class QuorumRegister(Server):
+    """The register of Attiya, Bar-Noy and Dolev, in memory."""
+
+    async def run(self):
+        self.latest, self.issued = ((0, ""), None), 0
+        rpc.serve(self)
+        await asyncio.Event().wait()
+
+    def get(self):
+        return self.latest
+
+    def put(self, version):
+        self.latest = max(self.latest, version, key=lambda each: each[0])
+        return self.latest
+
+    async def majority(self, method, *args):
+        found = [getattr(self, method)(*args)]
+        for reply in asyncio.as_completed([self.ask(peer, method, *args) for peer in self.peers]):
+            found += filter(None, [await reply])
+            if len(found) == self.quorum:
+                return max(found, key=lambda each: each[0])
+        raise TimeoutError
+
+    async def store(self, operation):
+        version = await self.majority("get")
+        if operation.kind == "write":
+            self.issued = max(self.issued, version[0][0]) + 1
+            version = (self.issued, self.name), operation.value
+        if operation.kind == "write" or self.bug != "no write-back":
+            await self.majority("put", version)
+        return version[1]

@@ -5,6 +5,10 @@ It sees only messages. A message's *signature* is its link and its first letters
 message with a probability that grows with that, when it leaves or when it has arrived. So a rare
 reply is late, or its link is cut before the next request, more often than all heartbeats together.
 
+Some runs instead make a few *kinds* of message slow on all links, which are signatures without the
+link. One phase of a protocol then stays half done while others complete, as a write that has
+reached a minority does during two reads. Independent delays seldom give that.
+
 The run is a `Simulation`, so it is validated, shrunk and replayed as a swarm's is.
 """
 
@@ -28,6 +32,8 @@ from happysim.sim.simulation import LossRecordingSimulation
 
 STEPS_MAX = 10_000
 _NO_LETTERS = re.compile(r"\\x..|[^A-Za-z]")
+# The letters that identify a kind of message, the share of slow kinds, and of their late messages.
+_KIND_LETTERS, _SLOW_KINDS, _SLOW_MESSAGES = 12, 0.3, 0.8
 
 
 class _Route(Route):
@@ -75,6 +81,8 @@ class ProgramAdversary(LossRecordingSimulation):
         self._quick = 1000 + scales[0] // pick((1000, 100, 10))
         # The share of the messages that are late, and the moves per unit of time.
         self._late, self._rate = pick((0, 0, 0.02, 0.1, 0.3, 0.6)), pick((1, 4, 12))
+        self._has_slow_kinds = not self._late and floats(rest["seed"], "slow kinds")() < 0.5
+        self._is_slow: dict[str, bool] = {}
         self._calm_until = busy * draw() * pick((0, 0.3, 0.7))
         # A budget is often small, so it is not always spent at the first chance.
         self._saves_until = busy * draw() * pick((0, 0.5, 1))
@@ -118,6 +126,9 @@ class ProgramAdversary(LossRecordingSimulation):
         key = ends, type(message), _NO_LETTERS.sub("", str(data)[:100])
         surprise = min(1, (now - self._seen.get(key, -self._unit)) / self._unit)
         self._seen[key], delay = now, least + int(draw() * self._quick)
+        if self._has_slow_kinds and data:
+            is_slow = self._is_slow.setdefault(key[2][:_KIND_LETTERS], draw() < _SLOW_KINDS)
+            delay += int(0.9 * self._unit * draw()) * (is_slow and draw() < _SLOW_MESSAGES)
         if now < self._calm_until:
             return [delay]
         if draw() * (len(self._seen) + 4) < surprise**2 * self._rate:
