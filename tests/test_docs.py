@@ -44,6 +44,7 @@ TUTORIAL = ROOT / "docs" / "tutorial.md"
 LINES_MAX = 300
 # The examples of these pages take seconds, and other tests cover their features.
 COSTLY = (
+    "coverage.md",
     "hypothesis.md",
     "implementations.md",
     "liveness.md",
@@ -52,6 +53,7 @@ COSTLY = (
     "services.md",
     "smt.md",
     "testing.md",
+    "threads.md",
     "try.md",
 )
 SERVERS = {"servers.md": Redis, "postgres.md": Postgres}

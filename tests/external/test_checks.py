@@ -121,6 +121,7 @@ def test_a_pending_timer_keeps_its_deadline_unless_it_is_reset() -> None:
         world.choices()
 
 
+@pytest.mark.slow
 def test_forked_workers_have_their_own_children() -> None:
     @always(alone, arguments=("ticker",))
     def is_punctual(world: World) -> bool:

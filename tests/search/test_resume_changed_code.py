@@ -174,6 +174,7 @@ def test_a_change_that_affects_earlier_results_is_rejected(
         project.search(bfs(resume=project.checkpoint))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "old", "new"),
     [

@@ -155,6 +155,7 @@ def keep_pace(world):
     return world["a"].gap < 2
 
 
+@pytest.mark.slow
 def test_a_run_that_needs_drift_is_shrunk_and_replayed_within_the_timing(monkeypatch, request):
     found = check(keep_pace, by=swarm(runs=50, workers=1))
     shrunk = shrink_in_time(found)

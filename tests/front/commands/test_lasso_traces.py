@@ -80,6 +80,7 @@ def test_the_page_and_the_plot_show_the_cycle(project: Project) -> None:
         assert mark in Path(file).read_text(encoding="utf-8")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("change", "code", "said"),
     [

@@ -178,6 +178,7 @@ def goal(world):
 """
 
 
+@pytest.mark.slow
 def test_the_script_has_the_clock_readings_and_the_draws(project):
     assert script_of(project, DICE).code == 0
     reason, _, state = last_state(project).partition("\n")

@@ -119,6 +119,7 @@ def test_the_printed_command_fails_as_the_test_did(
     assert (said.code, "as recorded" in said.flat) == (1, True), said
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("folder", ["properties", "../elsewhere"])
 def test_the_command_works_in_the_folder_of_the_user(
     project: Project, run: Runner, monkeypatch: pytest.MonkeyPatch, folder: str
@@ -163,6 +164,7 @@ def test_a_trace_with_a_similar_name_does_not_fail_another_property(
         run(*SAVE[:2], "properties").assert_outcomes(failed=1, passed=1)
 
 
+@pytest.mark.slow
 def test_a_trace_is_shrunk_compared_and_fixed_with_its_fixture(
     project: Project, run: Runner
 ) -> None:
@@ -213,6 +215,7 @@ def test_a_trace_does_not_pass_without_an_option_of_the_project(
     run().assert_outcomes(passed=1, failed=1)
 
 
+@pytest.mark.slow
 def test_the_trace_of_a_skipped_test_does_not_pass(project: Project, run: Runner) -> None:
     command = failing(project, run, "usefixtures")
     project.edit("test_it.py", (USES, USES + "@pytest.mark.skip(reason='no shop')\n"))

@@ -134,6 +134,7 @@ def test_a_violation_in_the_shared_search_fails_only_the_traces_of_its_property(
     result.stdout.fnmatch_lines(["short is violated in 2 steps, * by searching the scenario"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_fixture", [False, True])
 def test_a_trace_uses_the_search_of_its_property_unless_a_fixture_may_have_patched_it(
     project: Project, run: Runner, explored: list[Any], has_fixture: bool

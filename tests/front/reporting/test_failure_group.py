@@ -150,6 +150,7 @@ def test_two_goals_that_one_run_misses_share_its_diagram(project, by, fair):
     assert project.run("replay", str(trace)).code == 1
 
 
+@pytest.mark.slow
 def test_pytest_draws_the_shortest_counterexample_of_a_suite_in_its_own_test(pytester):
     pytester.makepyfile(test_dials=SUITE)
     result = pytester.runpytest("-q", "-rN")

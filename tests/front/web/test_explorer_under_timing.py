@@ -61,6 +61,7 @@ def test_a_paused_node_resumes_within_its_bound(tmp_path: Path) -> None:
     assert not [each for each in steps if "trust" in each]
 
 
+@pytest.mark.slow
 def test_its_search_goes_on_from_the_path_and_accuses_no_fix(tmp_path: Path) -> None:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(by_hand, "_RUNS_MAX", 100)

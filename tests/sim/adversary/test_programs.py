@@ -126,6 +126,7 @@ def test_without_a_timing_a_crash_is_brief_and_nothing_is_lost() -> None:
         assert (crash.kind, restart.kind, restart.at) == (Kind.CRASH, Kind.RESTART, crash.at)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [eventually, eventually_always])
 @pytest.mark.parametrize(
     "faults", [Faults(drops=1), pytest.param(Faults(cuts=2), marks=pytest.mark.slow)]
@@ -171,6 +172,7 @@ async def ask_echo(timeout: float | None) -> int:
     return answers
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("timing", "timeout"), [(Timing(), None), (None, 0.9)])
 def test_a_connection_learns_of_a_crash(timing: Timing | None, timeout: float | None) -> None:
     def make() -> World:

@@ -63,6 +63,7 @@ def test_a_long_run_shows_the_calls_timeouts_and_values_that_matter() -> None:
     assert "vote() to a times out after 0.5 s" in text
 
 
+@pytest.mark.slow
 def test_an_accessor_that_reads_no_plain_value_shows_its_result() -> None:
     def leads(each):
         return copy.deepcopy(each.app).leads

@@ -249,6 +249,7 @@ def register() -> World:
     return World.of(Store("store"), Script("c", writes_and_reads), network=network)
 
 
+@pytest.mark.slow
 def test_the_healthy_calls_of_a_client_disappear() -> None:
     crashes = randomly(f.Crash("store"), every=30, lasting=0.1)
     broken = found(linearizable(register, Register()), crashes)

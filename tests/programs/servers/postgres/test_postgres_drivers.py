@@ -96,6 +96,7 @@ def test_a_row_lock_prevents_the_lost_update(worker):
     assert outcomes(locking, locking, sql=COINS) == {(None, None, (20,))}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("worker", sized(WITH_ENGINES[1::2], WITH_ENGINES))
 def test_an_engine_from_import_time_works(worker):
     assert outcomes((*worker, ""), sql=COINS) == {(None, (10,))}
