@@ -55,7 +55,7 @@ def add_check(commands: Any) -> None:
         "--full",
         action="store_true",
         help="draw the counterexample of every failure, with all its steps; by default a suite or "
-        "scenario gets one report of at most 200 lines",
+        "scenario gets one report of about 100 lines at most",
     )
     add(
         "--save",
