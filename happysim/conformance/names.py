@@ -46,7 +46,7 @@ class Names:
 
     def undeclared(self, names: Iterable[str]) -> list[str]:
         """Return those of `names` that are not a declared step, a kind or a node."""
-        return sorted({*names} - self._steps - self._nodes)
+        return sorted({*names} - self._steps - self._nodes, key=str)
 
     def check_unlogged(self, names: Iterable[str]) -> None:
         """Raise `LogError` if one of `names` is not a step, a kind or a node."""
@@ -68,9 +68,10 @@ class Names:
                 self._check_step([str(name)], given if isinstance(given, dict) else (), each.place)
 
     def _check_step(self, names: Collection[str], arguments: Iterable[str], place: str) -> None:
-        known = {each for name in sorted(names) for each in self._arguments_of(name, place)}
+        names = sorted(names, key=str)
+        known = {each for name in names for each in self._arguments_of(name, place)}
         if not self._is_open:
-            _require(arguments, known, f"{place}: {' or '.join(sorted(names))} has no argument")
+            _require(arguments, known, f"{place}: {' or '.join(names)} has no argument")
 
     def _arguments_of(self, name: str, place: str) -> set[str]:
         """Return the arguments that a step with the name or kind `name` can have."""

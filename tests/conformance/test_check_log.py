@@ -377,6 +377,7 @@ def test_bad_input_is_an_error_with_its_place(data, error, tmp_path) -> None:
     [
         (give("a", 1, name="giv"), "no step 'giv'; it has Add, forget, give, and kinds"),
         (give("a", 1, name=["forget", "giv"]), "no step 'giv'"),
+        (give("a", 1, name=["forget", 3]), "no step 3"),
         (give("a", 1, arguments={"sum": 1}), "give has no argument 'sum'; it has amount"),
         (add("b", 2, arguments={"sum": 2}), "Add has no argument 'sum'"),
         (give("b", 2, name="deliver", arguments={"sum": 2}), "deliver has no argument 'sum'"),
@@ -396,6 +397,8 @@ def test_a_name_that_the_model_cannot_have_is_an_error_and_not_a_mismatch(line, 
 def test_an_unknown_name_in_unlogged_is_an_error() -> None:
     with pytest.raises(LogError, match="unlogged=: the model has no step 'giv'"):
         check_log(log_mapping(peers, ("a", "crash", "giv")), [add("b", 1)])
+    with pytest.raises(LogError, match=r"no step <class .*Add'>; it has Add"):
+        check_log(log_mapping(peers, (Add, "giv")), [add("b", 1)])
 
 
 class Listener(Node):
