@@ -8,7 +8,7 @@ from inspect import signature
 from typing import Any
 
 from happysim.conformance.mapping import Log, LogError, LogMapping, Source, log_mapping, own_format
-from happysim.conformance.matching import arguments_of, may_deliver
+from happysim.conformance.matching import arguments_of, handled_by
 from happysim.conformance.names import Names
 from happysim.conformance.search import Candidate, Search
 from happysim.conformance.values import differences
@@ -227,7 +227,8 @@ def _misses(search: Search, candidate: Candidate) -> Iterator[tuple[Any, ...]]:
     """
     world, matcher = candidate.world, search.matcher
     for behind, (_, entry) in enumerate(search.next_entries(candidate)):
-        event, waits = entry.event, bool(entry.event.source) or may_deliver(world, entry)
+        event, deliveries = entry.event, {*handled_by(world, entry.node), "deliver", "answer"}
+        waits = bool(event.source or entry.names & deliveries)
         for step, _, wrong, blamed in matcher.outcomes(world, entry):
             what = f"the result of `{step.choice}`" if step else "the state"
             reason = f"{what} differs in the model" if wrong else "the search ended here"

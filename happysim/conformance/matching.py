@@ -201,11 +201,10 @@ def arguments_of(step: Step) -> Record:
     return Record(step.arguments | (fields_of(step.message) if step.kind is Kind.INVOKE else {}))
 
 
-def may_deliver(world: World, entry: Entry) -> bool:
-    """Return whether `entry` names a delivery, or a class of message that its node handles."""
-    kinds = world.node_classes.get(entry.node, ())
-    handled = {each.__name__ for kind in kinds for each in kind.happysim_handlers.messages}
-    return not entry.names.isdisjoint({*handled, Kind.DELIVER, "answer"})
+def handled_by(world: World, node: str) -> set[str]:
+    """Return the names of the message classes that `node` handles."""
+    kinds = world.node_classes.get(node, ())
+    return {each.__name__ for kind in kinds for each in kind.happysim_handlers.messages}
 
 
 def _names_of(step: Step) -> tuple[str, ...]:

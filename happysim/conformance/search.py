@@ -23,7 +23,7 @@ from copy import copy
 from typing import Any, NamedTuple
 
 from happysim.conformance.mapping import Entry, Log, LogMapping
-from happysim.conformance.matching import Matcher
+from happysim.conformance.matching import Matcher, handled_by
 from happysim.content.json_form import json_form
 from happysim.model.choice import OF_MESSAGES, unlimited
 from happysim.search.run_checker import checker_of, snapshot_of
@@ -241,8 +241,7 @@ def _is_determined(entry: Entry, step: Step | None) -> bool:
         is_whole = json_form(entry.event.arguments) == json_form(step.arguments)
         is_one = entry.names == {step.name} and not step.is_of_call
         return is_whole and is_one and bool(entry.event.source)
-    kinds = step.world.node_classes.get(step.node, ())
-    handled = {each.__name__ for kind in kinds for each in kind.happysim_handlers.messages}
+    handled = handled_by(step.world, step.node)
     return (handled | OF_MESSAGES).isdisjoint((*entry.names, "Foreign"))
 
 

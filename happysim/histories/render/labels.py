@@ -56,7 +56,7 @@ def time_at(recording: Recording, place: int | None) -> str:
 
 
 def beginning(recording: Recording) -> float:
-    """Return the offset to subtract from displayed times: the first time if it is large, or 0."""
+    """Return the offset of displayed times: the first if it is large or dwarfs their span, or 0."""
     first, last = (recording.clock[0], recording.clock[-1]) if recording.clock else (0.0, 0.0)
     hides_digits = first % 1 and abs(first) > 10 * (last - first) > 0
     return first if abs(first) > _LONG_AGO or hides_digits else 0.0
