@@ -1,8 +1,9 @@
 """Overtime: a simulation goes on after a fault-free period whose length the user did not choose.
 
 That period may be shorter than the protocol's timeouts. So a missed goal is a violation only if the
-run also misses it for several times its longest timer, and is not counting towards a limit
-(`branch_distances.py`). A period that the user gave is a deadline, and has no overtime.
+run also misses it for several times its longest timer and each declared duration (`durations.py`),
+and is not counting towards a limit (`branch_distances.py`). Checks, replays and the shrinker all
+decide that here. A period that the user gave is a deadline, and has no overtime.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from typing import Any, NamedTuple
 
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import HandlerRaised
+from happysim.model.program_node import ProgramNode
 from happysim.model.timer import name_of
 from happysim.sim.error_counterexample import noted_errors
 from happysim.sim.liveness import unmet_after
@@ -21,12 +23,15 @@ from happysim.sim.runtime.event_queue import NS
 from happysim.sim.simulation import Simulation
 from happysim.spec.liveness.branch_distances import Distances
 from happysim.spec.liveness.counting import CENTURY
+from happysim.spec.liveness.durations import OUTLASTS, longest_declared
 from happysim.spec.property import Property
 
 # A stuck run has lasted this many times its longest timer, and is watched for half as long again.
 _ROUNDS = 8
 # The handler calls that it takes at least, because it may need luck, and at most.
 _CALLS_MIN, _CALLS_MAX = 10_000, 100_000
+# It may take this many times the most calls to outlast a declared duration.
+_MORE_IF_DECLARED = 5
 # An adopted object is copied in each step, and may keep a result for each retry of a client. So if
 # such objects have grown by this many values, and the history by this many events, only this part
 # of those calls is made. An object that grows by itself may be counting, and gets them all.
@@ -47,6 +52,7 @@ class Overtime(NamedTuple):
     """What became of the goals that a run had missed. Those in neither list were reached.
 
     `stuck` need `seconds` without faults to show that. For the `undecided`, `why` is a sentence.
+    For the `stuck`, it is an ending for their reasons that says how long the run has waited.
     """
 
     stuck: list[Property]
@@ -60,8 +66,11 @@ def overtime(simulation: Simulation, goals: list[Property], calm: float) -> Over
     run = _Run(simulation, goals, calm)
     errors: tuple[type[Exception], ...] = (HandlerRaised, *noted_errors(simulation))
     try:
-        if run.goes_on(_CALLS_MIN) and not run.is_counting() and run.is_long:
-            return Overtime(run.goals, [], _ROUNDS * run.longest)
+        if run.goes_on(_CALLS_MIN) and run.outlasts_durations():
+            # Not after `is_counting`, whose length depends on the version of Python.
+            waited = run.waited_text()
+            if not run.is_counting() and run.is_long:
+                return Overtime(run.goals, [], _ROUNDS * run.longest, waited)
         run.goes_on(_CALLS_MAX // 2)
     except errors:
         run.why = "a handler raised after that"
@@ -74,7 +83,9 @@ class _Run:
     def __init__(self, simulation: Simulation, goals: list[Property], calm: float) -> None:
         self.simulation, self.goals = simulation, goals
         self._began, self._handled = simulation.now - round(calm * NS), simulation.handled
-        self.longest = 0.0
+        # The seconds of the longest timer, and of the longest sleep or timeout of a program.
+        self.longest = self._sleep = 0.0
+        self._calm = calm
         self._note_timers()
         self.why = ""
         self._first_size, self._first_events = self._size(), simulation.cluster.history.version
@@ -109,6 +120,39 @@ class _Run:
             if not self._misses(max(self.seconds, self._until_next)):
                 return False
         return True
+
+    def outlasts_durations(self) -> bool:
+        """Run for longer than each declared duration. Return whether a goal then stays unmet.
+
+        A program's sleep is skipped if it is out of reach, because many sleep for hours only to
+        stay alive. `waited_text` then says so.
+        """
+        declared = longest_declared(self.simulation.initial_world.tables, self.goals[0].scenario)
+        for seconds in (declared, self._sleep):
+            while not self._has_outlasted(seconds) and self._can_outlast(seconds):
+                # A lasting goal must hold for as long as the run has lasted.
+                stays = any(each.liveness.stays for each in self.goals)
+                if not self._misses(max(self.seconds / (1 if stays else 8), self._until_next)):
+                    return False
+        if not self._has_outlasted(declared):
+            self.why = f"it may be waiting for a declared duration of {declared:g} s"
+        return self._has_outlasted(declared)
+
+    def _has_outlasted(self, seconds: float) -> bool:
+        return self._is_over or self.seconds >= OUTLASTS * seconds
+
+    def _can_outlast(self, seconds: float) -> bool:
+        calls_max = _MORE_IF_DECLARED * _CALLS_MAX
+        return self.calls * OUTLASTS * seconds <= calls_max * max(0, self.seconds - self._calm)
+
+    def waited_text(self) -> str:
+        """Return the ending of a reason that says how long the run has waited, or ""."""
+        if self._is_over or self.seconds <= self._calm:
+            return ""
+        text = f"; the run waited {self.seconds:,.{0 if self.seconds >= 10 else 3}f} s in all"
+        if self.seconds < self._sleep:
+            text += f", but not for a program's timer of {self._sleep:g} s"
+        return text
 
     def _has_made(self, calls: int) -> bool:
         if calls * _PART_IF_GROWN <= self.calls < calls:
@@ -168,6 +212,10 @@ class _Run:
             if not getattr(run, "__module__", "").startswith(_OF_FAULTS):
                 delays.append(due - simulation.now)
         self.longest = max(self.longest, max(delays, default=0) / NS)
+        # The node of a program has a timer only for its next event.
+        for live in simulation.nodes:
+            if isinstance(live.node, ProgramNode) and live.is_up:
+                self._sleep = max(self._sleep, max(live.node.happysim_delays(), default=0) / NS)
 
 
 def _adopted_values(frozen: object, is_inside: bool = False) -> int:

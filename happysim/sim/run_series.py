@@ -74,6 +74,8 @@ class RunResult:
     # the others to be stuck; see `overtime.py`.
     suspicions: tuple[tuple[int, str], ...] = ()
     calm: float = 0.0
+    # The ending of the reasons of those others.
+    waited: str = ""
     outlasted: tuple[tuple[tuple[str, int], bool], ...] = ()
     # Which run it was, and when and why it was ended early, or "".
     cut: str = ""
@@ -141,9 +143,9 @@ class RunSeries:
         self.broken: dict[int, tuple[int, str]] = {}
         # By property index: the handler calls of the first run that violated it.
         self._lengths: dict[int, int] = {}
-        # By property index: the first warning that it may be stuck. By run: its `RunResult.calm`.
+        # By property index: the first warning that it may be stuck. By run: its result.
         self._suspicions: dict[int, str] = {}
-        self._calms: dict[int, float] = {}
+        self._failures: dict[int, RunResult] = {}
         self._cuts: list[str] = []
         self.stopped: str | None = None
         self.covered = RunCoverage()
@@ -218,6 +220,7 @@ class RunSeries:
             broken=tuple(each for each in result.broken if self.properties[each[0]] in stuck),
             suspicions=tuple(zip(map(self.properties.index, undecided), warnings, strict=True)),
             calm=seconds,
+            waited=why if stuck else "",
         )
 
     def _without(self, dropped: frozenset[int]) -> list[Property]:
@@ -323,7 +326,7 @@ class RunSeries:
             self.reached.setdefault(at, number)
         self._suspicions = dict(result.suspicions) | self._suspicions
         if result.broken:
-            self._calms[number] = result.calm
+            self._failures[number] = result
         on_found = getattr(self.progress, "found", None) if self.policy.keep_going else None
         for at, said in result.broken:
             self._lengths.setdefault(at, result.handled)
@@ -353,10 +356,11 @@ class RunSeries:
 
     def failure(self, prop: Property, number: int, reason: str) -> Broken:
         """Repeat run `number` with tracing, and return its counterexample to `prop`."""
-        knobs = self.knobs(number)
-        if self._calms.get(number, 0) > (knobs.calm or 0) and not prop.liveness.stays:
+        knobs, first = self.knobs(number), self._failures.get(number)
+        is_longer = first and first.calm > (knobs.calm or 0) and not prop.liveness.stays
+        if first and is_longer:
             # Otherwise shrinking could end at a run that only needs more time.
-            knobs = replace(knobs, calm=self._calms[number])
+            knobs = replace(knobs, calm=DefaultCalm(first.calm))
         start, world = start_of(self._scenario(knobs), knobs.seed)
         programs = in_form(world).tables.programs
         at = self.properties.index(prop)
@@ -366,11 +370,13 @@ class RunSeries:
         with programs.confirming() if programs else nullcontext():
             simulation, broken = run_once(world, checked, knobs, trace=True)
         leaks.after_replay(has_steps=False)
-        if programs and prop in dict(broken) and simulation.handled != self._lengths[at]:
+        is_same = is_longer or simulation.handled == self._lengths[at]
+        if programs and prop in dict(broken) and not is_same:
             raise leaks.error("the same run took another number of steps when it was repeated")
         if programs and prop not in dict(broken):
             raise NotReproduced.of(prop.name)
         reason = dict(broken).get(prop, reason)  # errors are recorded by text, per process
+        reason += first.waited if first else ""
         of = replace(prop, scenario=self._scenario(knobs).loosened(), case_of=prop)
         drawn = f": {knobs.description}" if knobs.description else ""
         assumed = {text for each in world.tables.processes for text in each.site.assumed}

@@ -18,6 +18,8 @@ from happysim.spec.scenario import Scenario
 LEFT_OUT = "happysim_left_out"
 # Likewise `Case.preflight`.
 PREFLIGHT = "happysim_preflight"
+# Likewise `Case.duration`.
+DURATION = "happysim_duration"
 # The argument of a suite's scenario that silences clients; see `suites/idle_clients.py`.
 IDLE = "idle"
 

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import re
+from bisect import bisect
 from collections import deque
 
 import pytest
@@ -10,10 +12,12 @@ import pytest
 from happysim import (
     Node,
     Script,
+    Timing,
     World,
     check,
     eventually,
     eventually_always,
+    guided,
     on,
     program,
     simulate,
@@ -21,8 +25,10 @@ from happysim import (
     uniform,
 )
 from happysim.clients import call, sleep
-from happysim.sans_io import connect
+from happysim.sans_io import Timeout, connect
 from happysim.sim import overtime
+from happysim.spec.liveness.durations import longest_declared
+from happysim.suites.suite import Case
 from properties.support.sizes import sized
 from tests.models import slow_recoveries as m
 from tests.models.stalls import Ask, Beating, LongLease, Waiting
@@ -144,3 +150,111 @@ def test_an_object_that_grows_by_itself_gets_all_its_time(monkeypatch):
     world = World.of(connect(Window, tick="tick", seconds=1)("n"))
     goal = eventually(world)(lambda world: "ban" not in world["n"].impl.recent)
     assert overtime.overtime(simulate(world, until=5), [goal], 5)[:2] == ([], [])
+
+
+def is_past(seconds):
+    """Return whether the clock is past `seconds`, by a comparison that Python does not show."""
+    return lambda now: bisect([seconds], now)
+
+
+class WaitsUnseen(m.Ticking):
+    def wait(self, host):
+        host.set_timer("wait", seconds=1)
+
+    def is_ready(self, host):
+        return any(map(is_past(5000), [host.now]))
+
+
+def unseen(never=False, duration=5000, **options):
+    def world():
+        return World.of(WaitsUnseen("waiter", never=never), **options)
+
+    checks = {"ends": lambda scenario: eventually(scenario)(m.is_done)}
+    return check(*Case("case", world, checks, swarm(runs=1, menu=(), workers=1), duration=duration))
+
+
+@pytest.mark.parametrize(
+    "declared",
+    [
+        {"duration": 5000},
+        {"duration": 0, "timing": Timing(latency=(0, 5000))},
+    ],
+)
+def test_overtime_outlasts_a_declared_duration(declared):
+    slow = unseen(**declared)
+    assert slow.unknown
+    assert not slow.notes
+
+
+def test_a_stall_says_how_long_it_waited():
+    stuck = unseen(never=True)
+    waited = re.search(r"the run waited ([\d,]+) s in all", stuck.reason)
+    assert int(waited[1].replace(",", "")) >= 15_000
+
+
+def test_a_declared_duration_that_is_out_of_reach_gets_a_warning():
+    slow = unseen(never=True, duration=10**7)
+    assert slow.unknown
+    assert any("declared duration of 1e+07 s" in each for each in slow.notes)
+
+
+@pytest.mark.parametrize(("duration", "is_stuck"), [(2000, True), (10**9, False)])
+@pytest.mark.slow
+def test_a_dead_state_outlasts_a_declared_duration(duration, is_stuck):
+    def world():
+        return World.of(Waiting("waiter", never=True), Beating("pulse", seconds=1))
+
+    class Waiting(m.Counting):
+        def wait(self, host):
+            host.set_timer("wait", seconds=1)
+
+        def has_counted(self, host):
+            return False
+
+    checks = {"ends": lambda scenario: eventually(scenario)(m.is_done)}
+    found = check(*Case("case", world, checks, guided(runs=1, workers=1), duration=duration))
+    assert (found.stall is not None) == is_stuck
+    assert not is_stuck or found.stall.seconds >= 3 * duration
+
+
+class Unbans:
+    def __init__(self, name):
+        self.is_banned = False
+
+    def tick(self): ...
+
+    def unban(self): ...
+
+
+def test_a_timeout_of_a_connected_object_is_declared_even_if_it_is_not_set():
+    unban = Timeout("unban", when=lambda it: it.is_banned, seconds=(600, 900))
+    world = World.of(connect(Unbans, tick="tick", timeouts=unban)("n"))
+    assert longest_declared(world.tables) == 900
+
+
+def sleeping(seconds):
+    async def beat():
+        while True:
+            await asyncio.sleep(1)
+
+    async def main():
+        beats = asyncio.create_task(beat())
+        await asyncio.sleep(seconds)
+        beats.cancel()
+
+    prop = eventually(World.of(program("app", main)))(lambda world: world["app"].is_done)
+    return check(prop, by=swarm(runs=1, menu=(), until=1, workers=1))
+
+
+def test_overtime_waits_for_a_long_sleep_of_a_busy_program():
+    assert sleeping(400).unknown
+    assert "but not for a program's timer of 1e+06 s" in sleeping(10**6).reason
+
+
+def test_a_stuck_program_with_a_long_timer_is_repeated_with_a_longer_period():
+    async def main():
+        while True:
+            await asyncio.sleep(20)
+
+    prop = eventually(World.of(program("app", main)))(lambda world: world["app"].is_done)
+    assert check(prop, by=swarm(runs=1, menu=(), until=1, workers=1)).broken

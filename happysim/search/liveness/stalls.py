@@ -11,6 +11,7 @@ from happysim.search.liveness.product_space import ProductSpace
 from happysim.search.liveness.walk import Lasso, Walk
 from happysim.spec.liveness.continuation import Continuation, Ending, Start
 from happysim.spec.liveness.dead_states import ROUNDS, DeadStates, Goal, Trial
+from happysim.spec.liveness.durations import longest_declared
 from happysim.spec.liveness.stall import Stall, Suspicion
 
 # A continuation is suspicious after this many rounds, or twice as many as a recovery has taken.
@@ -38,6 +39,7 @@ class Stalls:
     def __init__(self, space: ProductSpace) -> None:
         goal: Goal = "lasting" if space.stays else "once" if space.asks_at_start else "recurring"
         self.space, self.dead = space, DeadStates(space.tables, goal, space.labels.duty)
+        self.dead.duration = longest_declared(space.tables, space.prop.scenario)
         self.suspicion: Suspicion | None = None
 
     @property

@@ -16,6 +16,7 @@ from happysim.model.adopted_outside import RANDOMNESS_ASSUMED
 from happysim.model.choice import REPAIRS, Choice
 from happysim.spec.liveness.continuation import Continuation, Demand, Ending, Start, Steps
 from happysim.spec.liveness.counting import CENTURY, Outlook, forecast
+from happysim.spec.liveness.durations import OUTLASTS, longest_declared
 from happysim.spec.liveness.fairness import Duty
 from happysim.spec.liveness.stall import COUNTS, TOO_LONG, Stall, Suspicion
 from happysim.spec.liveness.stall_analysis import stall_of
@@ -36,6 +37,8 @@ _LONG_WORK = 30_000
 _WORK_PER_ROUND = 4_000
 # The most steps of a long run that has to see `ROUNDS` timeouts, each of which counts many ticks.
 _STEPS_FOR_TIMEOUTS = 20_000
+# The most work of a long run that has to outlast a declared duration.
+_WORK_FOR_DURATION = 1_000_000
 # A handler call whose conditions are watched costs as much as this many others.
 _WATCHED_CALL = 3
 # The number of phases between timers that are tried.
@@ -71,6 +74,8 @@ class DeadStates:
         self, tables: Tables, goal: Goal, duty: Callable[[Choice], Duty], fills_rows: bool = False
     ) -> None:
         self.steps, self.goal = Steps(tables, duty, fills_rows), goal
+        # The seconds that the long run must outlast. A search adds those of its suite.
+        self.duration = longest_declared(tables)
         self.steps_taken = self.undecided = self.slowest = self.cleared = 0
         # The last run that stopped short of the goal, raised an exception or violated a monitor.
         self.disproof: Continuation | None = None
@@ -105,6 +110,10 @@ class DeadStates:
             return None
         longest = self._made(start, trial, RUNS - 1, _LONG_ROUNDS, is_long=True)
         if longest.ending or not self.has_failed(longest):
+            return None
+        if longest.seconds < OUTLASTS * self.duration:
+            self.undecided += 1
+            self._suspect(longest, TOO_LONG, first)
             return None
         outlook, calls, place, period, is_random = forecast(longest)
         self.steps.calls += _WATCHED_CALL * calls
@@ -164,6 +173,7 @@ class DeadStates:
         try:
             if is_long:
                 _advance_far(run, rounds)
+                _outlast(run, OUTLASTS * self.duration)
             else:
                 run.advance(rounds, _WORK_PER_ROUND * (rounds + demand.lasting))
         except MessagesRead:
@@ -206,3 +216,11 @@ def _advance_far(run: Continuation, rounds: int) -> None:
         is_costly = run.rounds < before + ROUNDS or run.work > 3 * _LONG_WORK
         if is_costly or (run.seconds > CENTURY and run.rounds > 2 * ROUNDS):
             return
+
+
+def _outlast(run: Continuation, seconds: float) -> None:
+    """Advance `run` until it has lasted `seconds`, unless that would cost too much."""
+    while run.ending is None and run.seconds < seconds:
+        if run.work * seconds >= _WORK_FOR_DURATION * run.seconds:
+            return
+        run.advance(run.rounds + ROUNDS, _WORK_FOR_DURATION)

@@ -110,6 +110,7 @@ class Table:
         reads: Each tries one of the user's accessors on a new server.
         load: Returns the clients and the checks of a long run, given whether it has faults.
         deaths: Clients that die at a bad moment, and the goals that must still be reached.
+        lease: The seconds after which a hold expires, if the user has given them.
     """
 
     safety: Mapping[str, Check | str]
@@ -121,6 +122,7 @@ class Table:
     reads: Sequence[Read] = ()
     load: Callable[[bool], Load] | None = None
     deaths: Load | None = None
+    lease: float = 0.0
 
 
 @dataclass
@@ -241,7 +243,12 @@ class Implementation:
             cases += self._recoveries(table, goals)
         if table.load and self.network is not causal():
             cases += self._long_runs(table, table.load, left_out)
-        cases = [replace(e, left_out=left_out, preflight=preflight) for e in cases if e.checks]
+        duration = max(self.timeout, table.lease)
+        cases = [
+            replace(each, left_out=left_out, preflight=preflight, duration=duration)
+            for each in cases
+            if each.checks
+        ]
         if self.has_programs:
             steps = _PROGRAM_STEPS // (4 if self._has_threads else 1)
             return self.env.suite_of(cases, steps, timed_runs=_ADVERSARIAL_RUNS)
@@ -377,7 +384,8 @@ class Implementation:
             return self._world(size, table.retrying(size), True, network, faults)
 
         is_timed = self.options.get("timed") or self.env.timing
-        runs, calm = (10 * _SIMULATED_RUNS, timing.calm) if is_timed else (_SIMULATED_RUNS, None)
+        runs = 10 * _SIMULATED_RUNS if is_timed else _SIMULATED_RUNS
+        calm = DefaultCalm(timing.calm) if is_timed else None
         env = replace(self.env, faults=faults)
         by = env.simulated(runs, timing.until, plans, calm, {"size": sizes})
         return Case("random_faults", make, checks, by)

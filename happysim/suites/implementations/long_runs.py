@@ -17,6 +17,8 @@ from happysim.suites.suite import Check
 COMMANDS, _OPERATIONS, _HOLDS = (135, 48), (40, 16), (8, 4)
 # A client of a log sends bursts of 1, 2, 1, 8 and 3 commands.
 _BURSTS_BEGIN, _BURSTS_PERIOD = (0, 1, 3, 4, 12), 15
+# The retries of a client that waits for a dead holder, before it backs off.
+_QUICK_RETRIES = 120
 
 
 class Load(NamedTuple):
@@ -97,7 +99,15 @@ def holders(token_of: Any, expires: bool, lease: float, is_faulty: bool) -> list
     return [*map(client, (1, 2, 3))]
 
 
-def dying(token_of: Any) -> list[Client]:
-    """Return two clients that die with the lock. They never back off: a denial may renew it."""
+def dying(token_of: Any, lease: float) -> list[Client]:
+    """Return two clients that die with the lock, whose `lease` is so many timeouts, or 0.
+
+    They back off only late, and to a small part of the lease, because a denial may renew it.
+    """
+
+    def pause(made: int, operation: Any, retries: int) -> Pause:
+        scale = max(1, lease / 30) if retries > _QUICK_RETRIES else 1
+        return 0.2 * scale, 0.6 * scale
+
     workload = partial(clients.holds, token_of, steps=1)
-    return [Client(name, 0, workload, pause=lambda *_: (0.2, 0.6)) for name in ("c1", "c2")]
+    return [Client(name, 0, workload, pause=pause) for name in ("c1", "c2")]

@@ -321,9 +321,9 @@ def fenced_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
 
     goals = {"never_stuck": rules.never_stuck}
     table = Table(safety, goals, *_racing(everyone, 4), takes_duplicates=False, load=load)
-    dying = replace(rules, clients=long_runs.dying(token_of))
+    dying = replace(rules, clients=long_runs.dying(token_of, (lease or 0) / tested.timeout))
     deaths = Load(dying.clients, {}, {"never_stuck": dying.outlasts_holders}, 5)
-    return tested.suite(replace(table, deaths=deaths) if expires else table)
+    return tested.suite(replace(table, deaths=deaths, lease=lease or 0.0) if expires else table)
 
 
 def _needs(**accessors: Accessor | None) -> str:
