@@ -36,6 +36,10 @@ _FLAGS_OFFSET = 21 * ctypes.sizeof(ctypes.c_void_p)
 # A class stays immutable for this many changes; see `_allow_many_changes`.
 _CHANGES_MAX = 10_000
 _METHODS_IN_C = (types.WrapperDescriptorType, types.MethodDescriptorType)
+_DESCRIPTORS_IN_C = (types.GetSetDescriptorType, types.MemberDescriptorType)
+_GET_DICT = ctypes.PYFUNCTYPE(ctypes.py_object, ctypes.py_object, ctypes.c_void_p)(
+    ("PyObject_GenericGetDict", ctypes.pythonapi)
+)
 _OF_CALL = (dis.opmap["CACHE"], dis.opmap["EXTENDED_ARG"])
 
 
@@ -66,8 +70,17 @@ def slots_of(kind: type) -> Mapping[str, Any]:
 
 
 def dict_of(value: Any) -> Mapping[str, Any]:
-    """Return the `__dict__` of `value`, or an empty mapping, without calling `__getattr__`."""
+    """Return the own `__dict__` of `value`, or an empty mapping.
+
+    Neither `__getattr__` nor a `__dict__` property is called: that of a lazy proxy would create
+    its target.
+    """
     try:
+        for each in type(value).__mro__:
+            if (found := each.__dict__.get("__dict__")) is not None:
+                if type(found) not in _DESCRIPTORS_IN_C:
+                    return _GET_DICT(ctypes.py_object(value), None)  # type: ignore[no-any-return]
+                break
         return object.__getattribute__(value, "__dict__")  # type: ignore[no-any-return]
     except AttributeError:
         return {}

@@ -9,16 +9,30 @@ from __future__ import annotations
 
 import dis
 import os
+import re
 import sys
+import threading
 from collections.abc import Callable, Iterator
 from functools import lru_cache
 from logging import Logger
+from operator import itemgetter
 from types import CodeType, ModuleType
 from typing import Any, Protocol
 
 from happysim.programs.frames import is_aside
 from happysim.programs.heap.places import Held, Place
 
+# Every run has its own values of these, however its code assigns them.
+STREAMS_AND_HOOKS = (
+    *((sys, name) for name in ("stdin", "stdout", "stderr", "excepthook", "unraisablehook")),
+    (threading, "excepthook"),
+)
+# The opcodes, without inline caches, that `a.b.c = d` and `a.b.c += d` have in common.
+_ASSIGNMENT = re.compile(
+    rb"\x%02x\x%02x*[\x%02x\x%02x]"
+    % itemgetter("LOAD_GLOBAL", "LOAD_ATTR", "STORE_ATTR", "COPY")(dis.opmap)
+)
+_PADDING = bytes([dis.opmap["CACHE"], dis.opmap["EXTENDED_ARG"]])
 # Callbacks that get the owner and the name of each attribute that becomes private to a run.
 WHEN_FOLLOWED: list[Callable[[Any, str], None]] = []
 
@@ -47,10 +61,11 @@ class OneAttribute(Place):
             type.__delattr__(self.owner, self.name)
 
 
-class Patches(dict[OneAttribute, Held]):
+class Patches(dict[OneAttribute, Held | None]):
     """The attributes that one run has monkeypatched, each mapped to the value that is swapped out.
 
-    While the run executes, that is the unpatched value. While it is paused, that is the patch.
+    While the run executes, that is the unpatched value. While it is paused, that is the patch, or
+    None if there is no patch, so that the run sees what other code assigns meanwhile.
     """
 
     def follow(self, owner: Any, name: str) -> bool:
@@ -66,17 +81,22 @@ class Patches(dict[OneAttribute, Held]):
                 each(owner, name)
         return is_new
 
-    def swap(self) -> None:
+    def swap(self, is_pausing: bool) -> None:
         """Swap the patched and unpatched values of attributes, when the run resumes or pauses."""
         for place, other in self.items():
             self[place] = now = place.read()
-            if _differ(now, other):
+            if other is not None and _differ(now, other):
                 place.write(other)
+            elif is_pausing:
+                self[place] = None
 
     def parts(self) -> list[Any]:
         """Return the owner, name and value of each patch that is in effect, for the fingerprint."""
-        found = [(place.owner, place.name, place.read(), other) for place, other in self.items()]
-        return [each[:3] for each in found if _differ(*each[2:])]
+        return [
+            (place.owner, place.name, now)
+            for place, other in self.items()
+            if other is not None and _differ(now := place.read(), other)
+        ]
 
 
 def _differ(one: Held, other: Held) -> bool:
@@ -156,8 +176,7 @@ def assigned_in(
 def _assigned_paths(code: CodeType) -> list[tuple[str, ...]]:
     """Return the dotted names that start at a global and that `code` assigns to."""
     found: list[tuple[str, ...]] = []
-    opcodes = code.co_code[::2]
-    if dis.opmap["STORE_ATTR"] not in opcodes or dis.opmap["LOAD_GLOBAL"] not in opcodes:
+    if not _ASSIGNMENT.search(code.co_code[::2].translate(None, _PADDING)):
         return found
     path: tuple[str, ...] = ()
     is_augmented = False

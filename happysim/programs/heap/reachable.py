@@ -116,7 +116,7 @@ class Reachable:
         self.all_words: set[str] = set()
         # The globals of modules whose code may call `id`.
         self.call_id: set[int] = set()
-        # The attributes of libraries that the user's code assigns to.
+        # The attributes of libraries that the program's code assigns to.
         self.assigned: list[tuple[Any, str]] = []
         # The pytest fixtures that capture logs, output or warnings.
         self.captures: list[Any] = []
@@ -296,10 +296,10 @@ class Reachable:
         for word in names_in(code).union(code.co_freevars).difference(self.words):
             self.words[word] = code
             self.all_words.add(word)
-        if is_own := self._ownership.of_function(function) is not Owner.LIBRARY:
-            for each in nested_code(code):
-                self.assigned += assigned_in(each, function.__globals__, is_isolated)
-                self.makes_sets = self.makes_sets or makes_set(each)
+        is_own = self._ownership.of_function(function) is not Owner.LIBRARY
+        for each in nested_code(code):
+            self.assigned += assigned_in(each, function.__globals__, is_isolated)
+            self.makes_sets = self.makes_sets or (is_own and makes_set(each))
         self._functions.append((function, is_own))
         yield from self._named_by(function, is_own)
 

@@ -119,11 +119,6 @@ def _add_handler(sandbox: ProgramSandbox, real: Any, logger: Any, hdlr: Any) -> 
     real(logger, hdlr)
 
 
-def _redirect(sandbox: ProgramSandbox, real: Any, redirection: Any) -> Any:
-    sandbox.patches.follow(sys, redirection._stream)
-    return real(redirection)
-
-
 def _catch_warnings(sandbox: ProgramSandbox, real: Any, catcher: Any) -> Any:
     for name in ("filters", "showwarning", "_showwarnmsg_impl"):
         sandbox.patches.follow(warnings, name)
@@ -131,7 +126,6 @@ def _catch_warnings(sandbox: ProgramSandbox, real: Any, catcher: Any) -> Any:
 
 
 SHIMS: dict[str, Callable[..., Any]] = {
-    "contextlib:_RedirectStream.__enter__": _redirect,
     "logging:Handler.handle": _handle,
     "logging:Logger.addHandler": _add_handler,
     "logging:Logger.handle": _log,

@@ -22,6 +22,7 @@ from happysim.programs.clock import CLOCK_WORDS
 from happysim.programs.compiled_code_guard import GUARD
 from happysim.programs.errors import ProgramError, is_assertion
 from happysim.programs.frames import name_of, own_frame, place
+from happysim.programs.heap.patches import STREAMS_AND_HOOKS
 from happysim.programs.loop import Task
 from happysim.programs.net import server_link
 from happysim.programs.net.network_loop import ProgramLoop
@@ -88,7 +89,7 @@ class Instance:
         self.keys: list[int] = []
         self.sandbox = ProgramSandbox(self.loop)
         self.sandbox.stored_ids = isolation.stored_ids
-        for owner, name in isolation.reachable.assigned:
+        for owner, name in (*STREAMS_AND_HOOKS, *isolation.reachable.assigned):
             self.sandbox.patches.follow(owner, name)
         # Any attributes of the loop beyond this count were added by the program.
         self._of_loop = len(vars(self.loop))
@@ -125,7 +126,7 @@ class Instance:
         if type(here.sandbox) is not ProgramSandbox:  # which may have redirected them
             mute_streams(self.isolation.reachable.names)
         self.changed = self.isolation.swap(self.changed)
-        self.sandbox.patches.swap()
+        self.sandbox.patches.swap(is_pausing=False)
         sys.set_asyncgen_hooks(None, self._finalizer)
         self._outer_task = _swap_task(self._outer[1], None)
         events._set_running_loop(self.loop)
@@ -148,7 +149,7 @@ class Instance:
         _swap_task(loop, self._outer_task)
         self._outer_task = None
         sys.set_asyncgen_hooks(*hooks)
-        self.sandbox.patches.swap()
+        self.sandbox.patches.swap(is_pausing=True)
         self.changed = self.isolation.swap(self.changed)
         FINALIZERS.expect_garbage()
         if collects:

@@ -37,7 +37,7 @@ from happysim.programs.heap.copies import (
 )
 from happysim.programs.heap.fingerprint import Opaque, digest
 from happysim.programs.heap.fixture_patches import patched_values
-from happysim.programs.heap.isolated_modules import is_isolated
+from happysim.programs.heap.isolated_modules import is_isolated, is_tool
 from happysim.programs.heap.places import Held, Place
 from happysim.programs.heap.reachable import Reachable
 from happysim.programs.heap.real_times import RealTimes
@@ -48,6 +48,7 @@ from happysim.programs.shims.table import install_shims
 from happysim.programs.shims.time_and_random import program_id
 from happysim.programs.states import late_imports
 from happysim.programs.threads.thread import is_pooled
+from happysim.sandbox.cpython import dict_of
 from happysim.sandbox.intercept import is_exempt, sandboxed
 from happysim.sandbox.ownership import Owner
 
@@ -272,19 +273,20 @@ class Isolation:
 
     def lacks(self, module: ModuleType) -> bool:
         """Return whether each run needs its own copy of the globals of `module`, and has none."""
-        is_new = type(module) is ModuleType and id(module) not in self.reachable.names
-        return is_new and is_isolated(module.__name__) and "state" not in self.config.allows
+        is_new = issubclass(type(module), ModuleType) and id(module) not in self.reachable.names
+        is_new = is_new and not is_tool(type(module).__module__.partition(".")[0])
+        return is_new and is_isolated(_name_of(module)) and "state" not in self.config.allows
 
     def stabilize(self, kinds: list[type]) -> None:
         """Give objects of the classes `kinds` deterministic hashes; invalidate paused runs."""
-        self.extend(partial(stable_hashes.stabilize, kinds), "")
+        self.extend(partial(stable_hashes.stabilize, kinds))
         for each in _ALIVE:
             each.version += 1
 
-    def extend(self, load: Callable[[], Any], name: str) -> Any:
-        """Call `load`, which imports the module `name`, outside the run, and return its result.
+    def extend(self, load: Callable[[], Any], module: ModuleType | None = None) -> Any:
+        """Call `load`, which may import modules, outside the run, and return its result.
 
-        Each run then gets its own copy of that module's globals. The changes that `load` makes
+        Each run then gets its own copy of the globals of `module`. The changes that `load` makes
         become part of the initial state of all programs.
         """
         path = {place: held for place, held in self.changed().items() if place.owner is sys.path}
@@ -296,7 +298,7 @@ class Isolation:
         finally:
             has_more = not all(map(is_exempt, sys.modules.keys() - modules))
             for isolation, earlier in before.items():
-                roots = [(name, sys.modules.get(name))] if name and isolation is self else []
+                roots = [(_name_of(module), module)] if module and isolation is self else []
                 isolation._adopt(earlier, roots, has_more)
             # The run will be discarded, but until then it must not touch the initial state of the
             # others.
@@ -371,6 +373,10 @@ class Isolation:
                     f"{cannot}: it changes `{name}`, a {type(value).__name__} that existed before "
                     f"it started{self.reachable.where(name)}; {_INSTEAD}"
                 )
+
+
+def _name_of(module: ModuleType) -> str:
+    return str(dict_of(module).get("__name__"))
 
 
 def _has_changed(value: Any, mark: Any, names: dict[int, str]) -> bool:

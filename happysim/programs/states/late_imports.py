@@ -21,6 +21,7 @@ from typing import Any, Protocol
 from happysim.programs.errors import StartAgain
 from happysim.programs.frames import package_of
 from happysim.programs.heap.isolated_modules import is_isolated
+from happysim.programs.heap.reachable import Reachable
 from happysim.programs.shims import repeatable
 from happysim.programs.shims.table import install_shims
 from happysim.programs.shims.time_and_random import ProgramSandbox
@@ -40,6 +41,7 @@ class Importer(Protocol):
 
     # The names of the modules that it has loaded.
     loaded: set[str]
+    reachable: Reachable
 
     @property
     def reads_sys_modules(self) -> bool:
@@ -48,10 +50,10 @@ class Importer(Protocol):
     def lacks(self, module: ModuleType) -> bool:
         """Return whether each run needs its own copy of the globals of `module`, and has none."""
 
-    def extend(self, load: Callable[[], Any], name: str) -> Any:
-        """Call `load`, which imports the module `name`, outside the run, and return its result.
+    def extend(self, load: Callable[[], Any], module: ModuleType | None = None) -> Any:
+        """Call `load`, which may import modules, outside the run, and return its result.
 
-        Each run then gets its own copy of that module's globals.
+        Each run then gets its own copy of the globals of `module`.
         """
 
 
@@ -106,7 +108,7 @@ def _load(spec: ModuleSpec) -> Any:
         repeatable.install()
         return module
 
-    return _outside(load, "")
+    return _outside(load)
 
 
 def _import_module(*args: Any, **how: Any) -> Any:
@@ -133,7 +135,7 @@ def _import(real: Callable[..., Any], *args: Any, **how: Any) -> Any:
 def _isolated(module: Any) -> Any:
     """Return `module`, after isolating its globals if a running program has looked it up."""
     if type(here.sandbox) is ProgramSandbox and _entered[-1].lacks(module):
-        _outside(lambda: None, module.__name__)
+        _outside(lambda: None, module)
     return module
 
 
@@ -163,6 +165,10 @@ MODULES_VIEW = _Modules()
 class _Sys(ModuleType):
     """The class of the module `sys` during a run, which intercepts `sys.modules`."""
 
+    def __new__(cls, *args: Any) -> Any:
+        """Return a plain module, because importlib creates each module by `type(sys)(name)`."""
+        return ModuleType(*args)
+
     @property
     def modules(self) -> Any:
         found, is_run = vars(sys)["modules"], type(here.sandbox) is ProgramSandbox
@@ -181,16 +187,21 @@ class _Sys(ModuleType):
         raise AttributeError(f"module 'sys' has no attribute {name!r}")
 
 
-def _outside(load: Callable[[], Any], name: str) -> Any:
+def _outside(load: Callable[[], Any], module: ModuleType | None = None) -> Any:
     sandbox: Any = here.sandbox
     loop = events._get_running_loop()
     # It is not raised here, because a library could cache the failure of its import.
     sandbox.loop.aborted_by = sandbox.loop.aborted_by or StartAgain()
     events._set_running_loop(None)
     _BOOTSTRAP.update(_REAL)
+    kind, sys.__class__ = type(sys), ModuleType  # type: ignore[assignment]
     try:
-        return sandboxed(None, _entered[-1].extend, load, name)
+        return sandboxed(None, _entered[-1].extend, load, module)
     finally:
+        # The run goes on until it pauses, and may call the new code.
+        for owner, name in _entered[-1].reachable.assigned:
+            sandbox.patches.follow(owner, name)
+        sys.__class__ = kind
         _BOOTSTRAP.update(_HOOKS)
         events._set_running_loop(loop)
 

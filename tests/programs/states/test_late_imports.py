@@ -23,6 +23,17 @@ FILES = {
         "plugins.append('late')\nloaded_at = time.time()\ntaken, numbers = [], itertools.count()\n"
         "def take():\n    taken.append(next(numbers))\n    return (*taken, *plugins)\n"
     ),
+    "subclassed": (
+        "import sys, types\nfrom .late import take\n"
+        "sys.modules[__name__].__class__ = type('Lazy', (types.ModuleType,), {})\n"
+    ),
+    "aliased": "from .late import take\n__name__ = 'late_shop.renamed'\n",
+    "bound": "import socket\nname = (lambda real: lambda: real())(socket.gethostname)\n",
+    "host": "import sys\nfrom .bound import name\nMODULE = type(sys)\n",
+    "hooks": (
+        "import io, pickle, sys\ndef install():\n    pickle.DEFAULT_PROTOCOL = 2\n"
+        "    for name in ('stdout', 'excepthook'):\n        setattr(sys, name, io.StringIO())\n"
+    ),
     "broken": "raise ImportError('needs more')\n",
 }
 
@@ -125,3 +136,59 @@ def test_an_import_that_fails_raises_in_every_run(shop) -> None:
             return str(error)
 
     assert outcomes_of(main, "late_shop.broken") == {"needs more"}
+
+
+def by_name_and_modules(name):
+    """Look in `sys.modules` first, as plugin loaders do."""
+    return sys.modules.get(name) or importlib.import_module(name)
+
+
+@pytest.mark.parametrize("name", ["late", "subclassed", "aliased"])
+def test_a_module_that_a_loader_imports_is_isolated(shop, name) -> None:
+    async def main(name):
+        return await takes_twice(by_name_and_modules(name).take)
+
+    assert outcomes_of(main, f"late_shop.{name}") == {(0, 1, "late")}
+    assert (type(shop.late), shop.late.taken) == (type(pickle), [])
+
+
+def test_a_late_module_gets_the_shims_and_the_real_module_class(shop) -> None:
+    def main(name):
+        host = by_name_and_modules(name)
+        return host.name(), host.MODULE is type(pickle)
+
+    importlib.import_module("late_shop.bound")
+    assert outcomes_of(main, "late_shop.host") == {("main", True)}
+
+
+def test_what_a_late_module_changes_in_python_is_undone(shop) -> None:
+    async def main(name):
+        before = sys.stdout, sys.excepthook, pickle.DEFAULT_PROTOCOL
+        importlib.import_module(name).install()
+        await asyncio.sleep(1)
+        after = sys.stdout, sys.excepthook, pickle.DEFAULT_PROTOCOL
+        return tuple(a is b for a, b in zip(before, after, strict=True))
+
+    before = sys.stdout, sys.excepthook, pickle.DEFAULT_PROTOCOL
+    assert outcomes_of(main, "late_shop.hooks") == {(False, False, False)}
+    assert (sys.stdout, sys.excepthook, pickle.DEFAULT_PROTOCOL) == before
+
+
+def test_the_target_of_a_lazy_proxy_is_not_created_outside_a_run() -> None:
+    created = []
+
+    class Lazy:
+        @property
+        def __dict__(self):
+            created.append("target")
+            return {}
+
+    proxy = Lazy()
+    proxy.uses = 0
+
+    async def main():
+        proxy.uses += 1
+        return await takes_twice(lambda: (proxy.uses,))
+
+    assert outcomes_of(main) == {(1,)}
+    assert (created, proxy.uses) == ([], 0)
