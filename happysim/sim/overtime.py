@@ -25,6 +25,8 @@ from happysim.spec.liveness.branch_distances import Distances
 from happysim.spec.liveness.counting import CENTURY
 from happysim.spec.liveness.durations import OUTLASTS, longest_declared
 from happysim.spec.property import Property
+from happysim.spec.suite import is_of_suite
+from happysim.spec.verdict import Course
 
 # A stuck run has lasted this many times its longest timer, and is watched for half as long again.
 _ROUNDS = 8
@@ -38,6 +40,8 @@ _MORE_IF_DECLARED = 5
 _GROWTH_MAX, _EVENTS_MIN, _PART_IF_GROWN = 2_000, 200, 0.1
 # The most handler calls whose conditions are watched.
 _WATCHED_MAX = 10_000
+# The default fault-free period of releases whose traces do not say who has chosen theirs.
+_OLD_DEFAULT_NS = 30 * NS
 # The modules whose events are left over from the time of the faults.
 _OF_FAULTS = ("happysim.sim.nemesis", "happysim.sim.faults")
 
@@ -77,6 +81,30 @@ def overtime(simulation: Simulation, goals: list[Property], calm: float) -> Over
     if simulation.broken is not None:
         run.why = f"{simulation.broken[0].name} was violated after that"
     return Overtime([], run.goals, why=f"also {run.seconds:,.0f} s after the faults; but {run.why}")
+
+
+def has_overtime(course: Course, prop: Property) -> bool:
+    """Return whether a run that misses the goal `prop` until the end of `course` goes on.
+
+    An older trace gets overtime if its fault-free period can be a default one.
+    """
+    if course.has_overtime is not None or course.calm is None:
+        return bool(course.has_overtime)
+    period, given = course.until - course.calm, getattr(prop.scenario.bounds.by, "calm", None)
+    if isinstance(given, DefaultCalm):
+        return is_of_suite(prop.scenario) or period >= _OLD_DEFAULT_NS
+    if given is None and prop.scenario.tables.declared.programs:
+        return period >= _OLD_DEFAULT_NS
+    return given is None and period == _OLD_DEFAULT_NS
+
+
+def reason_after_overtime(
+    simulation: Simulation, goal: Property, calm: float, reason: str
+) -> str | None:
+    """Continue a repeated run unrecorded. Return its full `reason` if it is stuck, or else None."""
+    simulation.recorder = None
+    result = overtime(simulation, [goal], calm)
+    return reason + result.why if result.stuck else None
 
 
 class _Run:

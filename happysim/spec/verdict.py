@@ -152,6 +152,8 @@ class Course:
     healed_at: int | None = field(default=None, compare=False, repr=False)
     # The faults for which the strategy drew a time in this run. `plans` lacks them.
     drawn_faults: tuple[Any, ...] = field(default=(), compare=False, repr=False)
+    # Whether a missed goal gets overtime after `until`; None if an older trace does not say so.
+    has_overtime: bool | None = field(default=None, repr=False)
 
 
 @dataclass(frozen=True)

@@ -17,6 +17,7 @@ from happysim.search.runs.work import SCENARIO_CALL, SCENARIO_MONITOR_CALL
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.search.strategies.uniform import uniform
+from happysim.sim.overtime import DefaultCalm, has_overtime
 from happysim.sim.runtime.event_queue import NS
 from happysim.sim.simulated_strategy import Simulated
 from happysim.spec.policy import Policy, capabilities
@@ -125,6 +126,8 @@ def search_simulated(
             assert course is not None
             until = course.until if course.calm is None else course.calm
             calm = (course.until - until) / NS or None
+            if calm and has_overtime(course, properties[0]):
+                calm = DefaultCalm(calm)
             policy = Simulated(runs=runs or 1, until=until / NS, calm=calm, core="all")
         return _explore(properties, policy, None)
 

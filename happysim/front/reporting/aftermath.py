@@ -50,7 +50,9 @@ def _simulated_further(run: Run, verdict: Broken) -> Run:
     if course is None or world.tables.has_programs or not 0 < size <= AFTERMATH_MAX:
         return run
     guide = Guide(run.schedule, with_arrivals(trips_of(run, course.ends), course), course.ends)
-    made = guided_replay(world, verdict.of, guide, course, steps_max=size + _LATER_MAX)
+    made = guided_replay(
+        world, verdict.of, guide, course, steps_max=size + _LATER_MAX, decides=False
+    )
     if made.wrong is None and len(made.schedule) < size + _LATER_MAX:
         return run
     later = steps_after(run.schedule, run.schedule[-1].at or 0, made)

@@ -29,6 +29,10 @@ same bug if it now shows a little later:
     then: resume sender at 7 s
     then: deliver sender -> watcher Beat(2) at 3.6 s, sent at 2 s
 
+If it misses a liveness goal, `calm` is the start of its fault-free period. With `overtime: no`, the
+user chose that period, and `until` is a deadline. With `overtime: yes`, a replay goes on as a check
+does (`sim/overtime.py`).
+
 Older timed traces have only the times of choices, and lack the deliveries that only reset a timer.
 Version 1 named every field of the initial state, and had no checksum. All of these can be read.
 
@@ -41,6 +45,9 @@ replay makes such runs again.
 `test: 'tests/test_NAME.py::safe'` names the pytest test that sets the property up; see `hosted.py`.
 `options: --slow` lists the project's options that pytest was given, without their values. A name
 with unusual characters is written as a string literal.
+
+A trace of programs has `hash seeds: 6`. If its run does not repeat, a replay that would pass
+without a warning first tries that many hash seeds; see `other_hash_seeds.py`.
 
 A user may add `accept: 10 steps`, if a fix lets a replay follow only so many of the steps.
 
@@ -159,6 +166,8 @@ class Trace:
     options: tuple[str, ...] = ()
     # The header `packets`: the form of the programs, if neither the world nor `loose` implies it.
     form: str = ""
+    # The header `hash seeds`.
+    hash_seeds: int = 0
 
     def where(self, header: str) -> str:
         """Return the file and the line of `header`, for an error message."""
@@ -251,6 +260,7 @@ def dumps(trace: Trace) -> str:
         "start": trace.start,
         "budgets": UNLIMITED * trace.loose,
         "packets": trace.form,
+        "hash seeds": str(trace.hash_seeds or ""),
         "reason": trace.reason,
         "found": trace.found,
         "cycle": "" if trace.cycle is None or trace.hot else str(trace.cycle),
@@ -287,6 +297,8 @@ def _course_lines(course: Course | None) -> Iterator[str]:
         yield f"until: {seconds_text(course.until)} s"
         if course.calm is not None:
             yield f"calm: {seconds_text(course.calm)} s"
+            if course.has_overtime is not None:
+                yield f"overtime: {'yes' if course.has_overtime else 'no'}"
         yield from (f"then: {each} at {seconds_text(each.at or 0)} s" for each in course.ends)
         for each, sent in course.arrivals:
             yield f"then: {each} at {seconds_text(each.at or 0)} s, sent at {seconds_text(sent)} s"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import re
 from contextlib import suppress
+from dataclasses import replace
 from typing import Any
 
 from happysim.model.choice import Choice, Kind
@@ -44,10 +45,12 @@ _HEADERS = (
     "start",
     "budgets",
     "packets",
+    "hash seeds",
     "reason",
     "found",
     "until",
     "calm",
+    "overtime",
     "then",
     "cycle",
     "hot",
@@ -143,6 +146,7 @@ class _Parser:
             test=headers.get("test", ""),
             options=tuple(headers.get("options", "").split()),
             form=headers.get("packets", ""),
+            hash_seeds=self.hash_seeds(headers.get("hash seeds", "0")),
         )
 
     def accepted(self, value: str | None) -> int | None:
@@ -152,6 +156,20 @@ class _Parser:
             why = f"expected a number of steps, such as `accept: 10 steps`, not {value!r:.20}"
             raise self.fail(why, self.places["accept"])
         return int(match[1]) if match else None
+
+    def hash_seeds(self, value: str) -> int:
+        """Parse `value`, that of the header `hash seeds`."""
+        if not re.fullmatch(r"[0-9]{1,2}", value):
+            why = f"`hash seeds` must be a number from 0 to 99, not {value!r:.20}"
+            raise self.fail(why, self.places["hash seeds"])
+        return int(value)
+
+    def overtime(self, value: str | None) -> bool | None:
+        """Parse `value`, that of the header `overtime` if there is one."""
+        if value not in (None, "yes", "no"):
+            why = f"`overtime` must be yes or no, not {value!r:.20}"
+            raise self.fail(why, self.places["overtime"])
+        return None if value is None else value == "yes"
 
     def lasso(self, headers: dict[str, str], choices: int) -> tuple[int | None, int]:
         """Return how a liveness counterexample goes on: the header `cycle`, `hot` or `stuck`.
@@ -233,6 +251,7 @@ class _Parser:
             calm = self.time("calm", found["calm"]) if "calm" in found else None
             until = self.time("until", found["until"])
             self.course = Course(until, tuple(ends), calm, arrivals=tuple(arrivals))
+            self.course = replace(self.course, has_overtime=self.overtime(found.get("overtime")))
         elif "calm" in found or ends or arrivals:
             raise self.fail("`calm` and `then` need an end time, such as `until: 20 s`")
         return found, tuple(arguments.items())

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from math import inf
 from typing import Any
 
 from happysim.errors import HandlerRaised, ProtocolError
@@ -13,6 +14,7 @@ from happysim.model.raised import is_deadlock, site_of
 from happysim.search.schedule import follow, initial_world
 from happysim.sim.error_counterexample import noted_errors, record_last_step
 from happysim.sim.liveness import unmet_after
+from happysim.sim.overtime import has_overtime, reason_after_overtime
 from happysim.sim.replay.fault_events import crashes_apart
 from happysim.sim.replay.guide import Guide, Trip
 from happysim.sim.replay.guided import GuidedSimulation, TooLong
@@ -32,6 +34,8 @@ _OTHER_FAILURES = ProtocolError, PropertyError, HandlerRaised, TooLong
 _SETUP_STEPS = 20
 # A step that is not recorded costs about this much less.
 _UNRECORDED = 2
+# Overtime counts as at most this many steps, so that a long one leaves effort for shrinking.
+_OVERTIME_EFFORT = 2_000
 # The parts of a failure message that vary with the run: values, and anything with a digit.
 _VALUES = re.compile(r"'[^']*'|\"[^\"]*\"|\(.*\)|\[.*\]|\{.*\}|\S*\d\S*")
 
@@ -76,6 +80,9 @@ class Candidates:
         self.effort = 0
         # The time up to which a stuck run must stay stuck.
         self.horizon = course.until
+        # Overtime is costly. Only the first stuck run and the `confirmed` ones get it, until one of
+        # those recovers.
+        self._has_recovered = self._is_stuck = False
         # The sorts of steps that a run must have.
         self.required: frozenset[tuple[Kind, str]] = frozenset()
 
@@ -154,7 +161,9 @@ class Candidates:
     def continuation(self, prefix: Failure) -> tuple[Choice, ...]:
         """Return the steps that follow the stuck run `prefix`, up to `horizon`."""
         course = replace(self._course, until=self.horizon)
-        made = guided_replay(self._world, self._broken.of, self._guide(prefix), course)
+        made = guided_replay(
+            self._world, self._broken.of, self._guide(prefix), course, decides=False
+        )
         self.effort += len(made.schedule)
         return steps_after(prefix.schedule, prefix.now, made)
 
@@ -164,8 +173,11 @@ class Candidates:
 
     def confirmed(self, prefix: Failure) -> Failure | None:
         """Return the stuck run `prefix` if it is still stuck at the current `horizon`."""
+        self._is_stuck = False
         with suppress(*_OTHER_FAILURES):
-            return self._stuck(prefix)
+            if found := self._stuck(prefix):
+                return found
+        self._has_recovered = True
         return None
 
     def _stuck(self, prefix: Failure) -> Failure | None:
@@ -188,7 +200,14 @@ class Candidates:
             unmet = unmet_after(run, [prop], (until - run.now) / NS)
         finally:
             self.effort += len(prefix.schedule) + run.later_steps // _UNRECORDED
-        return replace(prefix, reason=unmet[0][1], later_steps=run.later_steps) if unmet else None
+        reason, steps = unmet[0][1] if unmet else None, run.later_steps
+        is_in_doubt = self._has_recovered or not self._is_stuck
+        if reason is not None and is_in_doubt and has_overtime(self._course, prop):
+            run.lift_limit()
+            reason = reason_after_overtime(run, prop, (until - calm) / NS, reason)
+            self.effort += min(_OVERTIME_EFFORT, (run.later_steps - steps) // _UNRECORDED)
+        self._is_stuck |= reason is not None
+        return None if reason is None else replace(prefix, reason=reason, later_steps=steps)
 
 
 class _Continuation(GuidedSimulation):
@@ -199,6 +218,10 @@ class _Continuation(GuidedSimulation):
     @property
     def steps_recorded(self) -> int:
         return len(self.recorder or ())
+
+    def lift_limit(self) -> None:
+        """Let the run take any number of steps, because overtime has its own limit."""
+        self._steps_max = inf
 
     def _step(self, kind: Any, process: Any, source: str, what: Any, operation: Any) -> None:
         if self.recorder is not None:

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from happysim.errors import HandlerRaised
 from happysim.model.choice import Choice, Kind
 from happysim.search.schedule import Run
 from happysim.sim.error_counterexample import noted_errors, record_last_step
 from happysim.sim.liveness import unmet_after
+from happysim.sim.overtime import has_overtime, reason_after_overtime
 from happysim.sim.replay.guide import Guide, Trip, without_waits
 from happysim.sim.replay.guided import GuidedSimulation, TooLong
 from happysim.sim.runtime.event_queue import NS
@@ -30,7 +31,8 @@ class GuidedReplay:
     """The result of simulating a recorded run again: its new schedule, and whether it failed.
 
     `wrong` is the failure message, or None. `coming` are the deliveries of the messages in flight
-    at the end. `has_raised` is true if an exception ended the run.
+    at the end. `has_raised` is true if an exception ended the run. `later_steps` counts the steps
+    of its overtime, which `schedule` lacks.
     """
 
     schedule: tuple[Choice, ...]
@@ -38,9 +40,10 @@ class GuidedReplay:
     now: int
     coming: tuple[Choice, ...]
     has_raised: bool = False
+    later_steps: int = 0
 
 
-def guided_replay(
+def guided_replay(  # noqa: PLR0913 - the last are keywords
     world: World,
     prop: Property,
     guide: Guide,
@@ -49,12 +52,14 @@ def guided_replay(
     *,
     draws_timers: bool = False,
     steps_max: int | None = None,
+    decides: bool = True,
 ) -> GuidedReplay:
     """Simulate `world` with the recorded delays, losses and faults of `guide`, and check `prop`.
 
     The run ends at a violation, at the time `course.until`, if a handler raises, or after
     `steps_max` steps, which by default is far more than the recorded run has. With `draws_timers`,
-    timers get random delays instead of the recorded ones.
+    timers get random delays instead of the recorded ones. A missed goal gets the overtime of a
+    check, unless the caller needs only the steps and passes `decides=False`.
     """
     steps_max = steps_max or steps_allowed(guide.schedule)
     guide.is_open_ended |= prop.sort is Sort.EVENTUALLY
@@ -77,7 +82,13 @@ def guided_replay(
     except endings as error:
         has_raised = not isinstance(error, TooLong)
     record_last_step(simulation)
-    return GuidedReplay(simulation.schedule, wrong, simulation.now, simulation.coming(), has_raised)
+    made = GuidedReplay(simulation.schedule, wrong, simulation.now, simulation.coming(), has_raised)
+    if wrong is None or not (decides and prop.sort is Sort.EVENTUALLY):
+        return made
+    handled, period = simulation.handled, (course.until - (course.calm or 0)) / NS
+    if has_overtime(course, prop):
+        wrong = reason_after_overtime(simulation, prop, period, wrong)
+    return replace(made, wrong=wrong, later_steps=simulation.handled - handled)
 
 
 def steps_after(prefix: Sequence[Choice], now: int, replay: GuidedReplay) -> tuple[Choice, ...]:

@@ -148,7 +148,7 @@ class TimedSearch:
 
     def _violation(self, made: GuidedReplay) -> tuple[Property, Run] | None:
         self.runs += 1
-        self.steps += len(made.schedule) + len(self._trace.steps) + _SETUP_STEPS
+        self.steps += len(made.schedule) + made.later_steps + len(self._trace.steps) + _SETUP_STEPS
         if made.wrong is not None:
             run = follow(self._world, made.schedule, self._prop, skip_missing=True)
             # Some properties give their reason only in a simulation.
