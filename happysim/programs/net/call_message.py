@@ -10,7 +10,9 @@ import io
 import pickle
 import re
 import zlib
+from contextlib import suppress
 from dataclasses import dataclass
+from types import MemberDescriptorType
 from typing import Any, NamedTuple
 
 from happysim.content.describe import describe
@@ -38,13 +40,27 @@ def pack(value: Any) -> Any:
     if kind in (list, tuple, dict):
         return _Packed(kind, tuple(map(pack, value.items() if kind is dict else value)))
     if isinstance(value, Exception):
-        return _Packed(kind, (pack(value.args), pack(vars(value))))
+        with suppress(Exception):  # Otherwise its own `__reduce__` may know how to copy it.
+            return _pack_error(value)
     if hasattr(kind, "SerializeToString"):
         return _Packed(kind, value.SerializeToString(deterministic=True))
     pickler = pickle.Pickler(written := io.BytesIO(), 4)
     pickler.fast = True  # Otherwise the bytes depend on which equal strings are one object.
     pickler.dump(value)
     return _Packed(object, written.getvalue())
+
+
+def _pack_error(error: Exception) -> _Packed:
+    """Pack `error`, with the slots that its `args` do not restore, such as a `filename`."""
+    kind = type(error)
+    content = pack(error.args), pack(vars(error))
+    bare = unpack(_Packed(kind, content))
+    members = (each for base in kind.__mro__ for each in vars(base).values())
+    names = {each.__name__ for each in members if type(each) is MemberDescriptorType}
+    # As `pickle` does, leave out the context, and the object that has lacked an attribute.
+    names -= {"__suppress_context__", "obj" if issubclass(kind, AttributeError) else ""}
+    ours, bares = ([pack((n, getattr(e, n, None))) for n in sorted(names)] for e in (error, bare))
+    return _Packed(kind, (*content, *(each for each in ours if each not in bares)))
 
 
 def unpack(packed: Any) -> Any:
@@ -54,7 +70,9 @@ def unpack(packed: Any) -> Any:
     kind, content = packed
     if issubclass(kind, Exception):  # Its constructor need not accept its `args`.
         made: Any = kind.__new__(kind, *unpack(content[0]))
-        made.args, made.__dict__ = map(unpack, content)
+        made.args, made.__dict__, *slots = map(unpack, content)
+        for name, each in slots:
+            setattr(made, name, each)
         return made
     if type(content) is tuple:
         return kind(map(unpack, content))

@@ -297,3 +297,44 @@ def test_a_single_run_makes_calls_too() -> None:
 
     results = run_programs(program("server", server, daemon=True), program("client", client))
     assert results["client"] == 42
+
+
+class SlottedError(Exception):
+    __slots__ = ("term",)
+
+
+class LockingError(Exception):
+    def __init__(self, term):
+        self.term, self.lock = term, threading.Lock()
+
+    def __reduce__(self):
+        return LockingError, (self.term,)
+
+
+def errors():
+    slotted = SlottedError()
+    slotted.term = 3
+    return [
+        (OSError(18, "Cross-device link", "a", None, "b"), ("errno", "filename", "filename2")),
+        (ImportError("missing", name="m", path="p"), ("msg", "name", "path")),
+        (UnicodeDecodeError("utf-8", b"\xff", 0, 1, "invalid"), ("object", "start", "reason")),
+        (ExceptionGroup("both", [KeyError(1)]), ("message",)),
+        (slotted, ("term",)),
+        (LockingError(4), ("term",)),
+    ]
+
+
+class Failing(Store):
+    def fail(self, number):
+        raise errors()[number][0]
+
+
+def test_an_exception_keeps_the_attributes_outside_its_dict() -> None:
+    async def client():
+        for number, (error, names) in enumerate(errors()):
+            with pytest.raises(type(error)) as caught:
+                await ask("fail", number)
+            assert str(caught.value) == str(error)
+            assert all(getattr(caught.value, name) == getattr(error, name) for name in names)
+
+    run_programs(program("store", Failing(), daemon=True), program("client", client))
