@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import random
 import sqlite3
 import threading
@@ -12,7 +13,7 @@ from functools import partial
 
 import pytest
 
-from happysim import program
+from happysim import program, run_programs
 from happysim.programs.errors import ProgramError
 from tests.support.programs import assert_holds, outcomes_of, verdict_on
 
@@ -186,3 +187,15 @@ def test_a_connection_that_is_not_replaced_never_writes_the_real_file(tmp_path) 
         with pytest.raises(ProgramError, match="would change the real"):
             verdict_on(program("main", partial(lambda db: db.execute("delete from t"), db)))
         assert db.execute("update t set n = 1").rowcount == 1
+
+
+def drops_a_connection_that_holds_a_lock(path):
+    made(path).execute("begin immediate")
+    gc.collect()
+    with closing(sqlite3.connect(path, timeout=0)) as other:
+        other.execute("begin immediate")
+
+
+def test_a_collected_connection_is_closed(tmp_path):
+    target = drops_a_connection_that_holds_a_lock
+    run_programs(program("app", target, tmp_path / "db", folder=tmp_path))

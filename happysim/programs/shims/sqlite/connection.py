@@ -6,6 +6,7 @@ import os
 import re
 import sqlite3
 from collections.abc import Callable
+from contextlib import suppress
 from functools import lru_cache, partial
 from typing import Any, Literal
 
@@ -276,7 +277,10 @@ class Connection(sqlite3.Connection):
             each.changed("")
 
     def __del__(self) -> None:
-        """Do not warn about a connection that a discarded run has left open."""
+        """Close without a warning. From Python 3.12 on, nothing else would free the connection."""
+        if hasattr(_REAL, "__del__"):
+            with suppress(sqlite3.ProgrammingError):  # It has never been opened.
+                _REAL.close(self)
 
     def parts(self) -> Any:
         """Return the values by which this connection is hashed. May raise `Opaque`."""
