@@ -11,6 +11,7 @@ from contextlib import AbstractContextManager, contextmanager
 
 # Few runs of programs allocate so many objects. Beyond that, memory matters more.
 _OBJECTS_OF_RUNS = 2_000_000
+_RARE = 100_000
 
 
 @contextmanager
@@ -23,6 +24,16 @@ def rare_collection(objects: int) -> Iterator[None]:
         yield
     finally:
         gc.set_threshold(*before)
+
+
+def is_collection_rare() -> bool:
+    """Return whether the collector runs as seldom as it does during a search."""
+    return gc.get_threshold()[0] >= _RARE
+
+
+def collections() -> int:
+    """Return how often the collector has run in this process."""
+    return sum(each["collections"] for each in gc.get_stats())
 
 
 def no_collection(has_programs: bool) -> AbstractContextManager[None]:

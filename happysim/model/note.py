@@ -88,6 +88,10 @@ class Note(str):
         return self.subject in ("", name)
 
 
+# The `detail` of an assumption that all programs had one random value, and of the assumption that
+# each UUID was unique.
+SHARED_DRAW, UNIQUE_DRAWS = "shared random value", "unique random values"
+
 info = partial(Note, NoteKind.INFO)
 hint = partial(Note, NoteKind.HINT)
 assumption = partial(Note, NoteKind.ASSUMPTION)

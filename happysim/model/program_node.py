@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, ClassVar
 
 from happysim.model.program_control import ProgramControl
@@ -47,8 +47,11 @@ class ProgramNode:
         """Return a read-only view of the program `name`, one of several that this node runs."""
         raise KeyError(name)
 
-    def happysim_go_live(self) -> None:
-        """Prepare this node for a simulation, in which it stays alive between its handlers."""
+    def happysim_go_live(self, now: Callable[[], int]) -> None:
+        """Prepare this node for a simulation, in which it stays alive between its handlers.
+
+        `now` reads its clock, in nanoseconds.
+        """
 
     def happysim_delays(self) -> Sequence[int]:
         """Return the nanoseconds to which its pending sleeps and timeouts are set."""

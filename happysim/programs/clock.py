@@ -73,6 +73,8 @@ class Clock:
         self._reads, self._reads_max = 0, _SPIN_READS
         # The readings between two steps, by properties. They show the time of the last step.
         self.stale_reads = 0
+        # While a test calls the program's code between two steps: the simulation's time.
+        self.shown_us: int | None = None
 
     @property
     def is_read(self) -> bool:
@@ -96,6 +98,8 @@ class Clock:
         asyncio only adds delays to the time that it reads, so it gets 0 until other code has read
         the clock. A framework gets the earliest possible time. All other code gets an exact time.
         """
+        if self.shown_us is not None:
+            return self.shown_us + self._ticks
         package = package_of(caller)
         if self._loop.scheduler is UNSCHEDULED:
             is_exact = package != "asyncio" and not library_of(package).reads_clock_roughly

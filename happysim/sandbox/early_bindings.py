@@ -17,9 +17,15 @@ from operator import is_, is_not
 from types import BuiltinFunctionType, FunctionType, MethodType, ModuleType, SimpleNamespace
 from typing import Any
 
-from happysim.sandbox import clock_log
 from happysim.sandbox.cpython import ATOMS, dict_of, is_in_c, names_in, slot_values
-from happysim.sandbox.intercept import DEFINITIONS, FUNCTIONS, INTERCEPTORS, is_exempt, watch
+from happysim.sandbox.intercept import (
+    DEFINITIONS,
+    FUNCTIONS,
+    INTERCEPTORS,
+    LOGGED,
+    is_exempt,
+    watch,
+)
 from happysim.sandbox.other_tools import namespace_of
 from happysim.sandbox.patching import ABSENT, CALLS, CLOCKS, ORIGINALS, PATCHES, REPLACED, Patch
 
@@ -28,6 +34,8 @@ _OBJECTS_MAX, _ITEMS_MAX = 20_000, 200
 _WRAPPERS = (tuple, partial, MethodType, staticmethod, classmethod, property, type(lru_cache(len)))
 # Exempt modules that bind a clock for their users, also as a default argument.
 _BIND_CLOCKS = ("sched", "timeit")
+# The shim of each method that is written in Python, by the `id` of the original function.
+METHOD_SHIMS: dict[int, Any] = {}
 _OF_PATCHES = (
     "happysim.sandbox.intercept",
     "happysim.sandbox.waits",
@@ -296,7 +304,7 @@ def _converted(convert: Callable[[Any], Any], value: Any) -> Any:
 def _level_of(ours: Any) -> int:
     held = ours if type(ours) is tuple else [ours]
     calls = (dict_of(each).get("_reach") for each in held)
-    return CLOCKS if any(each and each.name in clock_log.CLOCKS for each in calls) else CALLS
+    return CLOCKS if any(each and each.name in LOGGED for each in calls) else CALLS
 
 
 def intercepted(value: Any) -> Any:
@@ -305,6 +313,8 @@ def intercepted(value: Any) -> Any:
         return value
     if id(value) in REPLACED:
         return intercepted(REPLACED[id(value)])
+    if type(value) is MethodType and id(value.__func__) in METHOD_SHIMS:
+        return MethodType(METHOD_SHIMS[id(value.__func__)], value.__self__)
     if type(value) is BuiltinFunctionType and (patch := _datetime_patch(value)):
         return patch.ours.__get__(None, patch.owner)
     return _rewrapped(intercepted, value)

@@ -22,7 +22,7 @@ from functools import cache, lru_cache, partial, reduce, update_wrapper, wraps
 from types import ModuleType
 from typing import Any, NamedTuple, TypeVar
 
-from happysim.sandbox import clock_log, other_tools
+from happysim.sandbox import clock_log, entropy_log, other_tools
 from happysim.sandbox.patching import CALLS, CLOCKS, PATCHES, Replacement, register
 
 _T = TypeVar("_T")
@@ -38,7 +38,7 @@ class InterceptedCall(NamedTuple):
 class Sandbox:
     """The base class of sandboxes, which handle intercepted calls. It lets every call through."""
 
-    # Whether clocks are read and logged as they are outside any sandbox.
+    # Whether the calls in `LOGGED` are made and logged as they are outside any sandbox.
     logs_clocks = False
 
     def answer(
@@ -143,6 +143,8 @@ EVENTS: dict[str, str] = {
     }.items()
     for event in events.split()
 }
+# The calls whose results are logged outside of runs.
+LOGGED = clock_log.CLOCKS | {entropy_log.CALL}
 # By audit event: a function that is called first, with the sandbox and the event's arguments.
 LISTENERS: dict[str, Callable[[Sandbox, tuple[Any, ...]], None]] = {}
 # Called before Python's sockets send anything or look a name up. They may raise.
@@ -200,6 +202,12 @@ class _Interceptor:
         sandbox = here.sandbox
         if self._is_clock and (sandbox is None or sandbox.logs_clocks):
             return _logged(self._reach, self._real(*args, **kwargs))
+        if self._reach.name == entropy_log.CALL and (sandbox is None or sandbox.logs_clocks):
+            if sandbox is not None:
+                sandbox.permit(self._reach)
+            drawn = self._real(*args, **kwargs)
+            entropy_log.log(drawn, sys._getframe().f_back, _is_exempt)
+            return drawn
         if sandbox is None or _has_time_or_seed(self._reach, args):
             return self._real(*args, **kwargs)
         return sandbox.answer(self._reach, self._real, *args, **kwargs)
@@ -355,7 +363,7 @@ def _add_patches(title: str, module: ModuleType | None) -> None:
 
 
 def _define(call: str, owner: Any, name: str, make: Callable[[Any], Any], real: Any = None) -> None:
-    level = CLOCKS if call in clock_log.CLOCKS else CALLS
+    level = CLOCKS if call in LOGGED else CALLS
     patch = DEFINITIONS[call] = Replacement(level, owner, name, make)
     if call.startswith(("datetime.", "SimpleQueue.")):  # These classes are written in C.
         cpython = importlib.import_module("happysim.sandbox.cpython")

@@ -6,7 +6,7 @@ import sys
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
-from happysim.model.note import Note, NoteKind, as_notes
+from happysim.model.note import SHARED_DRAW, UNIQUE_DRAWS, Note, NoteKind, as_notes
 from happysim.spec.assumptions import assumption
 from happysim.spec.coverage import Coverage
 from happysim.spec.declarations.call_sites import guarded_truth
@@ -14,6 +14,19 @@ from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
 from happysim.spec.stop_reason import stop_in
 from happysim.spec.verdict import Unknown, Verdict
+
+_NOT_VARIED = Note(
+    NoteKind.ASSUMPTION, "only one value was tried for each UUID and token", "one value per UUID"
+)
+
+
+def _with_causes(verdict: Verdict, shared: list[Note]) -> Verdict:
+    """Return `verdict`, if it is a violation, with a warning for each `shared` random value."""
+    if not verdict.broken or verdict.schedule is None:
+        return verdict
+    causes = (Note(NoteKind.WARNING, f"possible cause: {e}", detail=SHARED_DRAW) for e in shared)
+    others = (each for each in verdict.notes if each.detail != SHARED_DRAW)
+    return replace(verdict, notes=(*others, *causes))
 
 
 @dataclass(frozen=True)
@@ -80,6 +93,10 @@ class Report:
         assumed = [each for each in notes if each.kind is NoteKind.ASSUMPTION]
         held_fixed = as_notes([*self.held_fixed, *assumed], NoteKind.ASSUMPTION)
         object.__setattr__(self, "warnings", tuple(e for e in notes if e not in assumed))
+        if shared := [each for each in held_fixed if each.detail == SHARED_DRAW]:
+            held_fixed = tuple(_NOT_VARIED if e.detail == UNIQUE_DRAWS else e for e in held_fixed)
+            verdicts = {prop: _with_causes(each, shared) for prop, each in self.verdicts.items()}
+            object.__setattr__(self, "verdicts", verdicts)
         object.__setattr__(self, "held_fixed", held_fixed)
 
     def __getitem__(self, prop: Property) -> Verdict:

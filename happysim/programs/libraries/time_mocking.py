@@ -15,17 +15,20 @@ def _reject(sandbox: ProgramSandbox, *args: Any, **kwargs: Any) -> None:
     )
 
 
+# Which of these exist depends on the version. `Coordinates` is the former name of `Traveller`.
+_FACTORIES = ("FrozenDateTimeFactory", "TickingDateTimeFactory", "StepTickTimeFactory")
+_OF_FREEZEGUN = [f"{kind}.{move}" for kind in _FACTORIES for move in ("tick", "move_to")]
+_OF_TIME_MACHINE = [
+    f"{kind}.{move}" for kind in ("Traveller", "Coordinates") for move in ("shift", "move_to")
+]
+
 DECLARED = [
     Library(
         "freezegun",
-        shims={
-            f"freezegun.api:{each}": _reject
-            for each in (
-                "_freeze_time.start",
-                "FrozenDateTimeFactory.tick",
-                "FrozenDateTimeFactory.move_to",
-            )
-        },
+        shims={f"freezegun.api:{each}": _reject for each in ("_freeze_time.start", *_OF_FREEZEGUN)},
     ),
-    Library("time_machine", shims={"time_machine:travel.start": _reject}),
+    Library(
+        "time_machine",
+        shims={f"time_machine:{each}": _reject for each in ("travel.start", *_OF_TIME_MACHINE)},
+    ),
 ]

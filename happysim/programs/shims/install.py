@@ -11,6 +11,7 @@ from typing import Any
 
 from happysim.programs.shims.shim_errors import reject_if_accident
 from happysim.programs.shims.time_and_random import ProgramSandbox
+from happysim.sandbox.early_bindings import METHOD_SHIMS
 from happysim.sandbox.intercept import by_name, here
 from happysim.sandbox.patching import PATCHES, SHIMS, Patch, register
 
@@ -57,6 +58,8 @@ def _shim(owner: Any, name: str, instead: Callable[..., Any], real: Any) -> Any:
         made.__module__ = owner.__name__
         if not isinstance(real, type):
             register(real, made)
+    elif inspect.isfunction(real):
+        METHOD_SHIMS[id(real)] = made
     return made
 
 

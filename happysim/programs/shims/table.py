@@ -95,8 +95,10 @@ def _add_shims(packages: list[str]) -> None:
         for path, instead in _pending().pop(package).items():
             module, _, inside = path.partition(":")
             *owners, name = inside.split(".")
-            owner = reduce(getattr, owners, importlib.import_module(module))
             # Another version of a library may not have it.
+            owner = reduce(
+                lambda a, b: getattr(a, b, None), owners, importlib.import_module(module)
+            )
             if hasattr(owner, name):
                 install_shim(owner, name, instead)
         if package == "asyncio":

@@ -10,7 +10,7 @@ from typing import Any, NoReturn
 from weakref import WeakSet
 
 from happysim.errors import DeterminismError
-from happysim.model.note import approximation, assumption, sampled
+from happysim.model.note import UNIQUE_DRAWS, approximation, assumption, sampled
 from happysim.programs.frames import callers, is_aside, own_caller, package_of, place
 from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.heap.patches import Patches
@@ -170,6 +170,7 @@ class ProgramSandbox(VirtualSystem, Sandbox):
             assumption(
                 "UUIDs and tokens were unique, and only one value was tried for each",
                 "unique UUIDs",
+                detail=UNIQUE_DRAWS,
             )
         )
         self.uniques += 1

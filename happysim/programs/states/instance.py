@@ -17,6 +17,7 @@ from itertools import filterfalse, islice
 from typing import Any, TypeVar
 from weakref import WeakValueDictionary
 
+from happysim.content.garbage_collection import collections, is_collection_rare
 from happysim.model.note import Note, NoteKind, assumption
 from happysim.programs.clock import CLOCK_WORDS
 from happysim.programs.compiled_code_guard import GUARD
@@ -112,9 +113,13 @@ class Instance:
         # property has read this instance since; and the proxies for its objects, by `id`.
         self.mark: Any = None
         self.was_read = False
+        # Whether a search has paused it, and the number of garbage collections at its last step.
+        self.is_pooled, self._collections = False, 0
         self.proxies = WeakValueDictionary[int, Any]()
         # In a simulation: the results of operations on proxies since the last step.
         self.reads: dict[Any, Any] | None = None
+        # In a simulation: returns the current time, which goes on after the last step.
+        self.now_ns: Callable[[], int] | None = None
 
     def __enter__(self) -> Instance:
         PATCHES.require(SHIMS)
@@ -123,6 +128,10 @@ class Instance:
         self._outer_trace = sys.gettrace()
         # Finalizers would run at moments that differ from run to run.
         gc.disable()
+        # A collection frees the run's cyclic garbage, which a replay would keep. Outside a search,
+        # collections are too frequent to repeat the run for each.
+        if self.is_pooled and self._collections != collections() and is_collection_rare():
+            self.changed.version = -1
         if type(here.sandbox) is not ProgramSandbox:  # which may have redirected them
             mute_streams(self.isolation.reachable.names)
         self.changed = self.isolation.swap(self.changed)
@@ -152,6 +161,7 @@ class Instance:
         self.sandbox.patches.swap(is_pausing=True)
         self.changed = self.isolation.swap(self.changed)
         FINALIZERS.expect_garbage()
+        self._collections = collections()
         if collects:
             gc.enable()
         signals.leave(self.loop)
@@ -267,6 +277,10 @@ class Instance:
         has_real_clock = config.real_clocks and not CLOCK_WORDS.isdisjoint(reachable.words)
         if has_real_clock or self.isolation.holds_times:
             loop.scheduler.clock(False)  # The time counts from now, not from the first reading.
+        boots = loop.scheduler.boots() if self.isolation.holds_ids else 0
+        sandboxed(
+            None, self.isolation.drawn.draw_again, f"{config.name} {boots}", self.sandbox.pid()
+        )
         context = self.isolation.context.copy()
         body: Callable[[], None] = loop.serve
         if config.is_plain:

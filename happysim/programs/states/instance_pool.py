@@ -25,6 +25,7 @@ class InstancePool:
         self._runs: dict[LocalState, list[Instance]] = {}
 
     def keep(self, local: LocalState, instance: Instance) -> None:
+        instance.is_pooled = True
         # No call comes between the two, because Ctrl-C could interrupt it.
         self._runs[local], self._states[instance] = [*self._runs.get(local, ()), instance], local
         self.close(self.most)

@@ -35,6 +35,7 @@ from happysim.programs.heap.copies import (
     holds_any,
     with_copies,
 )
+from happysim.programs.heap.drawn_values import DrawnValues
 from happysim.programs.heap.fingerprint import Opaque, digest
 from happysim.programs.heap.fixture_patches import patched_values
 from happysim.programs.heap.isolated_modules import is_isolated, is_tool
@@ -113,6 +114,8 @@ class Isolation:
         self._marks: dict[int, tuple[Any, Any]] = {}
         # Whether the program begins with times that were converted to its clock.
         self.holds_times, self._classes_seen = False, 0
+        # Whether it begins with ids of libraries, which differ after a restart.
+        self.holds_ids = False
         self._analyze()
         _ALIVE.add(self)
         # A set that lasts less than a step is in no fingerprint, so its classes are guessed.
@@ -128,6 +131,8 @@ class Isolation:
         """
         found = self.reachable
         real = self._convert_real_times()
+        self.drawn = DrawnValues(self.config, found)
+        self.holds_ids |= bool(self.drawn.own) and not self._has_stepped  # Steps must replay alike.
         self._scanner = Scanner(found.places)
         for place, held in real.items():
             place.write(held)

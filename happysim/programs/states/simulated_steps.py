@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import gc
 import sys
+from collections.abc import Callable
 from contextlib import suppress
 from types import CodeType, FrameType, FunctionType, ModuleType
 from typing import Any
@@ -41,13 +42,13 @@ _REPEATED = frozenset({1, 2, 3, 4, 8, 32})
 
 
 class SimulatedSteps(LiveSteps):
-    """Takes the steps of the program of `cache` in one simulation."""
+    """Takes the steps of the program of `cache` in one simulation, whose clock is `now`."""
 
     _cache: TransitionCache
 
-    def __init__(self, cache: TransitionCache) -> None:
+    def __init__(self, cache: TransitionCache, now: Callable[[], int] | None = None) -> None:
         super().__init__(cache, stabilizes=False, shows_tasks=False)
-        self.known = {}
+        self.known, self._now = {}, now
         self._down = LiveLocal("down", self)
 
     def down(self, disk: Disk) -> LocalState:
@@ -87,7 +88,9 @@ class SimulatedSteps(LiveSteps):
         runs[:] = [*(each for each in runs if each is not self), self]
         while len(runs) > _RUNS_MAX:
             runs.pop(0).close_instances()
-        return super()._new_instance()
+        made = super()._new_instance()
+        made.now_ns = self._now
+        return made
 
     def _record(self, instance: Instance, *step: Any) -> Step:
         """Also evaluate the accessors that read the last state, while the globals are in place."""

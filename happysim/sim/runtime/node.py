@@ -156,8 +156,12 @@ class LiveNode:
         self.guards = dict(handlers.actions)
         self._stable_fields = self._fields_with_sets.of(kind, self.values)
         if isinstance(node, ProgramNode):
-            node.happysim_go_live()
+            node.happysim_go_live(self._now)
             self._stable_fields = None  # Its fields hold no sets.
+
+    def _now(self) -> int:
+        now, clock = self.event_queue.now, self.timers.clock
+        return now if clock is None else clock.read(now)
 
     def set_fields(self, fields: tuple[Frozen, ...]) -> None:
         """Set every field to a thawed copy of its value in `fields`."""

@@ -113,6 +113,8 @@ class ProgramView:
         return value
 
     def _read(self, function: Callable[[], Any]) -> Any:
+        if here.sandbox is None and type(self._local) is LiveLocal:  # It may read the time.
+            return _read_inside(self._instance(), function)
         results = self._local.results
         try:
             key = key_of(function, self._cache.isolation.reachable.names)
@@ -171,7 +173,13 @@ def _read_inside(instance: Instance, function: Callable[..., Any], *args: Any) -
     given = [each._happysim_value if isinstance(each, ObjectProxy) else each for each in args]
     clock = instance.loop.clock
     reads = clock.stale_reads
-    found = instance.call_inside(lambda: _copy(instance, function(*given), ()))
+    # A test gets the current time. A property does not, because its result is cached by state.
+    if here.sandbox is None and instance.now_ns is not None:
+        clock.shown_us = instance.now_ns() // 1000
+    try:
+        found = instance.call_inside(lambda: _copy(instance, function(*given), ()))
+    finally:
+        clock.shown_us = None
     is_current = True in clock.answers and len(instance.config.names) == 1
     if clock.stale_reads != reads and clock.precision == EXACTLY and not is_current:
         instance.loop.note(STALE_CLOCK)
@@ -214,7 +222,8 @@ def _apply(proxy: ObjectProxy, operation: str, function: Callable[..., Any], *ar
     `operation` names the read in the log.
     """
     instance = proxy._happysim_instance
-    reads = instance.reads if _TEXTS.issuperset(map(type, args)) else None
+    is_cached = here.sandbox is not None and _TEXTS.issuperset(map(type, args))
+    reads = instance.reads if is_cached else None
     if reads is not None and (key := (function, id(proxy), args)) in reads:
         found = reads[key][0]
     else:
