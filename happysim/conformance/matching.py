@@ -233,5 +233,5 @@ def _unsent(logged: Any, sent: list[Record], is_all: bool) -> Iterator[Differenc
     extra, missing = unpaired(logged, sent)
     if extra and missing and agrees({**extra[0], "arguments": {}}, like := missing[0]):
         yield from differences(f"sent[{like['name']} to {like['target']}]", extra[0], like)
-    elif extra or (is_all and (missing or len(logged) != len(sent))):
-        yield Difference("sent", *((extra, missing) if extra or missing else (logged, sent)))
+    elif extra or (is_all and missing):
+        yield Difference("sent", extra, missing)

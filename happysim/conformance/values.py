@@ -50,9 +50,27 @@ def agrees(logged: Any, model: Any) -> bool:
 
 
 def unpaired(logged: Any, model: Any) -> tuple[list[Any], list[Any]]:
-    """Return the items of `logged` that agree with none of `model`, and the other way round."""
-    extra = [one for one in logged if not any(agrees(one, other) for other in model)]
-    return extra, [other for other in model if not any(agrees(one, other) for one in logged)]
+    """Pair the items of `logged` and `model` that agree, one to one. Return the rest of each.
+
+    A logged item may leave parts out and so agree with several. So this is a maximum bipartite
+    matching, by augmenting paths (Kuhn's algorithm).
+    """
+    logged, model = list(logged), list(model)
+    fits = [[at for at, other in enumerate(model) if agrees(one, other)] for one in logged]
+    # By the index of an item of `model`: that of its partner in `logged`.
+    partners: dict[int, int] = {}
+
+    def pair(one: int, tried: set[int]) -> bool:
+        for other in sorted(fits[one], key=partners.__contains__):
+            if other not in tried:
+                tried.add(other)
+                if other not in partners or pair(partners[other], tried):
+                    partners[other] = one
+                    return True
+        return False
+
+    extra = [one for at, one in enumerate(logged) if not pair(at, set())]
+    return extra, [other for at, other in enumerate(model) if at not in partners]
 
 
 def _parts(logged: Mapping[Any, Any], model: Any) -> dict[str, Any] | None:

@@ -176,6 +176,29 @@ def test_lines_from_inside_a_handler_describe_its_step() -> None:
     assert check_log(peers, [give("a", 2, sent=sent * 2)]).broken
 
 
+class Fan(Node):
+    @action
+    def go(self, host):
+        host.send("b", Add(1))
+        host.send("b", Add(2))
+        host.send("c", Add(2))
+
+    @on(Add)
+    def add(self, host, sender, add): ...
+
+
+def test_each_logged_message_needs_a_sent_one_of_its_own() -> None:
+    def fan():
+        return World.of(*map(Fan, "abc"))
+
+    go = {"node": "a", "name": "go"}
+    to_b, one, two = {"target": "b"}, {"arguments": {"amount": 1}}, {"arguments": {"amount": 2}}
+    # The first fit of `to_b` is the only one of `one`.
+    assert check_log(fan, [{**go, "sent": [to_b, two, one]}]).holds
+    assert check_log(fan, [{**go, "sent": [one, one, two]}]).broken
+    assert check_log(fan, [go, {"node": "a", "sent": [one, one]}]).broken
+
+
 def test_a_mapping_may_sort_lines_derive_fields_and_give_several_steps() -> None:
     @log_mapping(peers, derived={"double": lambda peer: 2 * peer.total}, order=lambda e: e["at"])
     def mapping(line):
