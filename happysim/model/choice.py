@@ -28,6 +28,7 @@ class Kind(enum.StrEnum):
 
     `PAUSE`, `RESUME`, `SLOW`, `CLOG`, `RELEASE`, `LINK`, `CLOCK` and `DISK` occur only in
     simulations. An untimed replay skips them, and a simulation's `CUT` and `MEND` too.
+    In a `WAIT` only time passes. It ends a timed run in which time alone decides a property.
     """
 
     DELIVER = "deliver"
@@ -55,6 +56,7 @@ class Kind(enum.StrEnum):
     LINK = "link"
     CLOCK = "clock"
     DISK = "disk"
+    WAIT = "wait"
 
     @property
     def is_timed(self) -> bool:
@@ -110,7 +112,7 @@ OF_HANDLERS = frozenset({Kind.DELIVER, Kind.FIRE, Kind.ACT, Kind.START, Kind.RES
 _TIMED_AT_A_PROCESS = frozenset({Kind.PAUSE, Kind.RESUME, Kind.SLOW, Kind.CLOCK, Kind.DISK})
 _FAULTS_OF_PROCESSES = frozenset({Kind.CRASH, Kind.RESTART, Kind.FILL, Kind.FREE})
 _OF_PROCESSES = _TIMED_AT_A_PROCESS | _FAULTS_OF_PROCESSES | {Kind.FIRE, Kind.ACT, Kind.START}
-_TIMED = _TIMED_AT_A_PROCESS | {Kind.CUT, Kind.MEND, Kind.CLOG, Kind.RELEASE, Kind.LINK}
+_TIMED = _TIMED_AT_A_PROCESS | {Kind.CUT, Kind.MEND, Kind.CLOG, Kind.RELEASE, Kind.LINK, Kind.WAIT}
 _LINK = re.compile(r"([^ |]+) -> ([^ |]+)")
 _KINDS = {kind.value: kind for kind in Kind}
 # Patterns for the suffixes of a choice's text. They skip string literals, which may hold anything.

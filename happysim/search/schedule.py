@@ -20,7 +20,7 @@ from happysim.spec.scenario import Scenario
 from happysim.worlds.step_data import Step
 from happysim.worlds.step_lookup import find, is_skipped, not_enabled
 from happysim.worlds.tables.rows import Move, is_ignored
-from happysim.worlds.timed_world import TimedWorld, at_time
+from happysim.worlds.timed_world import TimedWorld, at_time, just_before
 from happysim.worlds.world import World
 
 # The sorts of properties that may read messages in flight, or are checked in quiescent states.
@@ -84,7 +84,7 @@ def initial_world(scenario: Scenario, start: str) -> World:
     return worlds[start]
 
 
-def follow(  # noqa: C901, PLR0912 - one choice after the other, with all that may become of it
+def follow(  # noqa: C901, PLR0912, PLR0915 - one choice after the other, and what becomes of it
     world: World,
     schedule: Iterable[Choice | str],
     prop: Property | None = None,
@@ -102,10 +102,15 @@ def follow(  # noqa: C901, PLR0912 - one choice after the other, with all that m
     `ScheduleError`. With `skip_missing` it is skipped instead. With `similar`, a choice that is not
     enabled is replaced by a similar one if possible; see `similar_choice`. Pass `checker` to
     continue with one that has already seen the start of the run.
+
+    An invariant or a goal that reads the time is also checked just before each step. If that
+    decides it, the run ends with a `wait`.
     """
     taken: list[Choice] = []
     schedule = list(schedule)
     has_times = any(getattr(each, "at", None) is not None for each in schedule[:1])
+    if not schedule and prop is not None:
+        has_times = prop.scenario.loose or world.tables.declared.timing is not None
     if has_times and not isinstance(world, TimedWorld):
         world = TimedWorld(world, 0)
     worlds = [world]
@@ -117,6 +122,11 @@ def follow(  # noqa: C901, PLR0912 - one choice after the other, with all that m
         if wrong is not None:
             break
         parsed = wanted if isinstance(wanted, Choice) else Choice.parse(wanted)
+        if (wait := _wait_before(parsed, world, prop)) is not None:
+            later = at_time(world, wait.at)
+            wrong = checker.first(later) if within is None or within(later) else None
+            if wrong is not None:
+                return Run((*taken, wait), (*worlds, later), wrong, judged=prop)
         if parsed is not None and is_skipped(parsed, world):
             taken.append(parsed)
             worlds.append(world)
@@ -157,6 +167,16 @@ def follow(  # noqa: C901, PLR0912 - one choice after the other, with all that m
     if wrong is None:
         wrong = checker.last(world)
     return Run(tuple(taken), tuple(worlds), wrong, judged=prop)
+
+
+def _wait_before(choice: Choice | None, world: World, prop: Property | None) -> Choice | None:
+    """Return the wait in `world` up to `choice`, or None if time alone cannot decide `prop`."""
+    if prop is None or prop.sort not in (Sort.ALWAYS, Sort.REACHABLE):
+        return None
+    if not (isinstance(world, TimedWorld) and world.is_time_read) or not (choice and choice.at):
+        return None
+    at = choice.at if choice.kind is Kind.WAIT else just_before(choice.at)
+    return Choice(Kind.WAIT, at=at) if at > world.now else None
 
 
 def _left_in_flight(

@@ -179,9 +179,19 @@ class ScriptedSimulation(Simulation):
 
         Raises `Impossible` if it cannot happen, and `ScheduleError` if it happens differently.
         """
-        self.event_queue.run_until(wanted.at or 0)
+        queue = self.event_queue
+        if wanted.kind is Kind.WAIT:
+            queue.on_wait = None  # It is checked at its own time, and not just before.
+        queue.run_until(wanted.at or 0)
         self._check_due(wanted.at or 0)
-        if wanted.crashing:
+        if queue.stopped:
+            self._update_broken()
+            return
+        if wanted.kind is Kind.WAIT:
+            self.note(Kind.WAIT, "")
+            if self._checker is not None:
+                self._checker.after_wait()
+        elif wanted.crashing:
             self._do_and_crash(wanted)
         else:
             self._do(wanted)

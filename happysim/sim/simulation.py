@@ -85,7 +85,8 @@ class Simulation(Controls):
         properties: The properties to check; the run stops at the first violation. `always`,
             `step_always`, `reachable` and monitors are checked after every step. `linearizable`,
             the other consistency and isolation checks, `quiescent` and `no_deadlock` need a call of
-            `finish`. For `eventually`, use `simulate`.
+            `finish`. For `eventually`, use `simulate`. An `always` or `reachable` that reads
+            `world.now` is also checked one nanosecond before each step.
         faults: The faults to inject, each made by `at` or `randomly`.
         disks: A `Disk` for all nodes, or a dict of them by node name. Disk faults in `faults` do
             not need it.
@@ -147,7 +148,7 @@ class Simulation(Controls):
         self.nemesis = Nemesis(self, faults, seed)
         self._nemesis_watches = self.nemesis.watches_steps
         if properties:
-            self._checker = StepChecker(self.cluster, self.world, properties)
+            self._checker = StepChecker(self.cluster, self.world, properties, self._after_wait)
         self._observe()
         if self._checker is not None:
             self._checker.check_initial()
@@ -247,6 +248,14 @@ class Simulation(Controls):
         is_watched = self._nemesis_watches and isinstance(process, LiveNode)
         if is_watched and not (kind.is_fault or process.crashing):
             self.nemesis.after_step(process.name)
+
+    def _after_wait(self) -> None:
+        """Check the properties that read the time. A violation ends the run with a `wait`."""
+        if self._checker is not None:
+            self._checker.after_wait()
+            if self._checker.violation is not None:
+                self.note(Kind.WAIT, "")
+                self.event_queue.stopped = True
 
     def _update_broken(self) -> None:
         """Record the violation or exception that stopped the run, if any."""
@@ -353,6 +362,7 @@ class Simulation(Controls):
                 live.raised = node.happysim_deadlock() if isinstance(node, ProgramNode) else None
             self._update_broken()
         if self._checker is not None and self.broken is None:
+            self._after_wait()
             self._checker.check_final()
             self._update_broken()
         return self

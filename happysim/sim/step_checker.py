@@ -2,12 +2,13 @@
 
 A property is a function of the values that it reads. Its reads are logged, and it is evaluated
 again only if one of them changes. At the end of a run, every property is evaluated once more.
+An invariant or a goal that reads the time is also evaluated just before each event.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from itertools import islice
 from typing import Any
 
@@ -18,7 +19,7 @@ from happysim.sandbox.rejecting_sandbox import installs_sandbox
 from happysim.sim.runtime.changed_fields import ChangedFields
 from happysim.sim.runtime.cluster import Cluster
 from happysim.sim.runtime.live_pasts import LivePasts
-from happysim.sim.runtime.world import HISTORY, KIND, PAST, WIDE, LiveView, LiveWorld, Reads
+from happysim.sim.runtime.world import HISTORY, KIND, PAST, TIME, WIDE, LiveView, LiveWorld, Reads
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.refinement import initial_violation
 from happysim.worlds.past import pasts_of
@@ -46,15 +47,24 @@ class CheckedProperty:
         for slot, name in reads:
             if slot >= 0:
                 self.by_slot.setdefault(slot, set()).add(name)
-        self.wide = (-1, WIDE) in reads
+        self.wide = (-1, WIDE) in reads or (-1, TIME) in reads
         self.history = (-1, HISTORY) in reads
 
 
 class StepChecker:
-    """Evaluates properties on a `LiveWorld`. `violation` is the first violation and its message."""
+    """Evaluates properties on a `LiveWorld`. `violation` is the first violation and its message.
 
-    def __init__(self, cluster: Cluster, world: LiveWorld, props: Sequence[Property]) -> None:
-        self.world = world
+    Once a property reads the time, the event queue gets `on_wait`, which should call `after_wait`.
+    """
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        world: LiveWorld,
+        props: Sequence[Property],
+        on_wait: Callable[[], None],
+    ) -> None:
+        self.world, self._on_wait = world, on_wait
         self._cluster, self._history = cluster, cluster.history
         self.violation: tuple[Property, str] | None = None
         self.reached: set[Property] = set()
@@ -158,6 +168,12 @@ class StepChecker:
         if self._step_properties and (changed or history_changed or kind in self._always_steps):
             self._check_step_properties(process.slot, changed, history_changed)
 
+    def after_wait(self) -> None:
+        """Evaluate the invariants and goals that have read the time, which alone has changed."""
+        for checked in self._every_step:
+            if (-1, TIME) in checked.reads:
+                self._evaluate(checked)
+
     def _is_stale(
         self, checked: CheckedProperty, slot: int, changed: set[str], history_changed: bool
     ) -> bool:
@@ -196,6 +212,8 @@ class StepChecker:
             self.world.reads = None
         self._check_unchanged(prop, before)
         self._record_reads(checked, reads)
+        if (-1, TIME) in reads:
+            self._cluster.event_queue.on_wait = self._on_wait
         if said is not None:
             if prop.sort is Sort.REACHABLE:
                 self.reached.add(prop)

@@ -41,7 +41,7 @@ from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.worlds.local_world import EmptyCells, LocalWorld, MessagesRead
 from happysim.worlds.tables.rows import DROP, DUPLICATE, Effect
-from happysim.worlds.timed_world import TimedWorld
+from happysim.worlds.timed_world import TimedWorld, just_before
 from happysim.worlds.world import World
 
 _NUMBERS = re.compile(r"[-\d.e]*\d")
@@ -150,7 +150,10 @@ class Follower:
         if self.prop.sort is Sort.MONITOR:
             memory = MonitorState(self.prop, self.prop.function()).after(world, world.tables.names)
             return Point(moment, memory, memory.wrong)
-        return Point(moment, None, self._checker.first(world))
+        wrong = self._checker.first(world)
+        if world.is_time_read:
+            self._is_whole = self.reads_time = True
+        return Point(moment, None, wrong)
 
     def run(self, clocks: Clocks, plan: Sequence[Step], manner: Manner) -> list[Point]:
         """Return the states of the run that follows `plan`, from the initial one with `clocks`."""
@@ -169,14 +172,38 @@ class Follower:
         for step in plan:
             target, is_taken = target + step.gap, False
             while not is_taken and point.wrong is None and point.moment.raised is None:
-                after, is_taken = self._towards(point.moment, step, target, manner)
+                if step.choice.kind is Kind.WAIT:
+                    after, is_taken = self._wait_towards(point.moment, target)
+                else:
+                    after, is_taken = self._towards(point.moment, step, target, manner)
                 if after is None:
+                    break
+                is_wait = is_taken and step.choice.kind is Kind.WAIT
+                if late := self._waited(point, after.now if is_wait else just_before(after.now)):
+                    yield late
+                    return
+                if is_wait:
                     break
                 if (checked := self.checked(point, after)) is None:
                     return
                 point = checked
                 yield point
                 target = after.now if is_taken else target
+
+    def _waited(self, point: Point, at: int) -> Point | None:
+        """Return the state at the time `at` after `point`, if the property is violated by then."""
+        is_of_states = self.prop.sort in (Sort.ALWAYS, Sort.REACHABLE)
+        if not (self.reads_time and is_of_states and at > point.moment.now):
+            return None
+        later = self.checked(point, self.steps.wait(point.moment, at))
+        return later if later is not None and later.wrong is not None else None
+
+    def _wait_towards(self, moment: Moment, target: int) -> tuple[Moment | None, bool]:
+        """Wait until the time `target`, or take a step that is due by then; see `_towards`."""
+        limit, slot, due = self.steps.deadline(moment)
+        if target >= limit:
+            return self.take(moment, slot, due, int(limit)), False
+        return self.steps.wait(moment, max(target, moment.now)), True
 
     def _towards(
         self, moment: Moment, step: Step, target: int, manner: Manner
@@ -343,15 +370,17 @@ class Follower:
             if moment.is_ignored:
                 return Point(moment)
             worlds.insert(0, world_of(before.moment))
-        if self._is_whole:
-            return Point(moment, None, self._checker.step(worlds[0], choice, world))
+        if isinstance(world, TimedWorld):
+            wrong = self._checker.step(worlds[0], choice, world)
+            self.reads_time |= world.is_time_read
+            return Point(moment, None, wrong)
         return Point(moment, None, self._memoized(*worlds).wrong)
 
     def _local(self, moment: Moment) -> World:
         cells = tuple(map(dict.__getitem__, self._empty, moment.states))
         return LocalWorld(self.steps.tables, cells, moment.fault_state, moment.history)
 
-    def _whole(self, moment: Moment) -> World:
+    def _whole(self, moment: Moment) -> TimedWorld:
         return TimedWorld(self.steps.world_of(moment), moment.now)
 
 

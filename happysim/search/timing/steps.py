@@ -374,6 +374,10 @@ class Steps:
             self._set_timers(new, slot, effect.delays)
         return new
 
+    def wait(self, moment: Moment, at: int) -> Moment:
+        """Let only the time pass."""
+        return self._after(moment, Choice(Kind.WAIT), at)
+
     def pause(self, moment: Moment, slot: int, at: int) -> Moment:
         """Pause node `slot`."""
         new = self._after(moment, Choice(Kind.PAUSE, self.tables.names[slot]), at)

@@ -40,6 +40,8 @@ from happysim.worlds.world import World
 _GC_THRESHOLD = 20_000
 _STEPS_MIN, _STEPS_MAX = 40, 50_000
 _SCALE_MIN, _SCALE_MAX = 1000, 2**50  # a microsecond and 13 days, in nanoseconds
+# After its last event a run waits for 1, 2, 4... seconds, which comes to about a year.
+_DOUBLINGS = 26
 _PROBES = 2, 40, 400, 4000
 _FIRE = Kind.FIRE
 # A step's process, its message class or timer, whether it changed a flag, and the class it sent.
@@ -216,8 +218,10 @@ def _parts(tree: Any) -> Iterable[Any]:
 class _Checker(StepChecker):
     """Collects all violations of a step in `found`, and not only the first."""
 
-    def __init__(self, adversary: Adversary, properties: Sequence[Property]) -> None:
-        super().__init__(adversary.cluster, LiveWorld(adversary.cluster), properties)
+    def __init__(
+        self, adversary: Adversary, properties: Sequence[Property], on_wait: Callable[[], None]
+    ) -> None:
+        super().__init__(adversary.cluster, LiveWorld(adversary.cluster), properties, on_wait)
         self.found: list[Property] = []
 
     def _record_violation(self, prop: Property, said: str) -> None:
@@ -289,9 +293,11 @@ class _Run:
         queue, turns = adversary.event_queue, self._turns
         steps_max += turns[0].steps if turns else 0
         adversary.start()
-        self._checker = checker = _Checker(adversary, [*self._properties, *filter(None, [within])])
+        checked = [*self._properties, *filter(None, [within])]
+        self._checker = checker = _Checker(adversary, checked, self._after_wait)
         checker.check_initial()
         self._note_hits(checker)
+        self._wait()
         for now, _, call, first, second, third in queue.queue.until(2**62):
             if queue.stopped or self.steps >= steps_max:
                 break
@@ -302,12 +308,33 @@ class _Run:
             call(first, second, third)
             if self._last is not None and not queue.stopped:
                 self._follow(*self._last)
+            if queue.on_wait is not None:
+                self._wait()
         if not any(live.raised for live in adversary.processes.values()):
             checker.check_final()
             # The end of a history may be outside `within`, but the step that spoils it comes first.
             self._hits |= {
                 e: len(adversary.recorder) for e in checker.found if e.sort.is_of_clients
             }
+
+    def _wait(self) -> None:
+        """Let the time pass up to the next event, for the properties that read it."""
+        queue = self.adversary.event_queue
+        if (due := queue.next_at) is not None:
+            queue.stops_waiting(due)
+            return
+        # Time goes on although nothing happens any more.
+        last = queue.now
+        for doublings in range(_DOUBLINGS):
+            queue.wait_until(last + (NS << doublings))
+
+    def _after_wait(self) -> None:
+        checker = self._checker
+        assert checker is not None
+        checker.after_wait()
+        if checker.found or checker.reached:
+            self.adversary.recorder.note(Kind.WAIT)
+            self._note_hits(checker)
 
     def _observe(self, kind: Kind, live: Any, source: str, what: Any, operation: Any) -> None:
         adversary, checker = self.adversary, self._checker

@@ -28,7 +28,7 @@ from happysim.sim.replay.guide import Guide
 from happysim.sim.replay.scripted_node import Impossible, named_option
 from happysim.sim.replay.scripted_steps import NODE_FAULTS
 from happysim.sim.runtime.client import LiveClient
-from happysim.sim.runtime.cluster import Cluster, Process
+from happysim.sim.runtime.cluster import Cluster, Process, optional
 from happysim.sim.runtime.disk import Disk
 from happysim.sim.runtime.event_queue import NS, EventQueue
 from happysim.sim.runtime.host import LiveHost
@@ -339,6 +339,10 @@ class GuidedSimulation(LossRecordingSimulation):
             self.event_queue.at(choice.at or 0, self._inject, choice, min(before, _STEPS_AHEAD_MAX))
             if choice.crashing:
                 self.watch(self.node(choice.node, "crash"), self._interrupt)
+        for choice in self._guide.schedule[-1:]:
+            if choice.kind is Kind.WAIT:
+                # Properties are checked just before each event, even one that does nothing.
+                self.event_queue.at((choice.at or 0) + 1, optional, lambda: None)
         if self._guide.floating is not None:
             self.watch(self.node(self._guide.floating.step.node, "crash"), self._interrupt)
 

@@ -15,6 +15,7 @@ from typing import Any
 
 from happysim.content.codec import native_part
 from happysim.errors import ScenarioError
+from happysim.worlds.timed_world import just_before
 
 NS = 1_000_000_000
 """Nanoseconds in a second."""
@@ -90,9 +91,12 @@ class Queue:
 
 
 class EventQueue:
-    """Runs scheduled callbacks in order of virtual time. `now` is that time in nanoseconds."""
+    """Runs scheduled callbacks in order of virtual time. `now` is that time in nanoseconds.
 
-    __slots__ = ("now", "push", "queue", "stopped", "ticket")
+    `on_wait`, if set, is called whenever time has passed, just before the next event is due.
+    """
+
+    __slots__ = ("now", "on_wait", "push", "queue", "stopped", "ticket")
 
     def __init__(self) -> None:
         self.now = 0
@@ -101,6 +105,7 @@ class EventQueue:
         # Tickets break ties in time, so the callables are never compared.
         self.ticket = count().__next__
         self.stopped = False
+        self.on_wait: Callable[[], None] | None = None
 
     def at(
         self,
@@ -115,18 +120,34 @@ class EventQueue:
 
     def run_until(self, limit: int) -> None:
         """Run every event up to and including the time `limit`, or until one sets `stopped`."""
+        if self.on_wait is not None and self.stops_waiting(limit):
+            return
         coming = self.queue.until(limit)
         for self.now, _, run, first, second, third in coming:
             run(first, second, third)
-            if self.stopped:
+            if self.stopped or (self.on_wait is not None and self.stops_waiting(limit)):
                 return
         self.now = max(self.now, limit)
+
+    def wait_until(self, time: int) -> None:
+        """Advance to `time`, before which no event is due, and call `on_wait` if that is set."""
+        if self.on_wait is not None and time > self.now and not self.stopped:
+            self.now = time
+            self.on_wait()
+
+    def stops_waiting(self, limit: int) -> bool:
+        """Wait until just before the next event or the time `limit`. Return whether `stopped`."""
+        due = self.next_at
+        self.wait_until(just_before(limit if due is None else min(due, limit)))
+        return self.stopped
 
     def step(self) -> bool:
         """Advance to the next event and run it. Return False if there is none."""
         due = self.next_at
         if due is None:
             return False
+        if self.on_wait is not None and self.stops_waiting(due):
+            return True
         self.now, _, run, first, second, third = next(self.queue.until(due))
         run(first, second, third)
         return True

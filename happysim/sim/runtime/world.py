@@ -30,7 +30,7 @@ from happysim.worlds.views.view import Message
 from happysim.worlds.views.view_class import NodeView, view_class
 
 # Pseudo-fields for reads other than node fields. A node's status is logged as one of its fields.
-HISTORY, WIDE, PAST = "(history)", "(wide)", "(past)"
+HISTORY, WIDE, PAST, TIME = "(history)", "(wide)", "(past)", "(time)"
 # The key for a node's class in a snapshot of its earlier values.
 KIND = "(kind)"
 Reads = set[tuple[int, str]]
@@ -165,6 +165,8 @@ class LiveWorld(NodesByName):
         self._cluster = cluster
         self._is_past = values is not None
         self.reads: Reads | None = None
+        # Whether anything has read the messages in flight, or what depends on them.
+        self.are_messages_read = False
         self._views: dict[str, LiveView] = {}
         self._upgradable: dict[str, LiveView] = {}
         self._instead = values or {}
@@ -259,6 +261,7 @@ class LiveWorld(NodesByName):
     def _note_present(self, what: str) -> None:
         """Log a property's read of `what`. Raise `PropertyError` if this is the previous state."""
         self._note(WIDE)
+        self.are_messages_read = True
         if self._is_past:
             raise PropertyError(
                 f"{what} of the previous state is not kept in a simulation; keep what you need "
@@ -268,7 +271,7 @@ class LiveWorld(NodesByName):
     @property
     def now(self) -> int:
         """Nanoseconds since the run began."""
-        self._note(WIDE)
+        self._note(TIME)
         return self._cluster.event_queue.now
 
     @property

@@ -289,7 +289,9 @@ class _Programs:
 
 def _event(choice: Choice, before: World) -> str:
     what = _what(choice, before)
-    time = "" if choice.at is None else f"{choice.at / NS:.6f} "
+    # A wait may end a nanosecond before a round time.
+    digits = 9 if choice.kind is Kind.WAIT else 6
+    time = "" if choice.at is None else f"{choice.at / NS:.{digits}f} "
     if choice.kind is Kind.DELIVER:
         return time + what + (" to itself" if choice.source == choice.node else "")
     return f"{time}{choice.kind.value} {what}".rstrip()
