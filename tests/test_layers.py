@@ -156,6 +156,7 @@ OFFERED = {
     ("happysim.search.programs.adversarial", "happysim.sim.adversary.program_runs"),
     ("happysim.search.runs.mixed_runs", "happysim.sim.declared_swarm"),
     ("happysim.search.timing.searches", "happysim.sim.adversary.runs"),
+    ("happysim.search.shrinking.shrink", "happysim.trace.timed.shrink"),
     ("happysim.search.validation", "happysim.sim.validation"),
     ("happysim.worlds.client_history.history", "happysim.histories.files"),
 }

@@ -1,8 +1,8 @@
-"""Checks finished counterexamples against what their scenario declares.
+"""Checks finished counterexamples: each must be a possible run that violates its property.
 
-It shares no logic with a strategy or a shrinker. An untimed run is stepped through on plain worlds,
-which define the network, the fault budgets and the clients' scripts. `sim/validation.py` checks a
-simulated run, and `timing/validation.py` one under a `Timing`.
+An untimed run is stepped through on plain worlds, which define the network, the fault budgets and
+the clients' scripts. `sim/validation.py` checks a simulated run, `timing/validation.py` one under a
+`Timing`, and `liveness/validation.py` the end of a lasso.
 """
 
 from __future__ import annotations
@@ -11,8 +11,10 @@ from dataclasses import replace
 
 from happysim.content.garbage_collection import no_collection
 from happysim.errors import InternalError
-from happysim.model.choice import Choice
+from happysim.model.choice import Choice, Kind
 from happysim.model.note import info
+from happysim.search.liveness.validation import lasso_flaw
+from happysim.search.schedule import follow
 from happysim.search.timing.validation import forbidden_by_timing
 from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Broken, ForbiddenStep, Holds
@@ -29,51 +31,90 @@ def is_under_timing(verdict: Broken | Holds) -> bool:
     return scenario.tables.declared.timing is not None
 
 
-def forbidden_step(verdict: Broken, scenario: Scenario | None = None) -> ForbiddenStep | None:
-    """Return the first step of the counterexample `verdict` that its scenario forbids, or None.
+def forbidden_step(verdict: Broken) -> ForbiddenStep | None:
+    """Return the first step of the counterexample `verdict` that its scenario forbids, or None."""
+    found = _flaw(verdict, verdict.of.scenario, must_violate=False)
+    return found if isinstance(found, ForbiddenStep) else None
+
+
+def flaw_of(verdict: Broken, scenario: Scenario | None = None) -> str | None:
+    """Return why `verdict` is not a counterexample, or None.
 
     `scenario` is the one that was searched, whose steps are cached.
     """
-    if not verdict.schedule:
-        return None
     if scenario is None or verdict.of.scenario.loose:
         scenario = verdict.of.scenario
+    # A live run may notice an error in the user's code some steps after it has happened.
+    found = _flaw(verdict, scenario, must_violate=verdict.reason not in (scenario.errors or ()))
+    return f"the scenario forbids it. {found}" if isinstance(found, ForbiddenStep) else found
+
+
+def _flaw(verdict: Broken, scenario: Scenario, must_violate: bool) -> ForbiddenStep | str | None:
+    prop, schedule, course = verdict.of, verdict.schedule, verdict.course
+    if schedule is None:
+        return None
     world = scenario.worlds[verdict.start]
     if is_under_timing(verdict):
-        return forbidden_by_timing(world, verdict.schedule, verdict.of.is_of_liveness)
-    if verdict.course is None:
-        return _forbidden_in_search(world, verdict.schedule)
-    from happysim.sim import validation  # noqa: PLC0415 - seldom needed
+        step = forbidden_by_timing(world, schedule, prop.is_of_liveness)
+    elif course is None or not schedule:
+        step = _forbidden_in_search(world, schedule)
+    else:
+        from happysim.sim import validation  # noqa: PLC0415 - seldom needed
 
-    if verdict.schedule[0].at is not None:
-        with no_collection(world.tables.has_programs):
-            return validation.forbidden_in_time(world, verdict.schedule, verdict.course)
-    found = _forbidden_in_search(world, verdict.schedule)
-    return found or validation.undeclared_fault(world, verdict.schedule, verdict.course)
+        if schedule[0].at is not None:
+            with no_collection(world.tables.has_programs):
+                return validation.flaw_in_time(world, verdict, course, must_violate)
+        step = _forbidden_in_search(world, schedule)
+        step = step or validation.undeclared_fault(world, schedule, course)
+    if step or not must_violate:
+        return step
+    if verdict.cycle is not None:
+        return lasso_flaw(verdict, world, is_under_timing(verdict)) or _next_round_flaw(verdict)
+    with no_collection(world.tables.has_programs), world.tables.using_up(True):
+        is_violated = follow(world, schedule, prop).wrong is not None
+    return None if is_violated else "it does not violate the property"
+
+
+def _next_round_flaw(verdict: Broken) -> str | None:
+    """Return why the cycle of the lasso `verdict` cannot be taken once more, or None."""
+    schedule, cycle = verdict.schedule, verdict.cycle
+    if not cycle or verdict.of.liveness.view is not None:
+        return None
+    again = schedule[-cycle:]
+    if is_under_timing(verdict):
+        # A drifting clock rounds differently in each round, and a spare copy need not come again.
+        is_duplicating = verdict.of.scenario.tables.network.kind == "duplicating"
+        if is_duplicating or schedule[0].kind is Kind.CLOCK:
+            return None
+        period = schedule[-1].at - (schedule[-1 - cycle].at if cycle < len(schedule) else 0)
+        again = tuple(replace(each, at=each.at + period) for each in again)
+    step = forbidden_step(replace(verdict, schedule=(*schedule, *again)))
+    return None if step is None else f"its cycle cannot repeat. {step}"
 
 
 def validate(verdict: Broken, strategy: object, scenario: Scenario) -> None:
-    """Raise `InternalError` if `strategy` has reported a run that `scenario` forbids."""
-    if found := forbidden_step(verdict, scenario):
+    """Raise `InternalError` if `strategy` has reported a run that is not a counterexample."""
+    if flaw := flaw_of(verdict, scenario):
         raise InternalError(
-            f"{verdict.of.name}: the strategy {type(strategy).__name__} found a violation in a run "
-            f"that the scenario forbids, so there is no verdict. {found}.\nIf your handlers are "
-            "deterministic, this is a bug in that strategy: please report it with this scenario"
+            f"{verdict.of.name}: the strategy {type(strategy).__name__} reported a run that is "
+            f"not a counterexample, so there is no verdict: {flaw}.\nIf your handlers and "
+            "properties are deterministic, this is a bug in that strategy: please report it with "
+            "this scenario"
         )
 
 
 def first_valid(shrunk: Broken, *longer: Broken) -> Broken:
-    """Return `shrunk` if its scenario allows it, or else the first of `longer` that it allows.
+    """Return `shrunk` if it is a counterexample, or else the first of `longer` that is one.
 
     The last of `longer` is the run that was found, which needs no check.
     """
     *others, found = longer
-    if shrunk.schedule is found.schedule:
+    if shrunk.schedule is found.schedule and shrunk.cycle == found.cycle:
         return shrunk
-    if (step := forbidden_step(replace(shrunk, course=shrunk.course or found.course))) is None:
+    if (flaw := flaw_of(replace(shrunk, course=shrunk.course or found.course))) is None:
         return shrunk
-    kept = next((each for each in others if forbidden_step(each) is None), found)
-    note = info(f"a shorter run was discarded, because the scenario forbids it. {step}")
+    kept = next((each for each in others if flaw_of(each) is None), found)
+    note = info(f"a shorter run was discarded, because {flaw}")
     return replace(kept, notes=(*kept.notes, note))
 
 

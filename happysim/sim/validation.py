@@ -1,4 +1,4 @@
-"""Checks a simulated counterexample against its links, its fault plans and its clients' scripts.
+"""Checks a simulated counterexample against its links, fault plans, client scripts and property.
 
 It extends the strict replay, which checks handlers, timers and the order of links, and which
 neither a strategy nor a shrinker uses. A user-defined fault may do anything, so a run with one is
@@ -18,6 +18,8 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.clock import is_clock_start
 from happysim.model.declared import is_of_stream
 from happysim.model.link import Link
+from happysim.model.raised import is_deadlock
+from happysim.model.reread import Reread
 from happysim.sim.fault_text import clocks_of
 from happysim.sim.faults import Fault, disk, network, node
 from happysim.sim.first_clocks import clocks_within
@@ -28,8 +30,9 @@ from happysim.sim.replay.scripted_node import Impossible, ScriptedNode
 from happysim.sim.replay.scripted_route import PendingMessage, ScriptedRoute
 from happysim.sim.runtime.event_queue import ns_of, seconds_text
 from happysim.sim.scripted import ScriptedSimulation
-from happysim.spec.verdict import Course, ForbiddenStep
-from happysim.step.local_step import FAILING
+from happysim.spec.property import Property, Sort
+from happysim.spec.verdict import Broken, Course, ForbiddenStep
+from happysim.step.local_step import FAILING, NEW
 from happysim.worlds.program_forms import in_form
 from happysim.worlds.world import World
 
@@ -49,13 +52,17 @@ _BEGINS: dict[type, Kind] = {
 _BEGINNINGS = frozenset(_BEGINS.values())
 
 
-def forbidden_in_time(
-    world: World, schedule: Sequence[Choice], course: Course
-) -> ForbiddenStep | None:
-    """Return the first step of the timed `schedule` that `world` or `course` forbids, or None."""
+def flaw_in_time(
+    world: World, verdict: Broken, course: Course, must_violate: bool
+) -> ForbiddenStep | str | None:
+    """Return the first step of the timed `verdict` that `world` or `course` forbids.
+
+    Otherwise, if it `must_violate` its property and does not, return a text that says so.
+    """
+    schedule = verdict.schedule
     if not all(is_built_in(fault) for fault, _ in _faults_of(course)):
         return None
-    run = _CheckedRun(in_form(world), schedule, course)
+    run = _CheckedRun(in_form(world), schedule, course, [verdict.of] if must_violate else [])
     for number, choice in enumerate(schedule, 1):
         try:
             run.take(choice)
@@ -64,7 +71,9 @@ def forbidden_in_time(
         except HappysimError:
             if number < len(schedule) and schedule[number].at != choice.at:
                 raise
-            break  # The user's code fails in the last step, which is the violation.
+            return None  # The user's code fails in the last step, which is the violation.
+    if must_violate and not run.ends_in_violation(verdict):
+        return "it does not violate the property"
     return None
 
 
@@ -140,20 +149,23 @@ class _Message(PendingMessage):
     last: float = inf
     may_wait: bool = False
     may_vanish: bool = False
+    # Whether its link loses everything.
+    is_doomed: bool = False
 
     def can_arrive(self, now: int) -> bool:
         """Return whether it can be delivered at the time `now`."""
         is_in_time = self.first <= now and (self.may_wait or now <= self.last)
-        return is_in_time and not (self.lost or self.held)
+        return is_in_time and not (self.lost or self.held or self.is_doomed)
 
 
 class _Route(ScriptedRoute):
     """A route that tells `run` of each new message. `links` are those that it may have had."""
 
-    __slots__ = ("is_echoed", "links", "run")
+    __slots__ = ("is_degraded", "is_echoed", "links", "run")
 
     pending_class = _Message
     in_flight: list[Any]
+    is_degraded: bool
     is_echoed: bool
     links: list[Link] | None
     run: _CheckedRun
@@ -171,7 +183,7 @@ class _Cluster(ScriptedCluster):
     def _route(self, source: str, to: str) -> _Route:
         route = super()._route(source, to)
         assert isinstance(route, _Route)
-        route.run, route.is_echoed = self.run, False
+        route.run, route.is_echoed, route.is_degraded = self.run, False, False
         route.links = self.run.links_like(source, to)
         return route
 
@@ -185,19 +197,60 @@ def _longest(link: Link) -> int:
 class _CheckedRun(ScriptedSimulation):
     """A strict replay whose `take` also checks a step against the links and plans of `course`."""
 
-    def __init__(self, world: World, schedule: Sequence[Choice], course: Course) -> None:
-        self._course = course
+    def __init__(
+        self, world: World, schedule: Sequence[Choice], course: Course, props: list[Property]
+    ) -> None:
+        self._course, self._is_violated = course, False
         # The latest arrival of each message, with its ticket and its route.
         self._deadlines: list[tuple[float, int, _Route, _Message]] = []
         # By node: when its last pause must end.
         self._resumes: dict[str, float] = {}
         clocks = clocks_of(world, schedule, {}, {})
-        super().__init__(world, schedule, (), clocks, {}, complete=True)
+        super().__init__(world, schedule, props, clocks, {}, complete=True)
 
     def _new_cluster(self, *arguments: Any) -> _Cluster:
         cluster = _Cluster(*arguments)
-        cluster.run = self
+        cluster.run, cluster.declared = self, Reread.of(cluster.declared)
         return cluster
+
+    def _after_wait(self) -> None:
+        """Do nothing: if time alone violates the property, the schedule must have a `wait`."""
+
+    def _update_broken(self) -> None:
+        """Note a violation and go on, because the steps after it must be possible too."""
+        super()._update_broken()
+        if self.broken is not None:
+            self._is_violated, self.broken, self._checker = True, None, None
+            self.event_queue.stopped = False
+
+    def ends_in_violation(self, verdict: Broken) -> bool:
+        """Return whether the steps so far violate the property of `verdict`, or may do so."""
+        prop, until = verdict.of, max(self.now, self._course.until)
+        if self._is_violated:
+            return True
+        if prop.sort is Sort.QUIESCENT or is_deadlock(verdict.reason):
+            if not (prop.divergence or self._can_rest(until)):
+                return False
+            if is_deadlock(verdict.reason):
+                return True
+        elif prop.sort is not Sort.EVENTUALLY:
+            # A schedule does not show when each lost message ceased to be in flight.
+            is_unclear = self.world.are_messages_read
+            return self.finish()._is_violated or is_unclear
+        for time in self.now, until:
+            self.event_queue.now = time
+            if prop.judge(self.world) is not None:  # type: ignore[arg-type]
+                return True
+        return self.world.are_messages_read
+
+    def _can_rest(self, until: int) -> bool:
+        """Return whether no message, timer or client is due by the time `until`."""
+        try:
+            self._check_deadlines(until)
+            self._check_due(until)
+        except Impossible:
+            return False
+        return True
 
     def links_like(self, source: str, to: str) -> list[Link] | None:
         """Return what the run may make of the link to `to`, or None if that is not known."""
@@ -260,6 +313,14 @@ class _CheckedRun(ScriptedSimulation):
         message.first = now + min(link.latency.min_ns for link in route.links)
         queued = route.sent * max(link.occupied_ns for link in route.links)
         message.last = now + queued + max(map(_longest, route.links))
+        if not route.is_degraded:
+            low, high = self.cluster.declared.latency_ns(route.source, route.target.name)
+            message.first, message.last = (
+                max(message.first, now + low),
+                min(message.last, now + high),
+            )
+        if not is_of_stream(message.message):
+            message.is_doomed = all(1 in (link.loss, link.corrupt) for link in route.links)
         has_drops = route.ordered and not route.is_reliable
         message.may_vanish = has_drops or any(link.loss or link.corrupt for link in route.links)
         message.may_vanish &= not is_of_stream(message.message)
@@ -268,7 +329,9 @@ class _CheckedRun(ScriptedSimulation):
 
     def _excuse(self, route: _Route, message: _Message) -> None:
         """Note whether a fault that is in force may delay or lose `message`."""
-        message.may_vanish |= message.lost or not route.target.is_up
+        # A node that has yet to start does so at the time 0, before a message with a latency comes.
+        is_starting = getattr(route.target, "status", "") == NEW and message.first > self.now
+        message.may_vanish |= message.lost or not (route.target.is_up or is_starting)
         message.may_wait |= message.held
         for live in self.processes[route.source], route.target:
             if isinstance(live, ScriptedNode):
@@ -283,6 +346,7 @@ class _CheckedRun(ScriptedSimulation):
         if name == "is recorded":
             route.is_echoed = True
         elif name not in ("comes again", "restored") and route.links is not None:
+            route.is_degraded = True
             faults = (fault for fault, _ in _faults_of(self._course))
             links = [
                 e.link for e in faults if isinstance(e, network.Degrade) and e.link.name == name
@@ -321,6 +385,8 @@ class _CheckedRun(ScriptedSimulation):
 
 def _arriving(like: list[_Message], now: int) -> _Message:
     """Return which of the equal messages `like` arrives `now`: that with the earliest deadline."""
+    if like and all(each.is_doomed for each in like):
+        raise Impossible("its link loses every message")
     possible = [each for each in like if each.can_arrive(now)]
     if not possible:
         raise Impossible("no such message can arrive now, given the latency of its link")

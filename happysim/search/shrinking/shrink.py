@@ -11,10 +11,10 @@ from collections.abc import Callable
 from dataclasses import replace
 from math import ceil
 
-from happysim.model.choice import Choice
+from happysim.model.choice import Choice, Kind
 from happysim.model.external_control import children_stopped
 from happysim.sandbox.intercept import patched
-from happysim.search.liveness.lassos import shrink_lasso
+from happysim.search.liveness.lassos import run_of, shrink_lasso
 from happysim.search.runs.work import state_weight
 from happysim.search.shrinking.deadline import Deadline, survives_memory_error
 from happysim.search.shrinking.delta_debugger import DeltaDebugger
@@ -28,6 +28,7 @@ from happysim.search.validation import first_valid, is_under_timing
 from happysim.spec.policy import Policy
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken, Verdict
+from happysim.worlds.timed_world import TimedWorld
 
 # The default limit on replayed steps.
 _EFFORT_MAX = 2_000_000
@@ -54,7 +55,8 @@ def shrink(
     steps are only reordered, and only if there are at most 200.
 
     Under a `Timing`, the result is a timed run that the timing allows, and is not proved minimal.
-    Its clocks are exact and its messages quick, unless the violation needs otherwise.
+    Its clocks are exact and its messages quick, unless the violation needs otherwise. A simulated
+    run goes to `shrink_in_time` under a `Timing`, or if its property reads the time.
 
     A random run of programs first loses needless faults, overlaps and switches between threads.
 
@@ -90,6 +92,10 @@ def shrink(
             "schedule to shrink"
         )
     deadline = Deadline(seconds)
+    if _needs_simulation(broken):
+        from happysim.trace.timed.shrink import shrink_in_time  # noqa: PLC0415 - it imports this
+
+        return shrink_in_time(broken, progress=progress, seconds=seconds)
     if is_under_timing(broken):
         in_time = shrink_under_timing if broken.cycle is None else shrink_stuck
         shrunk = in_time(broken, progress, effort_max, deadline)
@@ -102,6 +108,31 @@ def shrink(
             f"{broken.of.name} is a liveness property that missed its deadline; a shorter untimed "
             "run would not show that, so there is nothing to shrink"
         )
+    return shrink_untimed(broken, deadline, prove_worlds, effort_max, progress, prove_by)
+
+
+def _needs_simulation(broken: Broken) -> bool:
+    """Return whether `broken` is a simulated run that would not be one without its times."""
+    scenario, schedule = broken.of.scenario, broken.schedule
+    if not (scenario.loose and schedule and schedule[0].at is not None):
+        return False
+    if scenario.tables.declared.timing is not None:
+        return True
+    if schedule[-1].kind is Kind.WAIT:
+        return True
+    worlds = () if broken.of.sort is Sort.EVENTUALLY else run_of(broken).worlds
+    return any(isinstance(each, TimedWorld) and each.is_time_read for each in worlds)
+
+
+def shrink_untimed(
+    broken: Broken,
+    deadline: Deadline,
+    prove_worlds: int,
+    effort_max: int,
+    progress: Callable[[tuple[Choice, ...]], None] | None = None,
+    prove_by: Policy | None = None,
+) -> Broken:
+    """Shrink the counterexample `broken` to a safety property, ignoring time; see `shrink`."""
     found, is_of_run, broken = broken, script_of(broken) is not None, simplified(broken, deadline)
     search = DeltaDebugger(broken, progress, effort_max, deadline)
     best = deleted = search.shrunk(reorders=False)

@@ -15,6 +15,7 @@ from happysim.errors import HappysimError
 from happysim.model.choice import Choice, Kind
 from happysim.model.clock import Clock, read_clock
 from happysim.model.latency import NS_PER_S
+from happysim.model.reread import Reread
 from happysim.model.timing import Timing, seconds_text
 from happysim.spec.verdict import ForbiddenStep
 from happysim.step.local_step import DOWN, FAILING, NEW, UP
@@ -97,9 +98,9 @@ class CheckedRun:
         timing: Timing | None = None,
     ) -> None:
         self.timing = timing or world.tables.declared.timing or Timing()
-        self.declared = replace(world.tables.declared, timing=self.timing)
+        self.declared = Reread.of(world.tables.declared, self.timing)
         self.world, self.now = world, 0
-        self.must_arrive = is_of_liveness or self.declared.is_ordered or not self.timing.loses
+        self.must_arrive = is_of_liveness or self.declared.must_arrive
         self.sent: list[Trip] = []
         self.taken: dict[int, Trip] = {}
         self.delays: dict[int, dict[str, tuple[int, float]]] = {}
@@ -134,7 +135,7 @@ class CheckedRun:
             text = read_clock(choice.what)
             if text is None or not text.starts or text.stopped or choice.at:
                 raise ForbiddenError("a clock keeps the offset and the rate that it starts with")
-        else:
+        elif choice.kind is not Kind.WAIT:
             self._take_in_world(choice)
 
     # -- time ------------------------------------------------------------------------------------

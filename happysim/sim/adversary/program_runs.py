@@ -70,8 +70,10 @@ class Draws:
         scales = [*(each for each in self.scales if each < unit), unit]
         until = self._started + unit * random.choice((2, 3, 4, 6, 10))
         is_lossy = bool(declared.timing and declared.timing.loses and not random.below(3))
-        # These are only limits, for the validation and the shrinker.
-        loss, duplicate = float(is_lossy or faults.drops > 0), float(faults.duplicates > 0)
+        # These are only limits, for the validation and the shrinker. A rate of 1 would allow no
+        # message to arrive.
+        loss = 0.5 if is_lossy or faults.drops else 0.0
+        duplicate = 0.5 if faults.duplicates else 0.0
         link = Link(uniform_latency(0, _HORIZON * unit / NS), loss=loss, duplicate=duplicate)
         kinds: list[Any] = [Partition()] * bool(faults.partitions)
         kinds += [Partition(one_way=True)] * bool(faults.cuts)

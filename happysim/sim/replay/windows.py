@@ -32,7 +32,7 @@ from happysim.worlds.state_texts import message_text
 class LinkLimits(NamedTuple):
     """The least and most nanoseconds that a message takes, and whether it may be lost or copied.
 
-    With `queues`, it first waits for bandwidth.
+    With `queues`, it first waits for bandwidth. If the link `is_dead`, it loses every message.
     """
 
     low: int
@@ -40,6 +40,7 @@ class LinkLimits(NamedTuple):
     loses: bool = False
     duplicates: bool = False
     queues: bool = True
+    is_dead: bool = False
 
 
 class Window(NamedTuple):
@@ -112,15 +113,20 @@ class WindowRoute(GuidedRoute):
         if self.echoes or self.ordered:
             limits = limits._replace(duplicates=False)
         if is_of_stream(message):
-            limits = limits._replace(loses=False, duplicates=False)
+            limits = limits._replace(loses=False, duplicates=False, is_dead=False)
         left = now + (self._queue(now) if self._occupied_ns and limits.queues else 0)
         first, last = left + min(max(limits.low, 1), limits.high), left + limits.high
         if self.ordered and self.flights:
             first, last = max(first, self.flights[-1].first), max(last, self.flights[-1].last)
         if self.ordered and self.log is not None:
-            self.log.queued(self, message, operation, False)
+            self.log.queued(self, message, operation, limits.is_dead)
         step_at = self._event_queue.now
-        self._start(Flight(self, message, operation, text, step_at, now, first, last, limits))
+        flight = Flight(self, message, operation, text, step_at, now, first, last, limits)
+        if limits.is_dead:
+            flight.is_lost = True
+            self.driver.sent(flight)
+        else:
+            self._start(flight)
         return 0
 
     def _start(self, flight: Flight) -> None:

@@ -49,13 +49,15 @@ class Links:
             if degraded:
                 found = seen or self._limits_of(link)
             else:
-                found = seen or self._limits_of(declared.bounded(link, source, target))
+                link = declared.bounded(link, source, target)
+                found = seen or self._limits_of(link)
                 low, high = declared.latency_ns(source, target)
                 least, most = (int(min(max(each, low), high)) for each in found[:2])
                 found = found._replace(low=least, high=most)
             if key[3] and (source, target) not in self._stay_lossy:
                 found = found._replace(loses=False, duplicates=False)
-            self._known[key] = found
+            is_dead = 1 in (link.loss, link.corrupt) and (seen is None or seen.is_dead)
+            self._known[key] = found._replace(is_dead=is_dead)
         return self._known[key]
 
     def _is_calm(self, now: int) -> bool:
@@ -111,7 +113,8 @@ class Links:
         found = {}
         for key, seen in delays.items():
             taken = [each for each in seen if each is not None] or [1]
-            found[key] = LinkLimits(min(taken), max(taken), None in seen, key in copied)
+            limits = LinkLimits(min(taken), max(taken), None in seen, key in copied)
+            found[key] = limits._replace(is_dead=set(seen) == {None})
         return found
 
 

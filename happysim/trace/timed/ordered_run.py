@@ -188,6 +188,10 @@ class OrderedRun(GuidedSimulation):
         self._advance(queue.now, lambda: at in self._taken)
         if at in self._taken or queue.stopped:
             return
+        if wanted.kind is Kind.WAIT:
+            self._advance(target, lambda: False)
+            queue.wait_until(target)
+            return
         if wanted.source:
             due = self._pull_message(wanted, target)
         else:
@@ -299,6 +303,7 @@ class OrderedRun(GuidedSimulation):
         """Note a new message."""
         self._flights.append(flight)
         self._copies += flight.is_copy
+        self._losses += flight.is_lost
 
     def loses(self, flight: Flight) -> bool:
         """Return whether to lose `flight`, whose window ends before the order asks for it."""

@@ -29,7 +29,7 @@ from happysim.model.timing import Timing
 from happysim.sandbox.intercept import patched
 from happysim.search.schedule import follow, initial_world
 from happysim.search.shrinking.deadline import Deadline, survives_memory_error
-from happysim.search.shrinking.shrink import shrink
+from happysim.search.shrinking.shrink import shrink, shrink_untimed
 from happysim.search.validation import first_valid, is_under_timing
 from happysim.sim.lost_messages import losses
 from happysim.sim.replay.fault_events import FAULT_KINDS, crashes_apart
@@ -371,11 +371,11 @@ class _Shrinker:
         prop = self.candidates.subject(best.rules.idle)[0]
         # A property may read what an untimed run skips, such as the time or a cut.
         with suppress(HappysimError, ValueError):
-            untimed = shrink(
+            untimed = shrink_untimed(
                 replace(self.broken, of=prop, schedule=best.schedule, reason=best.reason),
+                Deadline(self.deadline.seconds_left),
                 prove_worlds=1,
                 effort_max=_PROPOSAL_EFFORT,
-                seconds=self.deadline.seconds_left,
             )
             faults = [each.choice for each in best.order if each.choice.kind in FAULT_KINDS]
             order = []

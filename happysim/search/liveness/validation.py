@@ -1,0 +1,87 @@
+"""Checks that a counterexample to a liveness property is one: a fair lasso, or a dead state.
+
+Whether a cycle closes, and whether it starves a step that is always enabled, is decided here. The
+rest uses code of the searches: a fresh `Walk` for the goal and strong fairness, and short
+continuations for a dead state.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from happysim.model.choice import Kind
+from happysim.search.liveness.graph import OWED
+from happysim.search.liveness.lassos import in_space
+from happysim.search.liveness.prefix import Prefix
+from happysim.search.liveness.product_space import ProductSpace
+from happysim.search.liveness.stalls import Stalls
+from happysim.search.liveness.walk import Walk
+from happysim.search.schedule import follow, worlds_along
+from happysim.search.timing.liveness import TimedStalls, examined
+from happysim.search.timing.plans import Manner
+from happysim.spec.liveness.continuation import Ending
+from happysim.spec.verdict import Broken
+from happysim.worlds.world import World
+
+_RECOVERS = "the goal is reached after its last step"
+
+
+def lasso_flaw(verdict: Broken, world: World, is_timed: bool) -> str | None:
+    """Return why the possible run `verdict` from `world` need not miss its goal, or None."""
+    prop, schedule, cycle = verdict.of, verdict.schedule, verdict.cycle or 0
+    if cycle > len(schedule):
+        return f"its cycle of {cycle} steps is longer than the run"
+    if cycle and prop.liveness.view is None:
+        worlds = follow(world, schedule).worlds if is_timed else worlds_along(world, schedule)
+        if _local_states(worlds[-1]) != _local_states(worlds[-1 - cycle]):
+            return f"its last {cycle} steps do not return to the state before them"
+    if is_timed and not cycle:
+        return examined(world, prop, None, lambda stalls: _flaw_of_timed_stall(verdict, stalls))
+    check = _flaw_of_walk if verdict.stall is None else _flaw_of_stall
+    return in_space(prop, world, None, lambda space: check(verdict, space, world))
+
+
+def _local_states(world: World) -> list[int]:
+    return [world.ledger, *map(world.state_number, range(len(world.cells)))]
+
+
+def _flaw_of_walk(verdict: Broken, space: ProductSpace, world: World) -> str | None:
+    walk = Walk(space, space.first(world))
+    for number, choice in enumerate(verdict.schedule, 1):
+        if choice.kind is not Kind.CLOCK and not walk.choose(replace(choice, at=None)):
+            return f"the fairness rules do not allow step {number:,}, `{choice}`"
+    if verdict.hot:
+        return None if walk.continue_fairly(verdict.hot) else _RECOVERS
+    cycle = verdict.cycle or 0
+    if walk.lasso(cycle) is None or _starves_a_step(walk, len(walk.taken) - cycle):
+        return "it does not end in a fair cycle without the goal"
+    return None
+
+
+def _starves_a_step(walk: Walk, begin: int) -> bool:
+    """Return whether a fair step, other than a timer, stays enabled from `begin` on, in vain."""
+    flags = walk.space.labels.flags
+    owed = [
+        {e.label for e in offers if flags[e.label] & OWED and e.choice.kind is not Kind.FIRE}
+        for offers in walk.offers[begin:]
+    ]
+    return bool(set.intersection(*owed) - {each.label for each in walk.taken[begin:]})
+
+
+def _flaw_of_stall(verdict: Broken, space: ProductSpace, world: World) -> str | None:
+    prefix = Prefix(space, space.first(world)).along(verdict.schedule)
+    return _RECOVERS if _recovers(Stalls(space), prefix) else None
+
+
+def _flaw_of_timed_stall(verdict: Broken, stalls: TimedStalls) -> str | None:
+    points = stalls.follower.run(*stalls.follower.plan_for(verdict.schedule), Manner(True))
+    prefixes = (stalls.at(points[-1].moment, is_slow) for is_slow in stalls.speeds)
+    return _RECOVERS if all(_recovers(stalls, each) for each in prefixes) else None
+
+
+def _recovers(stalls: Stalls, prefix: Prefix | None) -> bool:
+    """Return whether `prefix` reaches the goal under each trial, once its faults have ended."""
+    if prefix is None or (ended := prefix.repaired()) is None:
+        return False
+    runs = (stalls.dead.run(ended.start, each, 0, stalls.patience) for each in stalls.dead.trials())
+    return all(each.ending is Ending.RECOVERED for each in runs)
