@@ -16,7 +16,10 @@ import pytest
 
 from happysim import ProgramError, World, program, redis_server, run_programs
 from happysim.front.commands import doctor
+from happysim.programs.packets import End
+from happysim.programs.server_engine import Request
 from happysim.programs.servers import machine, virtual_clock
+from happysim.programs.servers.redis import resp
 from happysim.programs.servers.redis.engine import Redis
 from properties.support.sizes import sized
 from tests.support.commands import Command, commands
@@ -200,6 +203,18 @@ def test_a_forked_worker_starts_its_own_server_and_leaves_ours_alone() -> None:
     assert os.waitpid(pid, 0)[1] == 0
     assert count() == 1
     assert machine._LIVE[Redis].engine is ours
+
+
+def test_a_blocked_client_is_gone_even_if_a_forked_worker_holds_its_socket() -> None:
+    engine, end = Redis(), End("ann", "db", 6379, 0, True)
+    try:
+        engine.send(10**15, Request(end, (), resp.encoded("BLPOP", "jobs", 0)))
+        with engine._sessions[end].sock.dup():  # as a fork does
+            engine.restore(10**15, None)
+            engine.query(10**15, "RPUSH", "jobs", "mail")
+            assert engine.query(10**15, "LLEN", "jobs") == 1
+    finally:
+        engine.stop()
 
 
 def a_world() -> World:

@@ -155,7 +155,7 @@ class Redis(RedisProtocol):
 
     def _end(self, end: End) -> None:
         session = self._sessions.pop(end)
-        session.sock.close()
+        session.hang_up()
         if b"CLIENT|ID" in session.changes:
             self._retired[end] += 1
 
@@ -198,7 +198,7 @@ class Redis(RedisProtocol):
             self._idle[session.handshake].append(session)
         while len(self._idle) > _HANDSHAKES_MAX:
             for session in self._idle.pop(next(iter(self._idle))):
-                session.sock.close()
+                session.hang_up()
         output = self._output
         replies = (*sorted(output.replies.items()), *((end, b"") for end in output.closed))
         notes = *output.notes, *output.orders.notes
@@ -399,7 +399,7 @@ class Redis(RedisProtocol):
         self._output, self._retired = _Output(ReplyOrders(None, order)), Counter(dict(retired))
         if self._sessions:
             while self._sessions:
-                self._sessions.popitem()[1].sock.close()
+                self._sessions.popitem()[1].hang_up()
             self._wait_until_idle()
         self._server.clock.set(now)
         steps: list[tuple[Any, ...]] = [("FLUSHALL",)]

@@ -19,6 +19,11 @@ class Connection:
     def __init__(self, sock: socket.socket) -> None:
         self.sock, self._unread = sock, b""
 
+    def hang_up(self) -> None:
+        """End the connection, even if a forked process holds a copy of its socket."""
+        with self.sock, suppress(OSError):  # The server may have ended it.
+            self.sock.shutdown(socket.SHUT_RDWR)
+
     def read(self) -> Frame:
         """Wait for the next frame."""
         while (found := resp.parse(self._unread)) is None:
