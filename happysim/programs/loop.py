@@ -21,6 +21,7 @@ from happysim.errors import HappysimError, memory_error_in
 from happysim.model.note import Note, NoteKind, approximation
 from happysim.model.raised import Stack
 from happysim.programs.additional_loop import AdditionalLoop
+from happysim.programs.caught_assertions import watch_assertions
 from happysim.programs.config import ProgramConfig
 from happysim.programs.errors import ProgramError, is_assertion
 from happysim.programs.frames import logged_stack, own_caller, place, place_of_error
@@ -90,6 +91,9 @@ class Loop(TimedLoop):
         self.failure: BaseException | None = None
         # The last errors that asyncio or `threading` would have logged, with their tracebacks.
         self.logged: deque[Stack] = deque(maxlen=_LOGGED_MAX)
+        # The failed assertions that may yet turn out to be caught; see `caught_assertions.py`.
+        self.assertions: list[AssertionError] = []
+        watch_assertions()
         self.set_task_factory(Task)
 
     def reject(self, what: str, instead: str) -> NoReturn:

@@ -9,6 +9,7 @@ from itertools import zip_longest
 from typing import Any, NamedTuple, NoReturn, cast
 
 from happysim.errors import HappysimError
+from happysim.programs.caught_assertions import note_caught_assertions
 from happysim.programs.internal_errors import own_error, rejection
 from happysim.programs.net.connection_numbers import Numbering, renumber
 from happysim.programs.packets import Packet
@@ -73,6 +74,8 @@ def raised_in(instance: Instance) -> Exception | None:
     Raises `ProgramError` if the exception is due to a bug in happysim.
     """
     error = instance.error()
+    if error is None and instance.loop.assertions:
+        note_caught_assertions(instance.loop, instance.is_done)
     if error is not None or instance.failed or instance.loop.threads.failed:
         ended = (*instance.failed, *instance.loop.threads.failed)
         for each in (error, *(each._exception for each in ended)):

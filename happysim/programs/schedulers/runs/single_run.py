@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import warnings
 from functools import lru_cache
 from typing import Any
 
 from happysim.errors import ScenarioError
+from happysim.programs.caught_assertions import CAUGHT_ASSERTION
 from happysim.programs.config import US_PER_S, ProgramConfig, in_one_world
 from happysim.programs.errors import StartAgain
 from happysim.programs.schedulers.node import Program
@@ -32,7 +34,12 @@ def run_programs(*programs: Program, seed: int = 0, seconds: float = 86_400) -> 
         TimeoutError: If the programs are still running after `seconds`.
         ScenarioError: If `programs` is empty or invalid.
     """
-    return _run(programs, seed, seconds, shows_output=True)
+    results = _run(programs, seed, seconds, shows_output=True)
+    notes = _isolations(programs)[0][0].config.notes.assumptions
+    for note in sorted(e for e in notes if getattr(e, "detail", None) == CAUGHT_ASSERTION):
+        notes.remove(note)
+        warnings.warn(note, stacklevel=2)
+    return results
 
 
 def run_muted(*programs: Program, seed: int, seconds: float = 86_400) -> dict[str, Any]:
