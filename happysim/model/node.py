@@ -26,6 +26,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "BY_HASH",
+    "ENDLESS",
     "ONE_NODE",
     "ON_LINKS",
     "SEARCHED",
@@ -41,6 +42,8 @@ __all__ = [
 
 # How programs become nodes: for a search, for a simulation, or always all in a single node.
 SEARCHED, TIMED, ONE_NODE = "searched", "in time", "one node"
+# For a search in which daemons go on after the other programs have ended.
+ENDLESS = "endless"
 # For a simulation in which only links delay the packets between programs; see `model/timing.py`.
 ON_LINKS = "on links"
 # For the simulations in traces of earlier releases, which ordered equal events by their hashes.

@@ -54,6 +54,10 @@ class ProgramControl(Protocol):
         """True if the programs talk to a real server process, such as a database."""
 
     @property
+    def stops_daemons(self) -> bool:
+        """True if a run may end while a daemon, other than a real server, could go on."""
+
+    @property
     def is_alone(self) -> bool:
         """True if there is one program, and no real server process such as a database."""
 
@@ -101,7 +105,7 @@ class ProgramControl(Protocol):
         """Replay a random run's recorded `decisions`, this time hashing states as a search does."""
 
     def approximations(self) -> list[Note]:
-        """Return the notes on approximations that runs and properties made in this process."""
+        """Return the notes on approximations and on caught assertions, from this process."""
 
     def learned(self) -> object:
         """Return what this process has gathered for the notes of verdicts, to pass to `learn`."""

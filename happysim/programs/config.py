@@ -79,6 +79,12 @@ class ProgramConfig:
     # Of the world: all its programs, its faults, and which calls to the outside it allows.
     names: tuple[str, ...] = ()
     faults: Faults = field(default_factory=Faults)
+    # Whether daemons go on after the other programs have ended: the form `ENDLESS`.
+    is_endless: bool = False
+    # The programs whose end ends a run, and the daemons other than servers that it then stops. Both
+    # are empty if a run goes on for as long as any program does.
+    awaited: tuple[str, ...] = ()
+    daemons: tuple[str, ...] = ()
     # Also true if the program crashes as a node, which `faults` does not show.
     may_crash: bool = False
     allows: frozenset[str] = frozenset()
@@ -103,6 +109,10 @@ def in_one_world(configs: Sequence[ProgramConfig], **world: Any) -> list[Program
     ownership = reduce(or_, (each.ownership for each in configs))
     shared: dict[str, Any] = {"names": names, "ownership": ownership, "notes": VerdictNotes()}
     shared["servers"] = {each.name: each.server for each in configs if each.server is not None}
+    awaited = tuple(each.name for each in configs if not each.daemon)
+    if awaited and not world.get("is_endless"):
+        daemons = tuple(each.name for each in configs if each.daemon and each.server is None)
+        shared |= {"awaited": awaited, "daemons": daemons}
     return [replace(each, **shared, **world) for each in configs]
 
 

@@ -108,8 +108,9 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
         window: The number of unread bytes at which a writer's `drain()` starts to wait.
         folder: The folder or file that survives the program's crashes, and that `files` shows. It
             is on a virtual disk, so the real files do not change.
-        daemon: Whether a run may end without waiting for this program. Set it for a server whose
-            timers go on forever.
+        daemon: Whether a run may end without waiting for this program. Set it for a server or a
+            worker that goes on forever. It still gets the requests that are in flight, and under a
+            liveness property it never stops.
         preemptions: How many times in one run a thread may be preempted between two lines.
         cancellable: The names of the tasks or coroutine functions that `cancels` applies to. The
             default is the tasks that your code created, those in which a server or a task group

@@ -97,6 +97,8 @@ def run_job(scenario: Scenario, job: Job, progress: Progress | None) -> Report:
     """
     properties, bounds = job
     deadline = time.perf_counter() + (bounds.seconds or 0)
+    if properties and "worlds" in vars(scenario) and scenario.tables.has_programs:
+        scenario = scenario.with_endless_daemons(all(p.scenario.is_endless for p in properties))
     while True:
         try:
             report: Report = bounds.by.explore(scenario, properties, bounds, progress)

@@ -133,6 +133,8 @@ class Property:
         self.name = self.name or getattr(self.function, "__name__", "property")
         self.__doc__ = self.function.__doc__
         self.scenario = self.scenario.keeping(pasts_of(self.function))
+        if self.sort is not Sort.NO_RAISE:  # It is checked in the search of any other property.
+            self.scenario = self.scenario.with_endless_daemons(self.is_of_liveness)
         self.sandbox = property_sandbox()
         self._prepared_in: object = None
         self._may_return_none = False

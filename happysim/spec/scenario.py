@@ -17,7 +17,7 @@ from happysim.model.site import OLD_CLOCKS
 from happysim.sandbox.intercept import watch
 from happysim.spec.determinism.scenario_sandbox import ScenarioSandbox
 from happysim.worlds.past import Past
-from happysim.worlds.program_forms import in_form
+from happysim.worlds.program_forms import in_form, with_endless_daemons
 from happysim.worlds.tables.renumber import loosened, renumber, with_faults, with_pasts
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
@@ -144,6 +144,8 @@ class Scenario:
     # For a trace of an earlier release: an object's monotonic clock shows the date, and a tick
     # advances no clock that has not been read yet.
     has_old_clocks: bool = field(default=False, compare=False, repr=False, kw_only=True)
+    # Whether daemons go on after the other programs have ended, as liveness assumes.
+    is_endless: bool = field(default=False, compare=False, repr=False, kw_only=True)
     # By program: why its states may not be merged, once a search has found that.
     kept_apart: dict[str, str] = field(default_factory=dict, compare=False, repr=False)
     # The ghost state that its properties read.
@@ -153,6 +155,15 @@ class Scenario:
         """For the engine: return a scenario that also tracks the history variables `pasts`."""
         every = tuple(dict.fromkeys((*self.pasts, *pasts)))
         return self if every == self.pasts else replace(self, pasts=every)
+
+    def with_endless_daemons(self, is_endless: bool) -> Scenario:
+        """For the engine: return a scenario whose daemons go on forever, or else stop."""
+        if is_endless == self.is_endless:
+            return self
+        made = replace(self, is_endless=is_endless)
+        if "worlds" in vars(self) and not self.tables.has_programs:
+            vars(made)["worlds"] = self.worlds
+        return made
 
     def loosened(self) -> Scenario:
         """Return the same scenario with unlimited fault budgets, as in a simulation."""
@@ -224,6 +235,14 @@ class Scenario:
         """True if the function used unseeded randomness to create the initial states."""
         return False
 
+    def _in_form(self, world: World) -> World:
+        form = self.form or (TIMED if self.loose else "")
+        if self.is_endless and not self.loose:
+            endless = with_endless_daemons(world, form)
+            if endless is not None:
+                return endless
+        return in_form(world, form) if form else world
+
     @cached_property
     def worlds(self) -> dict[str, World]:
         """The initial states by name. A single one has an empty name.
@@ -251,8 +270,7 @@ class Scenario:
                 )
         if not worlds:
             raise ScenarioError(f"{self} returned no worlds; return at least one")
-        if self.loose or self.form:
-            worlds = {name: in_form(each, self.form or TIMED) for name, each in worlds.items()}
+        worlds = {name: self._in_form(each) for name, each in worlds.items()}
         first = next(iter(worlds.values()))
         name, times = Counter(map(str, worlds)).most_common(1)[0]
         if times > 1:

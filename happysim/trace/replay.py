@@ -26,6 +26,7 @@ from happysim.trace.divergence.legacy_programs import (
     as_saved,
     by_hash,
     is_of_timed_programs,
+    programs_of,
     with_old_clocks,
 )
 from happysim.trace.divergence.new_fields import is_as_recorded, new_fields
@@ -131,6 +132,10 @@ def replay(
         found = _replay(trace, prop)
         if not found.exact and (older := by_hash(prop, trace)):
             found = again if (again := _replay(trace, older)).exact else found
+        if found.missing and prop.sort is Sort.NO_RAISE and programs_of(found.run.worlds[0]):
+            # The search for a liveness property may have found it, in which daemons go on.
+            endless = replace(prop, scenario=prop.scenario.with_endless_daemons(True), case_of=prop)
+            found = again if (again := _replay(trace, endless)).exact else found
         if not found.exact and (older := with_old_clocks(prop, trace)):
             found = min(found, _replay(trace, older), key=lambda e: (len(e.missing), not e.exact))
         return _searched(found, effort, shared)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from happysim.errors import ScenarioError
-from happysim.model.node import TIMED
+from happysim.model.node import ENDLESS, ONE_NODE, TIMED
 from happysim.model.program_node import ProgramNode
 from happysim.worlds.world import World
 
@@ -30,6 +30,21 @@ def in_form(world: World, form: str = TIMED) -> World:
             "give the simulation World.of(...) without .after(...)"
         )
     return world
+
+
+def with_endless_daemons(world: World, form: str) -> World | None:
+    """Return the initial state `world` with daemons that go on after the other programs' end.
+
+    Return None if it has no such daemons, or if they are not searched in the given `form`.
+    """
+    tables = world.tables
+    is_searched = not form or (form == ONE_NODE and not tables.joint)
+    has_daemons = tables.programs is not None and tables.programs.stops_daemons
+    if not (is_searched and has_daemons and tables.first == world.numbers):
+        return None
+    made = in_form(world, ENDLESS)
+    made.tables.in_form = tables.in_form
+    return made
 
 
 def deadlock_in(world: World) -> str | None:

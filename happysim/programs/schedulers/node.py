@@ -17,7 +17,7 @@ from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.errors import HappysimError, ScenarioError
 from happysim.model.choice import BUDGETS, Faults
 from happysim.model.host import Host
-from happysim.model.node import BY_HASH, ON_LINKS, ONE_NODE, TIMED, Node, durable, on
+from happysim.model.node import BY_HASH, ENDLESS, ON_LINKS, ONE_NODE, TIMED, Node, durable, on
 from happysim.model.note import joined
 from happysim.model.program_control import Branched
 from happysim.model.program_node import ProgramNode
@@ -223,7 +223,7 @@ class Program(ProgramNode, Node):
             outer = _of_nodes(faults, nodes) if others else Faults()
         configs = [each.happysim_config for each in given]
         world = {"faults": inner, "allows": allows, "may_crash": bool(faults.crashes)}
-        made = _node(in_one_world(configs, **world), is_node)
+        made = _node(in_one_world(configs, **world, is_endless=form == ENDLESS), is_node)
         others.insert(processes.index(given[0]), made)
         return tuple(others), outer
 
@@ -241,6 +241,7 @@ def _as_members(
         orders_by_hash=form == BY_HASH,
         others=tuple(name for name in by_name if name not in names),
         scripts=tuple(name for name, each in by_name.items() if not isinstance(each, Node)),
+        is_endless=form == ENDLESS,
     )
     search, made = (timed if form in (TIMED, ON_LINKS, BY_HASH) else joint)(configs)
     _close_runs(of_all=False)

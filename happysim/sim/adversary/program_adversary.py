@@ -15,6 +15,7 @@ The run is a `Simulation`, so it is validated, shrunk and replayed as a swarm's 
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
@@ -45,6 +46,7 @@ class _Route(Route):
         self._is_plain, self.fast_path = False, None
 
     def _send_slow_path(self, message: Any, operation: Any, now: int) -> None:
+        self.run.count_request(self, message)
         if self.link is None or self.cuts:
             super()._send_slow_path(message, operation, now)
             return
@@ -87,10 +89,12 @@ class ProgramAdversary(LossRecordingSimulation):
         # A budget is often small, so it is not always spent at the first chance.
         self._saves_until = busy * draw() * pick((0, 0.5, 1))
         self._moves = [""] * pick((1, 3, 6))
+        # By daemon: the packets that other programs have sent it, less its answers.
+        self._unanswered = Counter[str]()
         for budget in "partitions", "cuts", "crashes", "pauses":
             self._moves += [budget] * pick((0, 3, 8)) * bool(self._left[budget])
         super().__init__(world, **rest)
-        # As in a search, the run is over once only daemons are left, unless it has scripts.
+        # As in a search, a run without scripts is over once only daemons without work are left.
         programs: list[Any] = [self.processes[name] for name in self._declared.programs]
         awaited = [each for each in programs if not each.kind.happysim_is_daemon]
         self._awaited = awaited * (awaited != programs and len(self.nodes) == len(self.processes))
@@ -105,9 +109,19 @@ class ProgramAdversary(LossRecordingSimulation):
     def _step(self, *step: Any) -> None:
         super()._step(*step)
         is_over = self._awaited and all(each.node.is_done for each in self._awaited)
+        is_over = is_over and not self._unanswered.total()
         if self.now < self.faults_until and (is_over or self.handled >= STEPS_MAX):
             self.faults_until, self.event_queue.stopped = self.now, True
-            self._permanent += [fault for fault, _ in self.nemesis.active if is_over]
+
+    def count_request(self, route: Route, message: Any) -> None:
+        """Count `message` on `route` if it is a request to a daemon, or its answer."""
+        source, target = route.source, route.target.name
+        if getattr(message, "data", None) and {source, target} <= {*self._declared.programs}:
+            from_daemon = self.processes[source].kind.happysim_is_daemon
+            if not from_daemon and self.processes[target].kind.happysim_is_daemon:
+                self._unanswered[target] += 1
+            elif self._unanswered[source] and not self.processes[target].kind.happysim_is_daemon:
+                self._unanswered[source] -= 1
 
     def run_with_faults(self, seconds: float) -> None:
         """Attack, and then end each fault that the budgets let end."""

@@ -17,6 +17,7 @@ from happysim.programs import packets
 from happysim.programs.net import os_rules
 from happysim.programs.packets import End, Packet, Port
 from happysim.programs.scheduler import Scheduler
+from happysim.programs.schedulers.drain import Drain
 from happysim.programs.shims.files.virtual_disk import first_disk
 from happysim.programs.states.deadlock import deadlock_of
 from happysim.programs.states.instance import BEGIN, DUE, GO_ON, PACKET, Instance
@@ -41,11 +42,12 @@ class RandomRun(Scheduler):
         self.last: dict[End, tuple[int, float]] = {}
         self.flying = defaultdict[End, int](int)
         self.awaited = sum(not each.config.daemon for each in runs) or math.inf
+        self._drain = Drain()
 
     def to_the_end(self, until: float) -> dict[str, Any]:
         for run in self.runs.values():
             self._step(run, BEGIN, first_disk(run.config.folder) if run.config.folder else ())
-        while self.event_queue and self.awaited:
+        while self.event_queue and (self.awaited or self._is_draining(until)):
             at, _, _, run, what = self.event_queue[0]
             busy = self.inside
             if busy.is_busy and not busy.is_done:
@@ -59,6 +61,10 @@ class RandomRun(Scheduler):
                     raise TimeoutError(
                         "the programs are still running; increase `seconds`, or set daemon=True"
                     )
+                if not self.awaited:
+                    self._drain = self._drain.after_event(_is_sleep(run, what))
+                if run.config.daemons and type(what) is Packet:
+                    self._drain = self._drain.after_arrival(what, run.config)
                 self.now = at
                 self._happen(run, what)
             elif not self.event_queue and run.is_busy and not run.is_done:
@@ -67,6 +73,19 @@ class RandomRun(Scheduler):
             if not run.is_done and (error := deadlock_of(run)):
                 raise error
         return {name: run.main._result for name, run in self.runs.items()}
+
+    def _is_draining(self, until: float) -> bool:
+        """Return whether daemons go on after all other programs have ended; see `drain.py`."""
+        if not self.inside.config.daemons or self.event_queue[0][0] > until:
+            return False
+        drain = self._drain
+        return (self.inside.is_busy and drain.waits_for(self.inside.config.name)) or any(
+            drain.waits_for_packet(what, run.config)
+            if type(what) is Packet
+            else what in run.loop.pending
+            and drain.waits_for(run.config.name, run.loop.pending[what][0].least)
+            for *_, run, what in self.event_queue
+        )
 
     def _happen(self, run: Instance, what: Any) -> None:
         is_packet = type(what) is Packet
@@ -109,6 +128,8 @@ class RandomRun(Scheduler):
                 tie *= run.config.reorders_timers or not is_timer
                 heapq.heappush(event_queue, (at, tie, next(self.numbers), run, key))
         for packet in loop.network.sent:
+            if self._drain.working:
+                self._drain = self._drain.after_sending(packet, run.config)
             self._send(packet)
         if run.is_done:
             sandboxed(None, run.isolation.check)
@@ -167,6 +188,12 @@ class RandomRun(Scheduler):
     def is_window_full(self, end: End, room: int) -> bool:
         sock = self.runs[end.owner].loop.network.ends.get(end)
         return self.flying[end] + (0 if sock is None else len(sock.buffer)) > room
+
+
+def _is_sleep(run: Instance, what: Any) -> bool:
+    return _is_timer(run, what) or (
+        what in run.loop.pending and run.loop.pending[what][0].least > 0
+    )
 
 
 def _is_timer(run: Instance, what: Any) -> bool:

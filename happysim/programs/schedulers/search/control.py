@@ -9,10 +9,11 @@ from importlib import import_module
 from typing import Any, cast
 
 from happysim.model.choice import Choice
-from happysim.model.note import Note, NoteKind, kind_of
+from happysim.model.note import Note, NoteKind
 from happysim.model.program_control import ProgramControl, ValuesRead
 from happysim.model.program_runs import Decisions, Guide, GuidedRun, PickKind
 from happysim.model.program_step import Observation, ProgramStep
+from happysim.programs.caught_assertions import CAUGHT_ASSERTION
 from happysim.programs.schedulers.search.journal import Journal, Recording, Repeating
 from happysim.programs.schedulers.search.picks import Mode
 from happysim.programs.states.audit import audit_merges, confirm
@@ -30,6 +31,10 @@ class Control(ProgramControl):
     @property
     def has_servers(self) -> bool:
         return any(each.config.server is not None for each in self.caches.values())
+
+    @property
+    def stops_daemons(self) -> bool:
+        return any(each.config.daemons for each in self.caches.values())
 
     @property
     def is_alone(self) -> bool:
@@ -80,7 +85,10 @@ class Control(ProgramControl):
         return [notes.assumptions, notes.gaps, notes.facts, notes.changed]
 
     def approximations(self) -> list[Note]:
-        return sorted(e for e in self._note_sets()[0] if kind_of(e) is NoteKind.APPROXIMATION)
+        notes = sorted(each for each in self._note_sets()[0] if isinstance(each, Note))
+        return [
+            e for e in notes if e.kind is NoteKind.APPROXIMATION or e.detail == CAUGHT_ASSERTION
+        ]
 
     def learned(self) -> object:
         return [set(each) for each in self._note_sets()]

@@ -11,6 +11,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from happysim.programs.packets import Packet
+from happysim.programs.schedulers.drain import Drain
 from happysim.programs.schedulers.search.timeline import NOW, PlainTimeline, Timeline
 from happysim.programs.states.local_state import LocalState
 
@@ -46,3 +47,4 @@ class GlobalState(NamedTuple):
     drawn: tuple[int, ...] = ()
     # The programs that have yet to start, each with whether it starts after a crash.
     unstarted: tuple[tuple[str, bool], ...] = ()
+    drain: Drain = Drain()

@@ -79,7 +79,6 @@ class ProgramSearch(Control):
         self._arrivals: set[str] = set()
         self._spent: set[str] = set()
         self._steps: dict[tuple[str, str, str], None] = {}
-        self._awaited = [each.name for each in configs if not each.daemon]
         # A cache of the repairs and faults of programs, keyed by everything that they depend on.
         self._idle_options: dict[Any, tuple[list[_Option], list[_Option]]] = {}
 
@@ -137,8 +136,7 @@ class ProgramSearch(Control):
         return visited, transition
 
     def _visit(self, transition: Transition) -> Visited:
-        awaited = map(_IS_DONE, map(transition.programs.__getitem__, self._awaited))
-        if self._awaited and all(awaited) and not transition.unstarted:
+        if transition.has_only_daemons and not transition.is_draining:
             transition.end()
         name, state = transition.outcome()
         found = self.known.get(name)
@@ -326,7 +324,7 @@ class ProgramSearch(Control):
                 detail="daemon",
             )
             for name in self.caches
-            if self._config(name).daemon and self._config(name).server is None
+            if (config := self._config(name)).daemon and not (config.server or config.is_endless)
         ]
         if "crashes" in self._spent:
             found.append(
@@ -380,8 +378,7 @@ _BUDGETS = ("crashes", "partitions", "drops", "duplicates", "fills", "pauses", *
 _NO_FAULTS = frozenset(
     {Transition.happen, Transition.go_on, Transition.start, Transition.restart, Transition.heal}
 )
-_IS_BUSY, _IS_DONE = attrgetter("is_busy"), attrgetter("is_done")
-_TWINS = attrgetter("twins")
+_IS_BUSY, _TWINS = attrgetter("is_busy"), attrgetter("twins")
 _STATUS = attrgetter("is_up", "is_done", "cancellable")
 
 

@@ -44,7 +44,7 @@ class SearchScheduler(Scheduler):
         self.programs = dict(zip(caches, state.programs))  # noqa: B905 - `strict` is slow
         self.timeline, self.unstarted = state.timeline.copy(), state.unstarted
         self.spent, self.side, self.held = list(state.spent), state.side, list(state.held)
-        self.is_over, self.burst = False, state.burst
+        self.is_over, self.burst, self.drain = False, state.burst, state.drain
         self.records: list[tuple[str, str, Any]] = []
         # The program that takes the step, and the connections that it has opened in this step.
         self._config = next(iter(caches.values())).config

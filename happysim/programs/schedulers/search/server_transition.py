@@ -19,14 +19,19 @@ from happysim.programs.config import US_PER_S, ProgramConfig, without_ticks
 from happysim.programs.packets import End, Packet, Peers
 from happysim.programs.scheduler import Variant
 from happysim.programs.schedulers.search.pauses import PausingTransition
+from happysim.programs.schedulers.search.timeline import EPOCH
 from happysim.programs.schedulers.search.transition import Transition
 from happysim.programs.server_engine import ServerError
-from happysim.programs.servers.server_cache import ServerCache
+from happysim.programs.servers.machine import Move
+from happysim.programs.servers.server_cache import ServerCache, ServerLocal
+from happysim.programs.states.local_state import LocalState
 
 # A program's delayed start is modelled as a datagram to this port, which no socket can have.
 _START = -3
 # The resolutions to which programs round the time, as `int(time.time())` does.
 _RESOLUTIONS_US = 1000, US_PER_S
+# An entry of `spent`: a program has read the time, or the result of a request has depended on it.
+_TIME_MATTERS = "time"
 _TICKS = assumption(
     "each reading of a clock took a microsecond, and none came between two in one step",
     "1 microsecond per clock reading",
@@ -49,6 +54,20 @@ def is_request(each: Any, config: ProgramConfig) -> bool:
 
 def _has_several_clients(config: ProgramConfig) -> bool:
     return len(config.names) > len(config.servers) + 1
+
+
+def _used_time(move: Move | None) -> bool:
+    """Return whether the server's `move` used the time for more than the timeout of a request."""
+    return move is not None and move.effect.reads_clock and bool(move.effect.replies)
+
+
+def _timeless_name(local: LocalState) -> bytes:
+    """Return a name for `local` that leaves out the time, or b"" if the time may matter to it."""
+    if type(local) is not ServerLocal:
+        return local.name.encode()
+    if local.state is None or local.state.survey.events or local.state.survey.leases:
+        return b""
+    return local.state.survey.identity or b""
 
 
 class ServerTransition(PausingTransition):
@@ -85,10 +104,30 @@ class ServerTransition(PausingTransition):
         now = super().clock(is_exact) + max(each.initial.now - each.origin for each in servers)
         return now if is_exact else without_ticks(now)
 
+    def _content(self) -> bytes:
+        """Leave the time out if nothing has observed it, so that an idle daemon forms a cycle.
+
+        Otherwise each timeout of a blocking request would lead to a new state.
+        """
+        content = super()._content()
+        if not self._config.is_endless or _TIME_MATTERS in self.spent:
+            return content
+        names = [_timeless_name(each) for each in self.programs.values()]
+        if not all(names):
+            return content
+        timeline = self.timeline.copy()
+        timeline.keep([at for at, each in enumerate(timeline.events) if each != EPOCH])
+        return b"".join(names) + timeline.canonical()
+
+    def _keep_time(self) -> None:
+        if self._config.is_endless and _TIME_MATTERS not in self.spent:
+            self.spent.append(_TIME_MATTERS)
+
     def stamp(self) -> int:
+        self._keep_time()
         self._config.notes.assumptions.add(_TICKS)
         early, late = self._elapsed()
-        if self.spent and late - early > US_PER_S:
+        if {*self.spent} - {_TIME_MATTERS} and late - early > US_PER_S:
             self._config.notes.assumptions.add(_FEW_TIMES)
             self._pick_time(early, late, *(early + each for each in _RESOLUTIONS_US))
         now, at = self.clock(True), self._epoch()
@@ -144,6 +183,8 @@ class ServerTransition(PausingTransition):
                 raise
             at = what.host and f" ({what.host})"
             raise ServerError(f"program {what.end.client}{at}: {error}") from None
+        if _used_time(cache.last):
+            self._keep_time()
         self._apply(name, step)
         for reply in step.sent:
             flying = [each.packet for each in self.timeline.events]

@@ -16,6 +16,7 @@ from happysim.programs.net import os_rules
 from happysim.programs.net.connection_numbers import Numbering, renumbered
 from happysim.programs.packets import End, Packet
 from happysim.programs.scheduler import PACES, STEPWISE
+from happysim.programs.schedulers.drain import Drain
 from happysim.programs.schedulers.search.branches import Branch
 from happysim.programs.schedulers.search.global_state import Burst, GlobalState
 from happysim.programs.schedulers.search.picks import Mode, Picks
@@ -41,9 +42,15 @@ class Transition(SearchScheduler):
         burst = self.burst if any(map(_IS_BUSY, programs)) else _AT_REST
         drawn = () if self.is_over else self.picks.drawn
         spent = tuple(sorted(self.spent))
-        rest = spent, self.side, tuple(held), self.is_over, burst, drawn, self.unstarted
-        content = _hashed(rest) + "".join(map(_NAME, programs)).encode() + timeline.canonical()
+        rest: Any = spent, self.side, tuple(held), self.is_over, burst, drawn, self.unstarted
+        if self.drain != _NO_DRAIN and not self.is_over:
+            rest += (self.drain,)
+        content = _hashed(rest) + self._content()
         return blake2b(content, digest_size=16).hexdigest(), GlobalState(programs, timeline, *rest)
+
+    def _content(self) -> bytes:
+        """Return bytes that identify the programs' states and their pending events."""
+        return "".join(map(_NAME, self.programs.values())).encode() + self.timeline.canonical()
 
     # -- events and faults -----------------------------------------------------------------------
 
@@ -91,6 +98,7 @@ class Transition(SearchScheduler):
         return trial
 
     def go_on(self, name: str) -> None:
+        self._count(is_timer=False)
         self._step(name, GO_ON, None)
 
     def happen(self, at: int) -> None:
@@ -98,6 +106,7 @@ class Transition(SearchScheduler):
         name, packet = event.owner, event.packet
         if self.picks.journal is not None:
             self.picks.journal.happened(event)
+        self._count(is_timer=packet is None and (event.is_timer or event.least > 0))
         self.timeline.pass_until(at, is_busy)
         if self.burst.has_arrival or not event.is_timer:
             counts = is_busy and self.caches[name].config.overlaps != math.inf
@@ -109,6 +118,8 @@ class Transition(SearchScheduler):
 
     def _deliver(self, name: str, packet: Packet) -> None:
         if self.programs[name].is_up:
+            if self._config.daemons:
+                self.drain = self.drain.after_arrival(packet, self._config)
             self._step(name, PACKET, packet)
         elif replies := os_rules.replies_while_down(packet):
             for reply in replies:
@@ -181,6 +192,39 @@ class Transition(SearchScheduler):
 
     def end(self) -> None:
         self.is_over = True
+
+    # -- the end of a run ------------------------------------------------------------------------
+
+    @property
+    def has_only_daemons(self) -> bool:
+        """True if all the programs that a run waits for have ended."""
+        awaited = self._config.awaited
+        are_done = map(_IS_DONE, map(self.programs.__getitem__, awaited))
+        return bool(awaited) and all(are_done) and not self.unstarted
+
+    @property
+    def is_draining(self) -> bool:
+        """True if daemons go on even after all other programs have ended; see `drain.py`."""
+        config, drain = self._config, self.drain
+        if not config.daemons:
+            return False
+        events = self.timeline.events
+        flying = [each.packet for each in events if each.packet]
+        flying += self.held if self._has("heals") else []
+        ready = [
+            name
+            for name, each in self.programs.items()
+            if each.is_busy or (not each.is_up and not each.is_done and self._has("restarts"))
+        ]
+        return (
+            any(drain.waits_for_packet(each, config) for each in flying)
+            or any(drain.waits_for(each.owner, each.least) for each in events if not each.packet)
+            or any(map(drain.waits_for, ready))
+        )
+
+    def _count(self, is_timer: bool) -> None:
+        if self._config.daemons and self.has_only_daemons:
+            self.drain = self.drain.after_event(is_timer)
 
     # -- time ------------------------------------------------------------------------------------
 
@@ -270,6 +314,8 @@ class Transition(SearchScheduler):
             pending = pending_events(name, after.pending, len(self.caches) == 1)
             self.timeline.reschedule(name, step.origins, pending)
         for packet in step.sent:
+            if self.drain.working:
+                self.drain = self.drain.after_sending(packet, self._config)
             self._send(packet)
         if step.numbering:
             self._renumber_connections(name, step.numbering)
@@ -337,6 +383,7 @@ class Transition(SearchScheduler):
 
 
 _IS_BUSY, _NAME, _AT_REST = attrgetter("is_busy"), attrgetter("name"), Burst()
+_IS_DONE, _NO_DRAIN = attrgetter("is_done"), Drain()
 
 
 @lru_cache(maxsize=1 << 12)
