@@ -96,6 +96,7 @@ small_half_fixes := paxos
 small_general_suites := synod
 small_histories := --seconds 0.5
 small_hypothesis_runs := double_vote --seeds 3
+small_job_queues := huey --runs 3
 small_kernels := --quick
 small_liveness := --dials 8
 small_logs := --quick

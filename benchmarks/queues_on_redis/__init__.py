@@ -1,0 +1,1 @@
+"""Published job queues, each with the `store`, `submit` and `work` of the manual's recipe."""
