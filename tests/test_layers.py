@@ -82,7 +82,8 @@ ARROWS = {
 # Inside these layers, each module or sub-package imports only those in earlier rows.
 ORDERS = {
     "sandbox": [
-        "clock_log cpython determinism elf_imports forking log_text other_tools ownership",
+        "clock_log cpython determinism elf_imports entropy_log forking log_text other_tools "
+        "ownership",
         "patching waits",
         "intercept internal_errors",
         "debugger finalizers",

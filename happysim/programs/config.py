@@ -78,6 +78,8 @@ class ProgramConfig:
     submission: Submission | None = None
     # Of the world: all its programs, its faults, and which calls to the outside it allows.
     names: tuple[str, ...] = ()
+    # The target and the arguments of each program, by its name.
+    targets: tuple[tuple[str, Any], ...] = field(default=(), repr=False, compare=False)
     faults: Faults = field(default_factory=Faults)
     # Whether daemons go on after the other programs have ended: the form `ENDLESS`.
     is_endless: bool = False
@@ -108,6 +110,9 @@ def in_one_world(configs: Sequence[ProgramConfig], **world: Any) -> list[Program
     names = tuple(each.name for each in configs)
     ownership = reduce(or_, (each.ownership for each in configs))
     shared: dict[str, Any] = {"names": names, "ownership": ownership, "notes": VerdictNotes()}
+    shared["targets"] = tuple(
+        (each.name, (each.target, each.arguments)) for each in configs if each.server is None
+    )
     shared["servers"] = {each.name: each.server for each in configs if each.server is not None}
     awaited = tuple(each.name for each in configs if not each.daemon)
     if awaited and not world.get("is_endless"):

@@ -93,7 +93,7 @@ class DrawnValues:
 
         @cache
         def of_world() -> Reachable:
-            return found
+            return Reachable(dict(config.targets), config.ownership)
 
         for value in self._values(found):
             named = [
@@ -182,20 +182,26 @@ class DrawnValues:
         scopes = {(e.module, e.scope) for e in stack if self._owner(e.module) is Owner.LIBRARY}
         scopes |= {(module, scope.rpartition(".")[0]) for module, scope in scopes}
 
-        def is_origin(place: Place) -> bool:
-            if _is_module(place):
-                return not self._is_users(place)
-            return not scopes.isdisjoint(_definers(place))
+        modules = [getattr(sys.modules.get(module), "__dict__", {}) for module, _ in scopes]
+        # The constructor of a dataclass does not name its class.
+        generated = {each.module for each in stack if each.file == "<string>"} & dict(scopes).keys()
 
-        names = [each.variable for each in value.entries if is_origin(each.place)]
-        is_id = value.draw.is_uuid or any(map(_OF_ID.search, names))
-        is_text = value.forms and type(first.value) in (str, bytes, UUID)
-        if not (is_id and is_text) or any(map(_OF_SECRET.search, names)):
+        def is_origin(entry: _Entry) -> bool:
+            if _is_module(entry.place):
+                is_imported = any(each.get(entry.variable) is entry.value for each in modules)
+                return is_imported or not self._is_users(entry.place)
+            return any(each in scopes or each[0] in generated for each in _definers(entry.place))
+
+        names = [each.variable for each in value.entries if is_origin(each)]
+        public = [each for each in names if not _OF_SECRET.search(each)]
+        is_id = any(map(_OF_ID.search, public)) or (value.draw.is_uuid and public == names)
+        if not (is_id and value.forms and type(first.value) in (str, bytes, UUID)):
             return False
         places = of_world().places
-        holders = {each.place for each in _entries(places) if value.is_in(each.text)}
-        origins = [*filter(is_origin, holders)]
-        copies = holders - _inside(origins, places)
+        holders = [each for each in _entries(places) if value.is_in(each.text)]
+        origins = [each.place for each in holders if is_origin(each)]
+        inside = _inside([e for e in origins if not (_is_module(e) and self._is_users(e))], places)
+        copies = [e.place for e in holders if not is_origin(e) and e.place not in inside]
         # Any object of a library may copy a global, but only its parts may copy an attribute.
         is_global = any(map(_is_module, origins))
         return all(is_global and _definers(each) and not self._is_users(each) for each in copies)

@@ -23,6 +23,7 @@ from happysim import (
     no_deadlock,
     program,
     run_programs,
+    simulated,
 )
 from happysim.notes import NoteKind
 from happysim.sandbox import entropy_log
@@ -84,6 +85,12 @@ OWN = {
     "process": (node("self.name = f'host.example:{os.getpid()}'"), "node.name"),
     "generator": (node("self.draws = random.Random()"), "node.draws.getrandbits(64)"),
     "global": ("ID = uuid.uuid4().hex\n" + node("self.me = ID"), "node.me"),
+    "with a key": (node("self.id = uuid.uuid4(); self.key = f'lock:{self.id}'"), "node.key"),
+    "dataclass": (
+        "from dataclasses import *\n@dataclass\nclass Node:\n"
+        "    id: uuid.UUID = field(default_factory=uuid.uuid4)\n",
+        "node.id",
+    ),
     "class": ("class Node:\n    id = uuid.uuid4().hex\n", "node.id"),
 }
 
@@ -95,6 +102,11 @@ def test_an_id_of_a_library_differs_between_programs(imported, how):
     before = dict(vars(module.node))
     assert results_differ(module.main).holds
     assert vars(module.node) == before
+
+
+def test_an_id_that_is_imported_by_name_differs(imported):
+    module = imported("ID = uuid.uuid4().hex", "ID = library.ID", "ID")
+    assert results_differ(module.main).holds
 
 
 def test_the_copies_of_an_id_agree_and_keep_their_form(imported):
@@ -131,6 +143,11 @@ def test_any_other_value_is_shared_and_named_with_its_line(imported, how):
     assert f"{module.__name__}.py, line 3" in cause
 
 
+def test_a_simulated_violation_names_the_value_once(imported):
+    verdict = results_differ(imported(*SHARED["uuid"]).main, simulated(runs=1, workers=1))
+    assert [each.kind for each in verdict.notes if "`ID`" in each].count(NoteKind.WARNING) == 1
+
+
 @pytest.mark.parametrize(
     "statements",
     [
@@ -143,6 +160,19 @@ def test_a_value_that_is_fixed_or_out_of_reach_is_not_named(imported, statements
     verdict = results_differ(imported("", statements, "ID").main)
     assert verdict.broken
     assert not causes(verdict)
+
+
+@pytest.mark.parametrize("copy", ["[server.id]", "library.Client(server.id)"])
+def test_an_id_that_another_program_was_given_stays(imported, copy):
+    library = node("self.id = uuid.uuid4().hex")
+    library += "class Client(list):\n    def __init__(self, peer): self.append(peer)\n"
+    module = imported(library, f"server = library.Node()\ncopy = {copy}", "server.id")
+
+    async def client(peers):
+        return peers[0]
+
+    ran = run_programs(program("a", module.main), program("b", client, module.copy))
+    assert ran["a"] == ran["b"]
 
 
 def test_a_pass_with_a_shared_value_claims_no_unique_uuids(imported):

@@ -8,8 +8,9 @@ from dataclasses import replace
 from importlib import import_module
 from typing import Any, cast
 
+from happysim.content.garbage_collection import no_collection
 from happysim.model.choice import Choice
-from happysim.model.note import Note, NoteKind
+from happysim.model.note import SHARED_DRAW, Note, NoteKind
 from happysim.model.program_control import ProgramControl, ValuesRead
 from happysim.model.program_runs import Decisions, Guide, GuidedRun, PickKind
 from happysim.model.program_step import Observation, ProgramStep
@@ -65,7 +66,7 @@ class Control(ProgramControl):
         self, guide: Guide, sample: int, stabilizes: bool, shows_tasks: bool
     ) -> Iterator[GuidedRun]:
         configs = {name: each.config for name, each in self.caches.items()}
-        with ExitStack() as stack:
+        with no_collection(has_programs=True), ExitStack() as stack:
             for each in self.caches.values():
                 if each.config.server is None:
                     each.live = stack.enter_context(
@@ -87,7 +88,9 @@ class Control(ProgramControl):
     def approximations(self) -> list[Note]:
         notes = sorted(each for each in self._note_sets()[0] if isinstance(each, Note))
         return [
-            e for e in notes if e.kind is NoteKind.APPROXIMATION or e.detail == CAUGHT_ASSERTION
+            e
+            for e in notes
+            if e.kind is NoteKind.APPROXIMATION or e.detail in (CAUGHT_ASSERTION, SHARED_DRAW)
         ]
 
     def learned(self) -> object:
