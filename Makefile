@@ -102,6 +102,7 @@ small_liveness := --dials 8
 small_logs := --quick
 small_on_dask := 5
 small_peers := 5 --quick
+small_planted_faults :=
 small_races := --seconds 0.5
 small_reductions := --quick
 small_server_locks := blind_release

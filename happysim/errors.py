@@ -103,3 +103,8 @@ def memory_error_in(error: BaseException | None) -> MemoryError | None:
             pending += (each.__cause__, each.__context__)
             pending += each.exceptions if isinstance(each, BaseExceptionGroup) else ()
     return None
+
+
+def reads_clock(error: BaseException | None) -> bool:
+    """Return whether `error` was raised because a handler or a property asked for the time."""
+    return error is not None and (isinstance(error, NoClock) or reads_clock(error.__cause__))

@@ -16,6 +16,7 @@ from happysim.model.note import info
 from happysim.search.liveness.validation import lasso_flaw
 from happysim.search.schedule import follow
 from happysim.search.timing.validation import forbidden_by_timing
+from happysim.spec.property import Sort
 from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Broken, ForbiddenStep, Holds
 from happysim.worlds.step_lookup import find, is_skipped, why_not
@@ -70,6 +71,8 @@ def _flaw(verdict: Broken, scenario: Scenario, must_violate: bool) -> ForbiddenS
         return step
     if verdict.cycle is not None:
         return lasso_flaw(verdict, world, is_under_timing(verdict)) or _next_round_flaw(verdict)
+    if course and not schedule and prop.sort in (Sort.EVENTUALLY, Sort.QUIESCENT):
+        return None  # The simulation has checked it at a time that no step shows.
     with no_collection(world.tables.has_programs), world.tables.using_up(True):
         is_violated = follow(world, schedule, prop).wrong is not None
     return None if is_violated else "it does not violate the property"
@@ -86,8 +89,9 @@ def _next_round_flaw(verdict: Broken) -> str | None:
         is_duplicating = verdict.of.scenario.tables.network.kind == "duplicating"
         if is_duplicating or schedule[0].kind is Kind.CLOCK:
             return None
-        period = schedule[-1].at - (schedule[-1 - cycle].at if cycle < len(schedule) else 0)
-        again = tuple(replace(each, at=each.at + period) for each in again)
+        times = [0, *(each.at or 0 for each in schedule)]
+        period = times[-1] - times[-1 - cycle]
+        again = tuple(replace(each, at=(each.at or 0) + period) for each in again)
     step = forbidden_step(replace(verdict, schedule=(*schedule, *again)))
     return None if step is None else f"its cycle cannot repeat. {step}"
 

@@ -236,7 +236,8 @@ class _CheckedRun(ScriptedSimulation):
         elif prop.sort is not Sort.EVENTUALLY:
             # A schedule does not show when each lost message ceased to be in flight.
             is_unclear = self.world.are_messages_read
-            return self.finish()._is_violated or is_unclear
+            self.finish()
+            return self._is_violated or is_unclear
         for time in self.now, until:
             self.event_queue.now = time
             if prop.judge(self.world) is not None:  # type: ignore[arg-type]

@@ -16,7 +16,7 @@ from dataclasses import dataclass, field, replace
 from importlib import import_module
 from typing import Any, NoReturn
 
-from happysim.errors import HappysimError
+from happysim.errors import HappysimError, reads_clock
 from happysim.model.program_control import STALE_CLOCK
 from happysim.model.raised import Raised
 from happysim.sandbox.internal_errors import raise_if_internal
@@ -349,7 +349,8 @@ def noted(error: PropertyError, world: World) -> str:
     end_if_out_of_memory(error)
     raise_if_internal(error)
     errors = getattr(getattr(world, "tables", None), "errors", None)
-    if errors is None:
+    # Under a timing, a search without times leaves a property that reads the time to the others.
+    if errors is None or (reads_clock(error) and world.tables.declared.timing is not None):
         raise error
     errors[str(error)] = error
     return str(error)

@@ -19,7 +19,7 @@ class TimedWorld(World):
         self._now, self.is_time_read = now, False
 
     @property
-    def now(self) -> int:
+    def now(self) -> int:  # type: ignore[override]
         """Nanoseconds since the run began."""
         self.is_time_read = True
         return self._now

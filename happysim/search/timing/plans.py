@@ -16,6 +16,7 @@ from itertools import islice
 from math import inf
 from typing import Any, NamedTuple
 
+from happysim.errors import reads_clock
 from happysim.model.choice import OF_NETWORK, Choice, Kind
 from happysim.model.clock import read_clock
 from happysim.model.latency import NS_PER_S
@@ -36,7 +37,6 @@ from happysim.search.timing.steps import (
     Moment,
     Steps,
 )
-from happysim.search.zones.checks import reads_clock
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.worlds.local_world import EmptyCells, LocalWorld, MessagesRead

@@ -21,7 +21,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, ClassVar, cast
 
-from happysim.errors import ProtocolError
+from happysim.errors import ProtocolError, reads_clock
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice
 from happysim.model.note import info
@@ -39,7 +39,6 @@ from happysim.search.timing.plans import Follower, Manner
 from happysim.search.timing.searches import Guided, Live, Search, Untimed, Zones
 from happysim.search.timing.stuck_runs import Stuck, with_lasso
 from happysim.search.timing.validation import forbidden_by_timing
-from happysim.search.zones.checks import reads_clock
 from happysim.spec.liveness.stall import Suspicion
 from happysim.spec.policy import Policy, announcer_of, capabilities
 from happysim.spec.property import Property, PropertyError, Sort

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
-from happysim.errors import NoClock
+from happysim.errors import NoClock, reads_clock
 from happysim.model.choice import Choice
 from happysim.model.declared import Declared
 from happysim.search.liveness.monitor_state import MonitorState
@@ -129,11 +129,6 @@ class Checks:
             self._states += [new] * (self._moves[key] == len(self._states))
             self._check_reads([(0, *each) for each in reads])
         return self._moves[key]
-
-
-def reads_clock(error: BaseException | None) -> bool:
-    """Return whether `error` was raised because a handler or a property asked for the time."""
-    return error is not None and (isinstance(error, NoClock) or reads_clock(error.__cause__))
 
 
 def looks_ahead(prop: Property) -> bool:

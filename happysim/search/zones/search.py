@@ -10,11 +10,11 @@ from __future__ import annotations
 from collections import Counter, deque
 from collections.abc import Generator, Iterator, Sequence
 
-from happysim.errors import NoClock
+from happysim.errors import NoClock, reads_clock
 from happysim.model.choice import Choice
 from happysim.model.timing import Timing
 from happysim.search.timing.validation import forbidden_by_timing
-from happysim.search.zones.checks import Checks, reads_clock
+from happysim.search.zones.checks import Checks
 from happysim.search.zones.graph import Counts, Visit, ZoneGraph
 from happysim.search.zones.limits import Limits, Rates
 from happysim.search.zones.steps import Steps
