@@ -14,7 +14,7 @@ from happysim.model.raised import is_deadlock, site_of
 from happysim.search.schedule import follow, initial_world
 from happysim.sim.error_counterexample import noted_errors, record_last_step
 from happysim.sim.liveness import unmet_after
-from happysim.sim.overtime import has_overtime, reason_after_overtime
+from happysim.sim.overtime import reason_after_overtime
 from happysim.sim.replay.fault_events import crashes_apart
 from happysim.sim.replay.guide import Guide, Trip
 from happysim.sim.replay.guided import GuidedSimulation, TooLong
@@ -80,9 +80,8 @@ class Candidates:
         self.effort = 0
         # The time up to which a stuck run must stay stuck.
         self.horizon = course.until
-        # Overtime is costly. Only the first stuck run and the `confirmed` ones get it, until one of
-        # those recovers.
-        self._has_recovered = self._is_stuck = False
+        # Whether a stuck run must stay so in overtime too, which is costly.
+        self.gives_overtime = False
         # The sorts of steps that a run must have.
         self.required: frozenset[tuple[Kind, str]] = frozenset()
 
@@ -173,11 +172,8 @@ class Candidates:
 
     def confirmed(self, prefix: Failure) -> Failure | None:
         """Return the stuck run `prefix` if it is still stuck at the current `horizon`."""
-        self._is_stuck = False
         with suppress(*_OTHER_FAILURES):
-            if found := self._stuck(prefix):
-                return found
-        self._has_recovered = True
+            return self._stuck(prefix)
         return None
 
     def _stuck(self, prefix: Failure) -> Failure | None:
@@ -201,12 +197,10 @@ class Candidates:
         finally:
             self.effort += len(prefix.schedule) + run.later_steps // _UNRECORDED
         reason, steps = unmet[0][1] if unmet else None, run.later_steps
-        is_in_doubt = self._has_recovered or not self._is_stuck
-        if reason is not None and is_in_doubt and has_overtime(self._course, prop):
+        if reason is not None and self.gives_overtime:
             run.lift_limit()
             reason = reason_after_overtime(run, prop, (until - calm) / NS, reason)
             self.effort += min(_OVERTIME_EFFORT, (run.later_steps - steps) // _UNRECORDED)
-        self._is_stuck |= reason is not None
         return None if reason is None else replace(prefix, reason=reason, later_steps=steps)
 
 

@@ -32,6 +32,7 @@ from happysim.search.shrinking.deadline import Deadline, survives_memory_error
 from happysim.search.shrinking.shrink import shrink, shrink_untimed
 from happysim.search.validation import first_valid, is_under_timing
 from happysim.sim.lost_messages import losses
+from happysim.sim.overtime import has_overtime
 from happysim.sim.replay.fault_events import FAULT_KINDS, crashes_apart
 from happysim.sim.runtime.event_queue import seconds_text
 from happysim.spec.suite import idle_in, optional_clients
@@ -147,6 +148,8 @@ class _Shrinker:
         if self.candidates.is_of_liveness:
             self.shrink_stuck(self.shrink)
             self.shrink_stuck(self.show_the_effect)
+            if has_overtime(self.course, self.broken.of) and not self.confirm_in_overtime(first):
+                return self.unshrunk("its shorter runs only need more time to reach the goal")
         else:
             self.shrink()
             self.trade_faults_for_steps()
@@ -220,6 +223,21 @@ class _Shrinker:
         if confirmed is None:
             self.effort_max, self.tried = candidates.effort + _EFFORT_MIN // 2, set()
             shrink()
+
+    def confirm_in_overtime(self, first: Failure) -> bool:
+        """Return whether a run was kept that stays stuck in overtime, as a replay demands.
+
+        If the best run recovers there, shrink `first` again, and give overtime to each candidate.
+        """
+        self.candidates.gives_overtime = True
+        if confirmed := self.candidates.confirmed(self.best):
+            self.best = confirmed
+        elif self.best is not first and (confirmed := self.candidates.confirmed(first)):
+            self.effort_max, self.tried = self.candidates.effort + _EFFORT_MIN // 2, set()
+            self.cost_wanted, self.candidates.required = inf, frozenset()
+            self.keep(confirmed)
+            self.shrink()
+        return confirmed is not None
 
     def show_the_effect(self) -> None:
         """Extend a stuck run over the next steps that are of a new sort, such as a rejection.
