@@ -25,12 +25,12 @@ from happysim.trace.divergence.impossible_steps import impossible, is_recorded, 
 from happysim.trace.divergence.legacy_programs import (
     as_saved,
     by_hash,
-    is_of_timed_programs,
     programs_of,
     with_old_clocks,
 )
 from happysim.trace.divergence.new_fields import is_as_recorded, new_fields
-from happysim.trace.divergence.set_order import ADVICE, advice_on, advice_on_first
+from happysim.trace.divergence.other_hash_seeds import doubt_about
+from happysim.trace.divergence.set_order import ADVICE, HASH_SEED_HINT, advice_on, advice_on_first
 from happysim.trace.divergence.stale_names import missing_process, stale_name
 from happysim.trace.file.format import Step, Trace, TraceError
 from happysim.trace.file.initial_state import difference
@@ -53,6 +53,7 @@ class Replayed:
     violation and `prop` its property, which is `no_handler_raises` if a handler raised first.
 
     `stuttering` is a step of the saved cycle that changes nothing, if that makes the cycle unfair.
+    `hash_seed_doubt` says why the hash seed of this process may have hidden the bug.
     """
 
     trace: Trace
@@ -63,6 +64,7 @@ class Replayed:
     stale: str = ""
     searched: BugSearchResult = field(default_factory=BugSearchResult)
     stuttering: Choice | None = None
+    hash_seed_doubt: str = ""
 
     @property
     def broken(self) -> bool:
@@ -99,6 +101,8 @@ class Replayed:
         """
         if self.broken or self.prop.sort is Sort.REACHABLE:
             return False
+        if self.hash_seed_doubt:
+            return True
         steps, accepted = len(self.trace.steps), self.trace.accepted
         if accepted is not None:
             return self.followed < min(accepted, steps)
@@ -112,8 +116,6 @@ class Replayed:
         return self.trace.start if found is None else found.start
 
 
-@patched()
-@children_stopped()
 def replay(
     trace: Trace, root: Path, effort: Effort = Effort.MATCH, shared: SharedSearch | None = None
 ) -> Replayed:
@@ -126,8 +128,17 @@ def replay(
     Raises `TraceError` as `resolve` does, if the scenario lacks the trace's initial state, and if
     the trace names something that no longer exists and no violation is found.
     """
+    made = _replay_here(trace, root, effort, shared or SharedSearch(root))
+    is_clean = not (made.broken or made.is_doubtful or made.prop.sort is Sort.REACHABLE)
+    if effort is Effort.FULL and is_clean and not made.exact and trace.accepted is None:
+        return replace(made, hash_seed_doubt=doubt_about(trace, root))
+    return made
+
+
+@patched()
+@children_stopped()
+def _replay_here(trace: Trace, root: Path, effort: Effort, shared: SharedSearch) -> Replayed:
     prop = as_saved(resolve(trace, root), trace)
-    shared = shared or SharedSearch(root)
     try:
         found = _replay(trace, prop)
         if not found.exact and (older := by_hash(prop, trace)):
@@ -334,8 +345,8 @@ def _drift_of_step(
     if is_as_recorded(step, after, new):
         return ""
     at = f"{trace.source}, line {step.line}: replay diverged after `{step.choice}`"
-    if is_of_timed_programs(trace):
-        at += " (unchanged code does so if it loops over a set of strings; set PYTHONHASHSEED)"
+    if before.tables.has_programs:
+        at += HASH_SEED_HINT
     changed, listed = (
         {f"{e.node}.{e.field}": e.after_text for e in changes(before, after, repeats=repeats)}
         for repeats in (True, False)

@@ -24,7 +24,9 @@ WAYS = {
 @pytest.mark.parametrize("way", WAYS)
 def test_every_python_writes_the_bytes_that_3_11_wrote(way) -> None:
     prop, by = WAYS[way]
-    assert dumps(trace_of(check(prop, by=by))) == (SAVED / f"{way}.txt").read_text()
+    # The files are older than that header.
+    text = dumps(trace_of(check(prop, by=by))).replace("hash seeds: 6\n", "")
+    assert text == (SAVED / f"{way}.txt").read_text()
 
 
 @pytest.mark.parametrize("way", WAYS)

@@ -6,6 +6,7 @@ from happysim.front.reporting.rows import count_of
 from happysim.search.timing.validation import forbidden_by_timing
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken, Holds
+from happysim.trace.divergence.set_order import HASH_SEED_HINT
 from happysim.trace.file.format import accept_text
 from happysim.trace.replay import Replayed
 
@@ -65,6 +66,10 @@ def warning_of(replayed: Replayed) -> str:
         elif replayed.exact:
             why = "only what can follow the saved steps has changed"
         why += ", and the search was not exhaustive"
+    if replayed.hash_seed_doubt:
+        why = f"the run did not repeat, and {replayed.hash_seed_doubt}"
+    elif not replayed.exact and replayed.run.worlds[0].tables.has_programs:
+        why += HASH_SEED_HINT
     return (
         f"{why}, so the bug may be hidden "
         f"and not fixed; if it is fixed, add `accept: {accept_text(replayed.followed)}` to the "

@@ -18,6 +18,7 @@ ADVICE = (
     "; only the order differs: the order of a set varies between Python processes, so "
     "iterate over sorted(...) instead"
 )
+HASH_SEED_HINT = " (unchanged code does so if it loops over a set of strings; set PYTHONHASHSEED)"
 _PART = re.compile(r"'(?:[^'\\]|\\.)*'|\"(?:[^\"\\]|\\.)*\"|-?[\w.]+|\S")
 
 

@@ -47,7 +47,7 @@ replay makes such runs again.
 with unusual characters is written as a string literal.
 
 A trace of programs has `hash seeds: 6`. If its run does not repeat, a replay that would pass
-without a warning first tries that many hash seeds; see `other_hash_seeds.py`.
+without a warning first tries that many hash seeds; see `divergence/other_hash_seeds.py`.
 
 A user may add `accept: 10 steps`, if a fix lets a replay follow only so many of the steps.
 

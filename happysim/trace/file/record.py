@@ -23,6 +23,9 @@ from happysim.trace.file.initial_state import checksum, fields_of
 from happysim.trace.message_origins import times_of_sending
 from happysim.worlds.world import World
 
+# They all give a set of two strings the same order in one case of 32.
+_HASH_SEEDS = 6
+
 
 def record(  # noqa: PLR0913 - each is a keyword, and a line of the header
     run: Run,
@@ -73,6 +76,7 @@ def record(  # noqa: PLR0913 - each is a keyword, and a line of the header
         hot=run.hot,
         is_stuck=bool(run.hot and run.stall),
         form=ON_LINKS * run.worlds[0].tables.declared.is_implied,
+        hash_seeds=_HASH_SEEDS if run.worlds[0].tables.has_programs else 0,
     )
 
 

@@ -1,0 +1,57 @@
+"""Replays a trace under other hash seeds, each in a new process.
+
+The order of a set of strings depends on the hash seed, so unchanged code that loops over one may
+not repeat its trace. The trace cannot store that seed: its bytes must not depend on it, and a seed
+that Python drew cannot be set again. So this tests whether the replay depends on the hash seed.
+"""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+from happysim.trace.file.format import Trace, dumps
+from happysim.trace.file.hosted import is_hosted
+
+# Its last line says whether the replay fails, or else names its steps and states.
+_REPLAY = """
+import pathlib, sys
+from happysim.content.describe import digest
+from happysim.trace.file.parser import loads
+from happysim.trace.replay import replay
+made = replay(loads(sys.stdin.buffer.read().decode()), pathlib.Path(sys.argv[1]))
+run = [*map(str, made.run.schedule), *(each.digest() for each in made.run.worlds)]
+print("\\nfails" if made.broken else "\\n" + digest(repr(run)))
+"""
+_SECONDS_MAX = 300
+_UNTRIED = "other hash seeds could not be tried"
+
+
+def doubt_about(trace: Trace, root: Path) -> str:
+    """Return why the hash seed may hide the bug of `trace`, or "" if its replay is independent."""
+    if trace.hash_seeds and is_hosted(trace):
+        return f"{_UNTRIED}, because the trace needs its test"
+    runs = set[bytes]()
+    for seed in range(1, trace.hash_seeds + 1):
+        try:
+            runs.add(run := _replayed(trace, root, seed))
+        except (OSError, subprocess.SubprocessError):
+            return f"{_UNTRIED}, because the replay did not work in a new process"
+        if run == b"fails":
+            return f"it still fails with PYTHONHASHSEED={seed}"
+    return "it depends on the hash seed, as the order of a set does" if len(runs) > 1 else ""
+
+
+def _replayed(trace: Trace, root: Path, seed: int) -> bytes:
+    path = os.pathsep.join(map(os.path.abspath, sys.path))
+    done = subprocess.run(
+        [sys.executable, "-c", _REPLAY, str(root)],
+        input=dumps(trace).encode(),
+        capture_output=True,
+        check=True,
+        env={**os.environ, "PYTHONPATH": path, "PYTHONHASHSEED": str(seed)},
+        timeout=_SECONDS_MAX,
+    )
+    return done.stdout.split()[-1]

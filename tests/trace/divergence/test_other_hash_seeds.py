@@ -1,0 +1,69 @@
+"""A trace of programs does not pass cleanly only because the hash seed differs."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from happysim.trace.divergence.other_hash_seeds import doubt_about
+from happysim.trace.file.format import TraceError, dumps
+from happysim.trace.file.parser import loads
+
+SOURCE = """
+import asyncio
+from happysim import World, always, program
+
+async def main():
+    for name in {}:
+        await asyncio.sleep(1)
+        seen.append(name)
+
+seen = []
+
+def world():
+    return World.of(program("app", main))
+
+@always(world)
+def starts_with_a(world):
+    return list(world["app"].globals.seen)[:1] != ["b"]
+"""
+TRACE = "happysim trace 2\nproperty: m:p\nscenario: m:s\n{}\n\nworld ?\nend\n"
+
+
+@pytest.mark.slow
+def test_a_replay_warns_only_if_the_hash_seed_hides_the_bug(tmp_path):
+    def python(seed, *arguments):
+        env = {**os.environ, "PYTHONHASHSEED": seed, "PYTHONPATH": os.pathsep.join(sys.path)}
+        env["PYTHONDONTWRITEBYTECODE"] = "1"
+        command = [sys.executable, *arguments]
+        return subprocess.run(
+            command, cwd=tmp_path, env=env, capture_output=True, text=True, check=False
+        ).stdout
+
+    seeds = {python(each, "-c", "print(*{'a', 'b'})")[0]: each for each in "123456"}
+    (tmp_path / "app.py").write_text(SOURCE.format("{'a', 'b'}"))
+    python(seeds["b"], "-m", "happysim", "check", "app.py", "--save", "traces")
+    (trace,) = tmp_path.rglob("*.trace")
+    replay = seeds["a"], "-m", "happysim", "replay", str(trace)
+    assert "it still fails with PYTHONHASHSEED=" in " ".join(python(*replay).split())
+
+    (tmp_path / "app.py").write_text(SOURCE.format("sorted({'a', 'b'})"))
+    trace.write_text(trace.read_text().replace("hash seeds: 6", "hash seeds: 2"))
+    said = python(*replay)
+    assert "no longer violated" in said
+    assert "warning" not in said
+
+
+def test_only_a_trace_with_the_header_is_in_doubt():
+    assert "needs its test" in doubt_about(loads(TRACE.format("hash seeds: 6\ntest: 't'")), Path())
+    assert not doubt_about(loads(TRACE.format("test: 't'")), Path())
+
+
+def test_the_header_is_a_count():
+    assert "hash seeds: 6\n" in dumps(loads(TRACE.format("hash seeds: 6")))
+    with pytest.raises(TraceError, match="line 4: `hash seeds` must be a number"):
+        loads(TRACE.format("hash seeds: many"))
