@@ -43,6 +43,8 @@ class RunningChild(Protocol):
 class _ThisThread(threading.local):
     def __init__(self) -> None:
         self.children: dict[Hashable, RunningChild] = {}
+        # Functions that stop further child processes, such as private servers.
+        self.stops: set[Callable[[], None]] = set()
         self.depth = 0
         # While a check runs: the nodes whose cached steps it has used, as an ordered set.
         self.used: dict[ExternalControl, None] | None = None
@@ -65,6 +67,8 @@ def children_stopped() -> Iterator[None]:
         THIS_THREAD.depth -= 1
         while THIS_THREAD.children and not THIS_THREAD.depth:
             THIS_THREAD.children.popitem()[1].stop()
+        while THIS_THREAD.stops and not THIS_THREAD.depth:
+            THIS_THREAD.stops.pop()()
 
 
 @contextmanager

@@ -12,6 +12,10 @@ class ProgramError(HappysimError):
     """
 
 
+class Discarded(BaseException):
+    """Unwinds the code of a run that is over. In any other run, it shows a failure of isolation."""
+
+
 class StartAgain(HappysimError):
     """Internal signal that a run has to be discarded, and repeated from its start."""
 

@@ -13,8 +13,9 @@ from pathlib import Path
 from types import CodeType
 
 from happysim.errors import HappysimError, InternalError
-from happysim.programs.errors import ProgramError
+from happysim.programs.errors import Discarded, ProgramError
 from happysim.sandbox.internal_errors import DELIBERATE, PROBES, entries_of, instruction_at
+from happysim.sandbox.ownership import is_installed
 
 _PACKAGE = Path(__file__).parents[1]
 _FOLDERS = tuple(f"{_PACKAGE / each}{Path('/')}" for each in ("programs", "sandbox"))
@@ -39,7 +40,7 @@ def own_error(error: BaseException | None) -> BaseException | None:
     for each in found:
         if each is None:
             continue
-        if is_internal_error(each) or _is_missing_from_shim(each):
+        if isinstance(each, Discarded) or is_internal_error(each) or _is_missing_from_shim(each):
             return each
         inner = each.exceptions if isinstance(each, BaseExceptionGroup) else ()
         for other in (each.__cause__, *inner, None if each.__suppress_context__ else _seen(each)):
@@ -94,7 +95,15 @@ class EmulationError(ProgramError, InternalError):
 
 def rejection(name: str, error: BaseException) -> ProgramError:
     """Return the error that ends the check of program `name`, because happysim raised `error`."""
-    last = traceback.extract_tb(error.__traceback__)[-1]
+    frames = traceback.extract_tb(error.__traceback__)
+    if isinstance(error, Discarded):
+        last = next((each for each in frames[::-1] if not is_installed(each.filename)), frames[-1])
+        return ProgramError(
+            f"program {name} cannot be isolated: it waits on an object of an earlier run "
+            f"({Path(last.filename).name}, line {last.lineno}, in {last.name}), which was kept "
+            "where all runs share it, such as in the standard library; keep it in a global of yours"
+        )
+    last = frames[-1]
     made = EmulationError(
         f"program {name} cannot be checked: happysim's emulation raised {type(error).__name__}: "
         f"{error} ({Path(last.filename).name}, line {last.lineno}, in {last.name}). Unless the "
@@ -118,5 +127,5 @@ class own_errors_rejected:
 
     def __exit__(self, kind: object, error: BaseException | None, trace: object) -> None:
         is_known = isinstance(error, HappysimError) or hasattr(error, "happysim_place")
-        if isinstance(error, Exception) and not is_known:
+        if isinstance(error, Exception | Discarded) and not is_known:
             raise rejection(self._name, error)

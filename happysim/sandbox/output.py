@@ -59,8 +59,19 @@ def mute_streams(known: Container[int]) -> None:
             _intercept(each, name)
 
 
+def detach_wrappers() -> None:
+    """Detach the streams that a run has put around the real ones, as its `sys.stdout` or `stderr`.
+
+    Otherwise their finalizers would close the real streams.
+    """
+    for stream in (sys.stdout, sys.stderr):
+        is_new = isinstance(stream, io.TextIOWrapper) and "happysim_mutes" not in vars(stream)
+        if is_new and "happysim_mutes" in dict_of(stream.buffer):
+            stream.detach()
+
+
 def _intercept(stream: Any, name: str) -> None:
-    real_write, real_flush = stream.write, stream.flush
+    real_write, real_flush, real_close = stream.write, stream.flush, stream.close
 
     def write(data: Any) -> Any:
         output = _muted()
@@ -75,8 +86,13 @@ def _intercept(stream: Any, name: str) -> None:
         if _muted() is None:
             real_flush()
 
+    def close() -> None:
+        if not hasattr(here.sandbox, "output"):  # A program may close only its own streams.
+            real_close()
+
     kinds: Any = str if isinstance(stream, io.TextIOBase) else bytes | bytearray
-    space, ours = vars(stream), {"write": write, "flush": flush, "happysim_mutes": True}
+    space = vars(stream)
+    ours = {"write": write, "flush": flush, "close": close, "happysim_mutes": True}
     own = {key: space[key] for key in ours if key in space}
 
     def undo() -> None:

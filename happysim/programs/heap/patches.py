@@ -11,7 +11,6 @@ import dis
 import os
 import re
 import sys
-import threading
 from collections.abc import Callable, Iterator
 from functools import lru_cache
 from logging import Logger
@@ -20,13 +19,9 @@ from types import CodeType, ModuleType
 from typing import Any, Protocol
 
 from happysim.programs.frames import is_aside
-from happysim.programs.heap.places import Held, Place
+from happysim.programs.heap.changes import differ
+from happysim.programs.heap.places import Entries, Held, Items, Place
 
-# Every run has its own values of these, however its code assigns them.
-STREAMS_AND_HOOKS = (
-    *((sys, name) for name in ("stdin", "stdout", "stderr", "excepthook", "unraisablehook")),
-    (threading, "excepthook"),
-)
 # The opcodes, without inline caches, that `a.b.c = d` and `a.b.c += d` have in common.
 _ASSIGNMENT = re.compile(
     rb"\x%02x\x%02x*[\x%02x\x%02x]"
@@ -53,7 +48,7 @@ class OneAttribute(Place):
         if not isinstance(self.owner, type):
             space = _space(self.owner)
             space.update({self.name: held[0]}) if held else space.pop(self.name, None)
-            if isinstance(self.owner, Logger):
+            if self.name == "level" and isinstance(self.owner, Logger):
                 self.owner.manager._clear_cache()  # type: ignore[attr-defined]
         elif held:
             type.__setattr__(self.owner, self.name, held[0])
@@ -61,7 +56,7 @@ class OneAttribute(Place):
             type.__delattr__(self.owner, self.name)
 
 
-class Patches(dict[OneAttribute, Held | None]):
+class Patches(dict[Place, Held | None]):
     """The attributes that one run has monkeypatched, each mapped to the value that is swapped out.
 
     While the run executes, that is the unpatched value. While it is paused, that is the patch, or
@@ -81,11 +76,17 @@ class Patches(dict[OneAttribute, Held | None]):
                 each(owner, name)
         return is_new
 
+    def follow_items(self, items: list[Any] | dict[Any, Any]) -> None:
+        """Track the content of `items`, as `follow` does an attribute."""
+        if not any(each.owner is items for each in self):
+            place = Entries("", items) if isinstance(items, dict) else Items("", items)
+            self[place] = place.first
+
     def swap(self, is_pausing: bool) -> None:
         """Swap the patched and unpatched values of attributes, when the run resumes or pauses."""
         for place, other in self.items():
             self[place] = now = place.read()
-            if other is not None and _differ(now, other):
+            if other is not None and differ(now, other):
                 place.write(other)
             elif is_pausing:
                 self[place] = None
@@ -95,12 +96,8 @@ class Patches(dict[OneAttribute, Held | None]):
         return [
             (place.owner, place.name, now)
             for place, other in self.items()
-            if other is not None and _differ(now := place.read(), other)
+            if other is not None and differ(now := place.read(), other)
         ]
-
-
-def _differ(one: Held, other: Held) -> bool:
-    return one[0] is not other[0] if one and other else len(one) != len(other)
 
 
 class _Run(Protocol):

@@ -128,6 +128,7 @@ class Reachable:
         self._taken: dict[str, int] = {}
         self._functions: list[tuple[types.FunctionType, bool]] = []
         self.classes: list[type] = []
+        self._modules = [*sys.modules.values()]
         self._walk(roots.items())
         if roots:
             self._add_generators()
@@ -135,9 +136,11 @@ class Reachable:
     def extend(self, roots: Iterable[tuple[str, Any]]) -> None:
         """Continue the heap walk from `roots`, which are (name, object) pairs.
 
-        The functions found so far are searched again, because more modules may have been loaded.
+        The functions found so far are searched again if more modules have been loaded.
         """
-        again = [each for function in self._functions for each in self._named_by(*function)]
+        before, self._modules = self._modules, [*sys.modules.values()]
+        functions = self._functions if before != self._modules else ()
+        again = [each for function in functions for each in self._named_by(*function)]
         self._walk([*roots, *again])
         self._add_generators()
 
@@ -358,6 +361,7 @@ def _unbind(place: Place, real: dict[int, tuple[Any, Any]]) -> None:
     place.write(tuple(real[id(each)][1] if id(each) in real else each for each in place.read()))
 
 
+@functools.lru_cache(maxsize=4096)
 def _loads_id(code: types.CodeType) -> bool:
     """Return whether `code` uses the name `id` other than as an attribute."""
     return any(e.argval == "id" and "ATTR" not in e.opname for e in dis.get_instructions(code))

@@ -16,6 +16,7 @@ from dataclasses import dataclass, field
 from hashlib import blake2b
 from typing import Any, NamedTuple
 
+from happysim.model.external_control import THIS_THREAD
 from happysim.programs.packets import End, Peers
 from happysim.programs.scheduler import UNSCHEDULED, Variant
 from happysim.programs.server_engine import (
@@ -97,6 +98,8 @@ _LIVE: dict[type[Engine], _Live] = {}
 # The servers that a forked child has inherited. They are kept, so that no finalizer talks to the
 # parent's server.
 _INHERITED: list[_Live] = []
+# The kinds of server that a `Relay` offers to imports and fixtures now.
+RELAYED: list[type[Engine]] = []
 
 
 @atexit.register
@@ -105,6 +108,12 @@ def stop_servers() -> None:
     with LOCK:
         while _LIVE:
             _LIVE.popitem()[1].engine.stop()
+
+
+def _stop_after_check() -> None:
+    """Stop the servers, unless a relay needs them between checks."""
+    if not RELAYED:
+        stop_servers()
 
 
 def _disown() -> None:
@@ -137,6 +146,7 @@ def _lend(kind: type[Engine]) -> Iterator[_Live]:
         if why := missing(kind):
             raise ServerError(why)
         _LIVE[kind] = _Live(kind())
+    THIS_THREAD.stops.add(_stop_after_check)
     live = _LIVE[kind]
     try:
         yield live

@@ -29,7 +29,7 @@ from happysim.programs.frames import driver_calling, is_aside, own_caller, place
 from happysim.programs.net.addresses import HERE
 from happysim.programs.packets import End
 from happysim.programs.server_engine import Engine, Handshake, ServerError
-from happysim.programs.servers.machine import LOCK, Input, Machine, State, missing
+from happysim.programs.servers.machine import LOCK, RELAYED, Input, Machine, State, missing
 from happysim.programs.servers.private_server import PrivateServer
 from happysim.programs.shims.table import install_shims
 from happysim.programs.states import late_imports
@@ -168,14 +168,12 @@ def _relay(kind: type[Engine], pid: int) -> Relay:
     return Relay(kind)
 
 
-# The kinds of server whose drivers are redirected now, and the sockets that were redirected.
-_ACTIVE: list[type[Engine]] = []
 _REDIRECTED: WeakSet[socket.socket] = WeakSet()
 
 
 def relay_of(kind: type[Engine]) -> Relay | None:
     """Return the relay to the private server of `kind`, or None if drivers are not redirected."""
-    return sandboxed(None, _relay, kind, sandboxed(None, os.getpid)) if kind in _ACTIVE else None
+    return sandboxed(None, _relay, kind, sandboxed(None, os.getpid)) if kind in RELAYED else None
 
 
 @contextmanager
@@ -193,8 +191,8 @@ def redirected(kinds: Sequence[type[Engine]], real_clock: bool) -> Iterator[None
             watch()
             PATCHES.keep(SHIMS)
             patch_sockets()
-            _ACTIVE.append(kind)
-            stack.callback(_ACTIVE.remove, kind)
+            RELAYED.append(kind)
+            stack.callback(RELAYED.remove, kind)
             stack.callback(_set_variable, kind.variable, os.environ.get(kind.variable))
             _set_variable(kind.variable, kind.url.format(name=kind.title.lower()))
             relay = _relay(kind, os.getpid())
@@ -228,13 +226,13 @@ def _relay_of_caller() -> Relay | None:
                 "nothing was sent. Move that into the program, or into the server's setup="
             )
             raise importer.rejection
-    return next((relay_of(each) for each in _ACTIVE if package in each.drivers), None)
+    return next((relay_of(each) for each in RELAYED if package in each.drivers), None)
 
 
 def _check_caller() -> None:
     if not LOCK._is_owned():  # type: ignore[attr-defined]
         package = driver_outside_program.driver_in_scenario() or driver_calling()
-        if not any(package in each.drivers for each in _ACTIVE):
+        if not any(package in each.drivers for each in RELAYED):
             driver_outside_program.check_driver(package)
 
 
@@ -313,7 +311,7 @@ def _patch(owner: Any, name: str, instead: Callable[..., Any]) -> None:
 def _redirecting(instead: Callable[..., Any], real: Any) -> Any:
     @wraps(real)
     def call(*args: Any, **how: Any) -> Any:
-        is_watched = _ACTIVE or _REDIRECTED or late_imports.importer()
+        is_watched = RELAYED or _REDIRECTED or late_imports.importer()
         if not is_watched or (here.sandbox is not None and not is_aside()):
             return real(*args, **how)
         return instead(real, *args, **how)

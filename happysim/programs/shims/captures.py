@@ -10,18 +10,26 @@ import copy
 import io
 import logging
 import sys
+import threading
 import warnings
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from happysim.model.note import assumption
-from happysim.programs.frames import is_aside, logged_stack
+from happysim.programs.frames import callers, logged_stack, package_of
 from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.shims.time_and_random import ProgramSandbox
+from happysim.sandbox.output import detach_wrappers
 from happysim.sandbox.virtual_system import WALL_START
 
+_STREAMS_AND_HOOKS = (
+    *((sys, name) for name in ("stdin", "stdout", "stderr", "excepthook", "unraisablehook")),
+    (threading, "excepthook"),
+)
 _STAMP = {"created": WALL_START, "msecs": 0, "relativeCreated": 0, "process": 0, "thread": 0}
 _UNHASHED = ("lock", "formatter")
+_SETTINGS = frozenset({"level", "propagate", "disabled", "handlers", "filters"})
 _INSTEAD = {
     "CaptureFixture": ("uses capsys or capfd", "contextlib.redirect_stdout(io.StringIO())"),
     "WarningsRecorder": ("uses recwarn", "pytest.warns(...)"),
@@ -37,6 +45,14 @@ def isolate_fixture(sandbox: ProgramSandbox, fixture: Any) -> None:
     handler = fixture.handler
     _copy_attributes(sandbox, handler, "stream", "level", "filters")
     _add_listener(sandbox, handler)
+
+
+def follow_streams(sandbox: ProgramSandbox) -> None:
+    """Give a new run its own standard streams, exception hooks and root log handlers."""
+    for owner, name in _STREAMS_AND_HOOKS:
+        sandbox.patches.follow(owner, name)
+    sandbox.patches.follow_items(logging.root.handlers)
+    sandbox.at_end.append(detach_wrappers)
 
 
 def captured_logs(sandbox: ProgramSandbox) -> list[Any]:
@@ -63,13 +79,13 @@ def _add_listener(sandbox: ProgramSandbox, handler: logging.Handler) -> None:
 
 
 def _is_called_by_user() -> bool:
-    """Return whether the user's code or `caplog` has called this shim.
+    """Return whether the user's code or `caplog` has called this shim, maybe through `logging`.
 
-    Logging that other code sets up is meant to outlast the run.
+    Logging that a framework sets up has to outlast the run, as the framework's own state does.
     """
-    # Skip the frames of the shim and its wrapper.
-    module = sys._getframe(3).f_globals.get("__name__")
-    return (is_isolated(module) or module == "_pytest.logging") and not is_aside()
+    frames = (each for each in callers() if package_of(each) not in ("happysim", "logging"))
+    module = next((each.f_globals.get("__name__") for each in frames), "logging")
+    return is_isolated(module) or module == "_pytest.logging"
 
 
 def _log(sandbox: ProgramSandbox, real: Any, logger: Any, record: Any) -> None:
@@ -103,15 +119,31 @@ def _handle(sandbox: ProgramSandbox, real: Any, handler: Any, record: Any) -> An
     return not sandbox.is_replayed and real(handler, copy.copy(record))
 
 
-def _set_level(sandbox: ProgramSandbox, real: Any, logger: Any, level: Any) -> None:
+def _set_attribute(sandbox: ProgramSandbox, real: Any, logger: Any, name: str, value: Any) -> None:
+    if name in _SETTINGS and name in vars(logger) and _is_called_by_user():
+        sandbox.patches.follow(logger, name)
+    real(logger, name, value)
+
+
+def _get_logger(sandbox: ProgramSandbox, real: Any, /, *args: Any, **kwargs: Any) -> Any:
+    logger = real(*args, **kwargs)
+    if _is_called_by_user():  # It may call `logger.handlers.clear()`.
+        sandbox.patches.follow_items(logger.handlers)
+    return logger
+
+
+def _change_list(
+    name: str, sandbox: ProgramSandbox, real: Any, owner: Any, /, *args: Any, **kwargs: Any
+) -> None:
+    """Call `real`, which changes the list `name` of `owner`, for this run only."""
     if _is_called_by_user():
-        sandbox.patches.follow(logger, "level")
-    real(logger, level)
+        sandbox.patches.follow_items(getattr(owner, name))
+    real(owner, *args, **kwargs)
 
 
 def _add_handler(sandbox: ProgramSandbox, real: Any, logger: Any, hdlr: Any) -> None:
     if _is_called_by_user():
-        _copy_attributes(sandbox, logger, "handlers")
+        sandbox.patches.follow_items(logger.handlers)
         kind, stream = type(hdlr), getattr(hdlr, "stream", None)
         is_own = is_isolated(kind.__module__) and stream is None
         if is_own or isinstance(stream, io.StringIO) or vars(hdlr).keys() & {"buffer", "queue"}:
@@ -129,6 +161,10 @@ SHIMS: dict[str, Callable[..., Any]] = {
     "logging:Handler.handle": _handle,
     "logging:Logger.addHandler": _add_handler,
     "logging:Logger.handle": _log,
-    "logging:Logger.setLevel": _set_level,
+    "logging:Logger.removeHandler": partial(_change_list, "handlers"),
+    "logging:Filterer.addFilter": partial(_change_list, "filters"),
+    "logging:Filterer.removeFilter": partial(_change_list, "filters"),
+    "logging:Logger.__setattr__": _set_attribute,
+    "logging:Manager.getLogger": _get_logger,
     "warnings:catch_warnings.__enter__": _catch_warnings,
 }

@@ -13,7 +13,14 @@ from happysim.programs.frames import is_aside
 from happysim.programs.heap import patches
 from happysim.programs.library import LIBRARIES, Shim, library_of
 from happysim.programs.loop import OWN_LOOP
-from happysim.programs.shims import captures, compression, exit_callbacks, sockets, threads
+from happysim.programs.shims import (
+    captures,
+    compression,
+    exit_callbacks,
+    processes,
+    sockets,
+    threads,
+)
 from happysim.programs.shims.install import install_shim
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.intercept import apply_patches
@@ -57,6 +64,7 @@ _SHIMS: dict[str, Mapping[str, Shim]] = {
         "os:_Environ.__delitem__": patches.change_variable,
         "random:SystemRandom._randbelow": _randbelow,
         "signal:signal": _signal,
+        **processes.SHIMS,
         **threads.SHIMS,
         "asyncio:set_event_loop_policy": reject_own_loop,
     },
@@ -67,6 +75,7 @@ _SHIMS: dict[str, Mapping[str, Shim]] = {
     "multiprocessing.synchronize": {
         "multiprocessing.synchronize:Condition.wait": _reject_multiprocessing
     },
+    "multiprocessing.util": processes.OF_MULTIPROCESSING,
     "zlib": compression.SHIMS,
 }
 

@@ -21,16 +21,16 @@ from happysim.content.garbage_collection import collections, is_collection_rare
 from happysim.model.note import Note, NoteKind, assumption
 from happysim.programs.clock import CLOCK_WORDS
 from happysim.programs.compiled_code_guard import GUARD
-from happysim.programs.errors import ProgramError, is_assertion
+from happysim.programs.errors import Discarded, ProgramError, is_assertion
 from happysim.programs.frames import name_of, own_frame, place
-from happysim.programs.heap.patches import STREAMS_AND_HOOKS
+from happysim.programs.internal_errors import rejection
 from happysim.programs.loop import Task
 from happysim.programs.net import server_link
 from happysim.programs.net.network_loop import ProgramLoop
 from happysim.programs.pending_event import Pending
 from happysim.programs.scheduler import UNSCHEDULED, Scheduler
 from happysim.programs.shims import signals
-from happysim.programs.shims.captures import isolate_fixture
+from happysim.programs.shims.captures import follow_streams, isolate_fixture
 from happysim.programs.shims.files.virtual_disk import Disk, VirtualDisk
 from happysim.programs.shims.table import install_shims
 from happysim.programs.shims.time_and_random import ProgramSandbox
@@ -90,7 +90,8 @@ class Instance:
         self.keys: list[int] = []
         self.sandbox = ProgramSandbox(self.loop)
         self.sandbox.stored_ids = isolation.stored_ids
-        for owner, name in (*STREAMS_AND_HOOKS, *isolation.reachable.assigned):
+        follow_streams(self.sandbox)
+        for owner, name in isolation.reachable.assigned:
             self.sandbox.patches.follow(owner, name)
         # Any attributes of the loop beyond this count were added by the program.
         self._of_loop = len(vars(self.loop))
@@ -405,6 +406,8 @@ class Instance:
                 loop.note(Note(NoteKind.PYTEST_OUTCOME, text, detail=(how, str(raised))))
             else:
                 error = error or raised
+        if isinstance(error, Discarded):
+            raise loop.aborted_by or rejection(self.config.name, error)
         return None if error is None else with_location(loop, error, names.get(id(error), ""))
 
     def _report_unretrieved(self, ended: list[Any]) -> None:

@@ -15,6 +15,7 @@ from collections.abc import Callable
 from types import FrameType
 from typing import Any, TypeVar
 
+from happysim.programs.errors import Discarded
 from happysim.programs.frames import callers, package_of
 from happysim.sandbox.finalizers import FINALIZERS
 from happysim.sandbox.intercept import here, sandboxed
@@ -31,7 +32,7 @@ _UNWINDS_CAUGHT, _UNWINDS_MAX = 8, 64
 _ENDS_BY_ITSELF = sys.stdlib_module_names | {"happysim"}
 
 
-class Gone(BaseException):
+class Gone(Discarded):
     """Raised in a thread of a discarded run, to unwind its stack.
 
     A loop with a bare `except:` would never end. So if the program drops this exception, its next
@@ -132,9 +133,11 @@ class Strand:
             self.resume()
 
     def _wait(self) -> None:
-        waited = 0.0
+        waited, modules = 0.0, len(sys.modules)
         while not _acquire(self._theirs, True, _POLL_SECONDS):
             waited += _POLL_SECONDS
+            if modules != len(sys.modules):  # A long series of imports is not a hang.
+                waited, modules = 0.0, len(sys.modules)
             if waited >= HANG_SECONDS:
                 top = sys._current_frames().get(self._ident)
                 frames = [each for each, _ in traceback.walk_stack(top)] if top else []
