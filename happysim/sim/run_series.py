@@ -390,6 +390,8 @@ class RunSeries:
             lost = losses(of.scenario.worlds[start], schedule, simulation.now, coming)
             schedule = (*schedule, *lost)
         course = course_of(simulation, prop, world, knobs, self.policy.faults)
+        if prop.sort is Sort.EVENTUALLY and isinstance(knobs.calm, DefaultCalm):
+            course = replace(course, has_overtime=True)
         return Broken(of, reason=reason, schedule=schedule, start=start, notes=notes, course=course)
 
     def failure_within(self, number: int, steps_max: int) -> tuple[Broken | None, int]:

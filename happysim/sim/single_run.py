@@ -22,7 +22,6 @@ from happysim.sim.error_counterexample import broken_by, noted_errors
 from happysim.sim.liveness import draw_core, heal_core, unmet_after
 from happysim.sim.long_timers import DefaultUntil, outlast_timers
 from happysim.sim.nemesis import At, Randomly
-from happysim.sim.overtime import DefaultCalm
 from happysim.sim.replay.fault_events import ends_of, in_force
 from happysim.sim.runtime.client import EndlessRetries, LiveClient
 from happysim.sim.runtime.disk import Disk
@@ -142,7 +141,7 @@ def course_of(
     if prop.sort is Sort.EVENTUALLY:
         calm = until
         deadline = max(calm + ns_of(knobs.calm or 0.0), simulation.now)
-        return course(deadline, calm=calm, has_overtime=isinstance(knobs.calm, DefaultCalm))
+        return course(deadline, calm=calm, has_overtime=False)
     begun = in_force(filterfalse(is_clock_start, simulation.schedule))
     ends: tuple[Choice, ...] = ()
     if begun:
