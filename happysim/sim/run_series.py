@@ -370,7 +370,7 @@ class RunSeries:
         with programs.confirming() if programs else nullcontext():
             simulation, broken = run_once(world, checked, knobs, trace=True)
         leaks.after_replay(has_steps=False)
-        is_same = is_longer or simulation.handled == self._lengths[at]
+        is_same = is_longer or simulation.handled == self._lengths.get(at, simulation.handled)
         if programs and prop in dict(broken) and not is_same:
             raise leaks.error("the same run took another number of steps when it was repeated")
         if programs and prop not in dict(broken):
