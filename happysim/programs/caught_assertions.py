@@ -17,7 +17,7 @@ from typing import Any
 from happysim.model.note import Note, NoteKind
 from happysim.programs.frames import package_of, place
 from happysim.programs.scheduler import UNSCHEDULED
-from happysim.sandbox.cpython import mutable
+from happysim.sandbox.cpython import is_in_c, set_special_method
 from happysim.sandbox.intercept import here, sandboxed
 from happysim.sandbox.ownership import Owner, Ownership
 
@@ -49,8 +49,11 @@ def watch_assertions() -> None:
         if loop is not None and loop.scheduler is not UNSCHEDULED:  # Else it is a property's.
             loop.assertions.append(error)
 
-    with mutable(AssertionError):
-        type.__setattr__(AssertionError, "__init__", record)
+    set_special_method(AssertionError, "__init__", record)
+    for kind in AssertionError.__subclasses__():
+        if not is_in_c(kind) and "__init__" not in vars(kind):  # Renew its copy of the slot.
+            type.__setattr__(kind, "__init__", record)
+            type.__delattr__(kind, "__init__")
 
 
 def note_caught_assertions(loop: Any, is_done: bool) -> None:

@@ -317,24 +317,25 @@ class ClassPatches:
             _forget_lookups(kind)
 
 
-def set_hash(kind: type, function: Any) -> None:
-    """Permanently set the `__hash__` of `kind` to `function`.
+def set_special_method(kind: type, name: str, function: Any) -> None:
+    """Permanently set the method `name` of `kind`, `__hash__` or `__init__`, to `function`.
 
     A class written in C is left unchanged if its memory layout is not the expected one.
     """
     if not kind.__flags__ & _IMMUTABLE_TYPE:
-        type.__setattr__(kind, "__hash__", function)
+        type.__setattr__(kind, name, function)
         return
-    model = type("Model", (), {"__hash__": function})
-    slots = [ctypes.c_void_p.from_address(id(each) + _HASH_AT) for each in (kind, model)]
-    if [each.value for each in slots] == [_slot_of(each, _HASH_SLOT) for each in (kind, model)]:
-        gc.get_referents(kind.__dict__)[0]["__hash__"] = function
+    model, (word, number) = type("Model", (), {name: function}), _SLOTS[name]
+    offset = word * ctypes.sizeof(ctypes.c_void_p)
+    slots = [ctypes.c_void_p.from_address(id(each) + offset) for each in (kind, model)]
+    if [each.value for each in slots] == [_slot_of(each, number) for each in (kind, model)]:
+        gc.get_referents(kind.__dict__)[0][name] = function
         _forget_lookups(ctypes.py_object(kind))
         slots[0].value = slots[1].value
 
 
-# The offset of `tp_hash` in a type object, and its number for `PyType_GetSlot`.
-_HASH_AT, _HASH_SLOT = 15 * ctypes.sizeof(ctypes.c_void_p), 59
+# The offsets of `tp_hash` and `tp_init` in a type, in words, and their numbers in `PyType_GetSlot`.
+_SLOTS = {"__hash__": (15, 59), "__init__": (37, 60)}
 _slot_of = ctypes.PYFUNCTYPE(ctypes.c_void_p, ctypes.py_object, ctypes.c_int)(
     ("PyType_GetSlot", ctypes.pythonapi)
 )

@@ -50,9 +50,12 @@ HEAD = """import asyncio, concurrent.futures, contextlib, unittest, pytest, {lib
 def job(): assert False
 async def async_job(): await asyncio.sleep(1); assert False
 def compares(): unittest.TestCase().assertEqual(1, 2)
+class Overdrawn(AssertionError): pass
+def pays(): raise Overdrawn
 """
 # By the body of a program: the line of the assertion that a warning names, or None.
 PROGRAMS = {
+    "library.call(pays)": 6,
     "library.call(job)": 2,
     "library.in_thread(job)": 2,
     "library.call(compares)": 4,

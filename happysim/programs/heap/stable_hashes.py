@@ -17,7 +17,7 @@ from typing import Any
 from weakref import WeakKeyDictionary, ref
 
 from happysim.programs.heap.orm import classes_kept_in_sets, schema_walker
-from happysim.sandbox.cpython import is_in_c, set_hash
+from happysim.sandbox.cpython import is_in_c, set_special_method
 from happysim.sandbox.intercept import here
 
 # By the address of an object: its hash, and the reference that removes the entry.
@@ -161,7 +161,7 @@ def stabilize(kinds: list[type]) -> None:
     """
     for kind in kinds:
         if kind in _IN_C:
-            set_hash(kind, _IN_C[kind])
+            set_special_method(kind, "__hash__", _IN_C[kind])
         else:
             replace_identity_hash(kind, _stable_hash)
         _NAMES.add(_name(kind))
