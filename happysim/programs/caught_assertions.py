@@ -26,7 +26,7 @@ CAUGHT_ASSERTION = "caught assertion"
 _EXPECTS = re.compile(r"AssertionError|[rR]aises")
 _CATCHES_ALL = re.compile(r"\b(Base)?Exception\b")
 # Code that looks for an assertion in a future or in an exception group.
-_INSPECTS = re.compile(r"AssertionError(?!\()|ExceptionGroup|RaisesGroup|except ?\*")
+_INSPECTS = re.compile(r"(isinstance|raises|except)\b.*AssertionError|(Exception|Raises)Group")
 
 
 class _Fate(enum.Enum):
