@@ -258,4 +258,5 @@ _CALLS: dict[str, _Call] = {
     "uuid.uuid4": _uuid4,
     **{f"uuid.uuid{version}": _timed_uuid(version) for version in (1, 6, 7)},
     "os.getpid": lambda system, caller: system.pid(),
+    "os.getloadavg": lambda system, caller: (0.0, 0.0, 0.0),  # Computation takes no time.
 }

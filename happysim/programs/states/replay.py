@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from functools import partial
 from hashlib import blake2b
 from itertools import zip_longest
+from os.path import commonprefix
 from typing import Any, NamedTuple, NoReturn, cast
 
 from happysim.errors import HappysimError
@@ -17,6 +18,8 @@ from happysim.programs.scheduler import Scheduler
 from happysim.programs.states.instance import DUE, Instance
 from happysim.programs.states.local_state import LocalState, Move
 from happysim.programs.states.recording_scheduler import Answer, RecordingScheduler
+
+_CONTEXT_BYTES = 40
 
 
 class Diverged(HappysimError):
@@ -144,11 +147,15 @@ def _described(error: Exception | None) -> str:
 def _compare(instance: Instance, verb: str, recorded: Sequence[Any], found: Sequence[Any]) -> None:
     for pair in zip_longest(recorded, found, fillvalue="nothing"):
         if pair[0] != pair[1]:
-            one, other = (_shown(each) for each in pair)
+            data = [each.data if type(each) is Packet else b"" for each in pair]
+            one, other = (_shown(each, len(commonprefix(data))) for each in pair)
             _diverged(instance, f"{verb} {one} in one run, and {other} in the other")
 
 
-def _shown(value: Any) -> str:
+def _shown(value: Any, equal_bytes: int) -> str:
+    """Return a short text for `value`. Of a packet's first `equal_bytes`, few are shown."""
+    if type(value) is Packet and equal_bytes > _CONTEXT_BYTES:
+        return f"...{value.data[equal_bytes - _CONTEXT_BYTES :]!r:.200} to {value.end.owner}"
     if type(value) is Packet:
         return f"{value.data or value.kind!r:.200} to {value.end.owner}"
     return f"{value!s:.200}"

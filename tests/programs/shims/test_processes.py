@@ -10,6 +10,7 @@ import multiprocessing.util
 import os
 import select
 import signal
+import socket
 import subprocess
 import sys
 import time
@@ -18,6 +19,7 @@ from pathlib import Path
 import pytest
 
 from happysim import World, always, check, program, redis_server
+from happysim.model.program_control import RunsDiffer
 from happysim.programs.errors import ProgramError
 from happysim.programs.servers.machine import stop_servers
 from tests.support.programs import outcomes_of, verdict_on
@@ -204,3 +206,23 @@ def test_an_object_of_an_earlier_run_is_an_error(is_async) -> None:
     assert verdict_on(program("main", lambda: named().kept.append(select.poll()))).holds
     with pytest.raises(ProgramError, match=r"an earlier run \(test_processes.py, line"):
         verdict_on(program("main", main if is_async else polls))
+
+
+def test_the_load_of_the_machine_is_not_an_input() -> None:
+    assert outcomes_of(lambda: os.getloadavg()) == {(0, 0, 0)}
+
+
+def test_runs_that_differ_are_shown_from_the_first_different_byte() -> None:
+    def sends():
+        named().kept.append(0)
+        with socket.create_connection(("server", 80)) as sock:
+            sock.sendall(b"." * 500 + b"run %d" % len(named().kept))
+            time.sleep(1)
+
+    def serves():
+        with socket.create_server(("", 80)) as listener:
+            listener.accept()[0].recv(1000)
+
+    named().kept = []
+    with pytest.raises(RunsDiffer, match=r"\.run \d+' to server in one run"):
+        verdict_on(program("server", serves), program("client", sends))
