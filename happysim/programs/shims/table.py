@@ -6,7 +6,7 @@ import importlib
 import sys
 from collections.abc import Mapping
 from contextlib import suppress
-from functools import cache, reduce
+from functools import cache
 from typing import Any
 
 from happysim.programs.frames import is_aside
@@ -105,9 +105,9 @@ def _add_shims(packages: list[str]) -> None:
             module, _, inside = path.partition(":")
             *owners, name = inside.split(".")
             # Another version of a library may not have it.
-            owner = reduce(
-                lambda a, b: getattr(a, b, None), owners, importlib.import_module(module)
-            )
+            owner: Any = importlib.import_module(module)
+            for each in owners:
+                owner = getattr(owner, each, None)
             if hasattr(owner, name):
                 install_shim(owner, name, instead)
         if package == "asyncio":
