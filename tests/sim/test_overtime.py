@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import re
-from bisect import bisect
 from collections import deque
 
 import pytest
@@ -152,17 +151,13 @@ def test_an_object_that_grows_by_itself_gets_all_its_time(monkeypatch):
     assert overtime.overtime(simulate(world, until=5), [goal], 5)[:2] == ([], [])
 
 
-def is_past(seconds):
-    """Return whether the clock is past `seconds`, by a comparison that Python does not show."""
-    return lambda now: bisect([seconds], now)
-
-
-class WaitsUnseen(m.Ticking):
+class WaitsUnseen(m.Counting):
     def wait(self, host):
         host.set_timer("wait", seconds=1)
 
-    def is_ready(self, host):
-        return any(map(is_past(5000), [host.now]))
+    def has_counted(self, host):
+        # It takes 5,000 s, and no comparison shows that.
+        return re.fullmatch(r"[5-9]...|.....", str(self.ticks)) is not None
 
 
 def unseen(never=False, duration=5000, **options):
@@ -184,6 +179,10 @@ def test_overtime_outlasts_a_declared_duration(declared):
     slow = unseen(**declared)
     assert slow.unknown
     assert not slow.notes
+
+
+def test_a_wait_that_is_neither_declared_nor_seen_is_a_stall():
+    assert unseen(duration=0).broken
 
 
 def test_a_stall_says_how_long_it_waited():
