@@ -10,7 +10,8 @@ import copy
 import io
 import logging
 import sys
-from collections.abc import Callable, Container
+from collections.abc import Callable, Container, Iterator
+from contextlib import contextmanager
 from typing import Any
 
 from happysim.sandbox.cpython import dict_of
@@ -20,6 +21,8 @@ from happysim.sandbox.log_text import formatted
 from happysim.sandbox.patching import PATCHES
 
 _STREAMS = {"stdout": "stdout", "__stdout__": "stdout", "stderr": "stderr", "__stderr__": "stderr"}
+# Streams that may wrap a real one, which their finalizers would close.
+_REPLACEMENTS: list[Any] = []
 
 
 class Output:
@@ -43,6 +46,12 @@ class Output:
         return True
 
 
+def is_standard_stream(value: Any) -> bool:
+    """Return whether `value` is stdout or stderr, as Python's own text stream around a file."""
+    is_text = issubclass(type(value), io.TextIOWrapper)
+    return is_text and any(value is getattr(sys, each) for each in _STREAMS)
+
+
 def mute_streams(known: Container[int]) -> None:
     """Patch stdout and stderr to mute the code whose sandbox has an `output`.
 
@@ -59,14 +68,25 @@ def mute_streams(known: Container[int]) -> None:
             _intercept(each, name)
 
 
-def detach_wrappers() -> None:
-    """Detach the streams that a run has put around the real ones, as its `sys.stdout` or `stderr`.
+@contextmanager
+def streams_restored() -> Iterator[None]:
+    """Undo the block's assignments to the standard streams."""
+    before = sys.stdin, sys.stdout, sys.stderr
+    try:
+        yield
+    finally:
+        _REPLACEMENTS.extend(e for e in (sys.stdin, sys.stdout, sys.stderr) if e not in before)
+        sys.stdin, sys.stdout, sys.stderr = before
+
+
+def detach_wrappers(*real: Any) -> None:
+    """Detach the streams that a run has put around the `real` ones, as its stdout or stderr.
 
     Otherwise their finalizers would close the real streams.
     """
     for stream in (sys.stdout, sys.stderr):
         is_new = isinstance(stream, io.TextIOWrapper) and "happysim_mutes" not in vars(stream)
-        if is_new and "happysim_mutes" in dict_of(stream.buffer):
+        if is_new and stream not in real and "happysim_mutes" in dict_of(stream.buffer):
             stream.detach()
 
 
@@ -87,12 +107,15 @@ def _intercept(stream: Any, name: str) -> None:
             real_flush()
 
     def close() -> None:
-        if not hasattr(here.sandbox, "output"):  # A program may close only its own streams.
+        if not _is_program():
             real_close()
 
     kinds: Any = str if isinstance(stream, io.TextIOBase) else bytes | bytearray
     space = vars(stream)
     ours = {"write": write, "flush": flush, "close": close, "happysim_mutes": True}
+    if isinstance(stream, io.TextIOWrapper):
+        real_detach = stream.detach
+        ours["detach"] = lambda: stream.buffer if _is_program() else real_detach()
     own = {key: space[key] for key in ours if key in space}
 
     def undo() -> None:
@@ -102,6 +125,11 @@ def _intercept(stream: Any, name: str) -> None:
 
     PATCHES.undo_later(undo)
     space.update(ours)
+
+
+def _is_program() -> bool:
+    """Return whether a program is running, which must not close or detach the real streams."""
+    return hasattr(here.sandbox, "output")
 
 
 def _muted() -> Output | None:

@@ -65,6 +65,7 @@ from happysim.sandbox.cpython import (
     nested_code,
 )
 from happysim.sandbox.early_bindings import intercept_defaults, intercepted
+from happysim.sandbox.output import is_standard_stream, streams_restored
 from happysim.sandbox.ownership import Owner, Ownership
 from happysim.sandbox.patching import PATCHES
 
@@ -273,6 +274,8 @@ class Reachable:
                 yield name, call_behind(value)
             elif kind is CACHED and is_isolated(value.__module__):
                 yield f"{name}.cache", tuple(cache_entries(value))
+        if is_standard_stream(value):  # Restoring its attributes would end its muting.
+            return
         for place in (Attributes.of(name, value), Slots.of(name, value)):
             if place is not None:
                 self.places.append(place)
@@ -420,7 +423,9 @@ def _imported(function: types.FunctionType, is_own: bool) -> Iterator[types.Modu
         # The program gets the error itself, if it runs that line.
         with suppress(Exception):
             if is_own:
-                yield __import__(name, space, None, members, level)
+                with streams_restored():
+                    module = __import__(name, space, None, members, level)
+                yield module
             else:
                 whole = resolve_name("." * level + name, space.get("__package__"))
                 yield sys.modules[whole if members else whole.partition(".")[0]]

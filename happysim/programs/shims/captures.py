@@ -52,7 +52,7 @@ def follow_streams(sandbox: ProgramSandbox) -> None:
     for owner, name in _STREAMS_AND_HOOKS:
         sandbox.patches.follow(owner, name)
     sandbox.patches.follow_items(logging.root.handlers)
-    sandbox.at_end.append(detach_wrappers)
+    sandbox.at_end.append(partial(detach_wrappers, sys.stdout, sys.stderr))
 
 
 def captured_logs(sandbox: ProgramSandbox) -> list[Any]:

@@ -96,14 +96,14 @@ def _spawn_or_wait(sandbox: ProgramSandbox, real: Any, mode: int, /, *args: Any)
 
 def _start(sandbox: ProgramSandbox, real: Any, process: Any) -> None:
     real(process)
-    _end_with_run(sandbox, partial(_kill_and_join, process))
+    _end_with_run(sandbox, partial(_forget, process))
 
 
-def _kill_and_join(process: Any) -> None:
-    """End the `multiprocessing.Process` `process`."""
-    if not process._closed and process.is_alive():
-        _kill_tree(process.pid)
-        process.join()
+def _forget(process: Any) -> None:
+    """End the `multiprocessing.Process` `process`. Its own methods need the run's virtual pid."""
+    sys.modules["multiprocessing.process"]._children.discard(process)
+    if process._popen is not None and process._popen.returncode is None:
+        _kill(process._popen.pid)
 
 
 def _new_finalizer(sandbox: ProgramSandbox, real: Any, /, *args: Any, **kwargs: Any) -> None:

@@ -148,7 +148,8 @@ def _compare(instance: Instance, verb: str, recorded: Sequence[Any], found: Sequ
     for pair in zip_longest(recorded, found, fillvalue="nothing"):
         if pair[0] != pair[1]:
             data = [each.data if type(each) is Packet else b"" for each in pair]
-            one, other = (_shown(each, len(commonprefix(data))) for each in pair)
+            equal = len(commonprefix(data))  # noqa: RUF071 - these are not paths
+            one, other = (_shown(each, equal) for each in pair)
             _diverged(instance, f"{verb} {one} in one run, and {other} in the other")
 
 

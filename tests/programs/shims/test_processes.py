@@ -71,6 +71,17 @@ def test_a_child_ends_with_its_run(how) -> None:
     assert (children() - before, sleepers()) == (set(), [])
 
 
+@pytest.mark.slow
+def test_a_spawned_process_ends_with_its_run() -> None:
+    def main():
+        command = ["sleep", SECONDS]
+        multiprocessing.get_context("spawn").Process(target=subprocess.call, args=[command]).start()
+
+    before = multiprocessing.active_children()
+    assert verdict_on(program("main", main), allows=["processes", "files"]).holds
+    assert multiprocessing.active_children() == before
+
+
 def test_a_child_of_a_paused_run_ends_with_an_interrupted_check() -> None:
     def starts():
         subprocess.Popen(["sleep", SECONDS])
@@ -163,13 +174,14 @@ def test_logging_that_a_run_sets_up_is_its_own(how, monkeypatch) -> None:
     assert logging_state() == before
 
 
-@pytest.mark.parametrize("how", ["close", "wrap"])
+@pytest.mark.parametrize("how", ["close", "wrap", "detach"])
 def test_a_run_cannot_close_the_real_stdout(how, monkeypatch) -> None:
     def main():
         if how == "close":
             sys.stdout.close()
         else:
-            sys.stdout = io.TextIOWrapper(sys.stdout.buffer, encoding="utf-8")
+            buffer = sys.stdout.buffer if how == "wrap" else sys.stdout.detach()
+            sys.stdout = io.TextIOWrapper(buffer, encoding="utf-8")
 
     real = io.TextIOWrapper(io.BytesIO())
     monkeypatch.setattr(sys, "stdout", real)
@@ -177,6 +189,14 @@ def test_a_run_cannot_close_the_real_stdout(how, monkeypatch) -> None:
     gc.collect()
     assert sys.stdout is real
     assert not real.closed
+
+
+def test_a_stream_that_was_bound_early_is_muted(capfd) -> None:
+    def main(out=sys.stdout):
+        print("from a run", file=out, flush=True)
+
+    assert outcomes_of(main) == {None}
+    assert not capfd.readouterr().out
 
 
 @needs_redis
@@ -209,7 +229,7 @@ def test_an_object_of_an_earlier_run_is_an_error(is_async) -> None:
 
 
 def test_the_load_of_the_machine_is_not_an_input() -> None:
-    assert outcomes_of(lambda: os.getloadavg()) == {(0, 0, 0)}
+    assert outcomes_of(lambda: tuple(os.getloadavg())) == {(0, 0, 0)}
 
 
 def test_runs_that_differ_are_shown_from_the_first_different_byte() -> None:

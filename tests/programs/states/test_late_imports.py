@@ -34,6 +34,7 @@ FILES = {
         "import io, pickle, sys\ndef install():\n    pickle.DEFAULT_PROTOCOL = 2\n"
         "    for name in ('stdout', 'excepthook'):\n        setattr(sys, name, io.StringIO())\n"
     ),
+    "quiet": "import io, sys\nsys.stdout = io.StringIO()\n",
     "broken": "raise ImportError('needs more')\n",
 }
 
@@ -172,6 +173,19 @@ def test_what_a_late_module_changes_in_python_is_undone(shop) -> None:
     before = sys.stdout, sys.excepthook, pickle.DEFAULT_PROTOCOL
     assert outcomes_of(main, "late_shop.hooks") == {(False, False, False)}
     assert (sys.stdout, sys.excepthook, pickle.DEFAULT_PROTOCOL) == before
+
+
+@pytest.mark.parametrize("is_computed", [False, True])
+def test_a_stream_that_a_late_import_replaces_is_put_back(shop, is_computed) -> None:
+    def by_statement(name):
+        import late_shop.quiet  # noqa: F401, PLC0415
+
+    def by_name(name):
+        importlib.import_module(name)
+
+    before = sys.stdout
+    assert outcomes_of(by_name if is_computed else by_statement, "late_shop.quiet") == {None}
+    assert sys.stdout is before
 
 
 def test_the_target_of_a_lazy_proxy_is_not_created_outside_a_run() -> None:
