@@ -1,11 +1,11 @@
 """Checks published job queues with the manual's recipe "every job is done, also after a crash".
 
-    python benchmarks/job_queues.py [NAME ...] [--runs 20] [--states 300]
+    python benchmarks/job_queues.py [NAME ...] [--runs 20] [--states 100]
 
 For each queue it prints the verdict of the default strategy, and then counts that strategy's random
-runs until `--runs` are complete. The CPU time covers both, and includes the server's. The inputs
-are in `queues_on_redis`, whose `confirm.py` repeats a violation with real processes. pip installs
-the queues into a temporary folder.
+runs until `--runs` are complete, and a tenth as many have crashed during a job. The CPU time covers
+both, and includes the server's. The inputs are in `queues_on_redis`, whose `confirm.py` repeats a
+violation with real processes. pip installs the queues into a temporary folder.
 """
 
 import argparse
@@ -19,7 +19,7 @@ from pathlib import Path
 
 from servers import cpu_seconds
 
-from happysim import check, reachable
+from happysim import check, portfolio, reachable
 from happysim.programs.servers.machine import missing
 from happysim.programs.servers.redis.engine import Redis
 from happysim.search.checked_search import CheckedSearch
@@ -49,6 +49,10 @@ class CountedRuns(CompleteRuns):
 
     complete = reaching = 0
 
+    def has(self, runs: int) -> bool:
+        """Return whether `runs` are complete, and a tenth of that number reach the property."""
+        return self.complete >= runs and self.reaching >= runs // 10
+
     def _take(self, result):
         walked = result.walked
         self.complete += walked.has_ended
@@ -68,12 +72,12 @@ def measure(name: str, runs: int, states: int) -> bool:
         sys.path.insert(0, folder)
         recipe = importlib.import_module("no_lost_job")
         recipe.PATIENCE, began = queue.PATIENCE, cpu_seconds()
-        verdict = check(recipe.every_job_is_done, max_worlds=states)
+        verdict = check(recipe.every_job_is_done, by=portfolio(workers=1), max_worlds=states)
         checked = cpu_seconds() - began
         crash = reachable(recipe.jobs)(is_down_during_a_job)
         search = CheckedSearch(crash.scenario, [crash], Bounds())
         counted = CountedRuns(search, seed=1, workers=1)
-        while counted.complete < runs and cpu_seconds() - began < SECONDS_MAX:
+        while not counted.has(runs) and cpu_seconds() - began < SECONDS_MAX:
             list(counted.advance(counted.work + 1))
     spent = cpu_seconds() - began
     print(
@@ -82,14 +86,14 @@ def measure(name: str, runs: int, states: int) -> bool:
     )
     if verdict.broken:
         print(f"  PYTHONPATH={installed()} python benchmarks/queues_on_redis/confirm.py {name}")
-    return counted.complete >= runs and spent <= SECONDS_MAX
+    return counted.has(runs) and spent <= SECONDS_MAX
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*", default=QUEUES)
     parser.add_argument("--runs", type=int, default=20)
-    parser.add_argument("--states", type=int, default=300)
+    parser.add_argument("--states", type=int, default=100)
     options = parser.parse_args()
     if reason := missing(Redis):
         print(f"skipped: {reason}")

@@ -13,5 +13,6 @@ store = redis.Redis.from_url(URL, decode_responses=True, socket_timeout=None)
 
 def run(name):
     store.set("running", name)
-    time.sleep(SECONDS)
+    for _ in range(5):  # A program crashes only while it waits.
+        time.sleep(SECONDS / 5)
     store.pipeline().delete("running").rpush(f"done:{name}", 1).execute()
