@@ -82,18 +82,19 @@ ARROWS = {
 # Inside these layers, each module or sub-package imports only those in earlier rows.
 ORDERS = {
     "sandbox": [
-        "clock_log cpython determinism elf_imports entropy_log forking log_text other_tools "
-        "ownership",
+        "clock_log cpython descriptors determinism elf_imports entropy_log forking log_text "
+        "other_tools ownership",
         "patching waits",
         "intercept internal_errors",
-        "debugger finalizers",
+        "debugger finalizers open_files",
+        "real_files",
         "current_handler early_bindings hidden_state output reachable_code stacks",
         "logged_imports rejecting_sandbox virtual_system",
         "type_calls watchdog",
     ],
     "programs": [
         "library",
-        "config errors fidelity frames packets pending_event",
+        "compiled_writes config errors fidelity frames packets pending_event",
         "scheduler",
         "heap internal_errors server_engine tasks",
         "clock driver_outside_program",

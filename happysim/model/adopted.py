@@ -30,7 +30,9 @@ from happysim.model.connected_calls import fired
 from happysim.model.latency import NS_PER_S
 from happysim.sandbox.cpython import EXACT_ATOMS, FIELD_ATOMS, dict_of
 from happysim.sandbox.early_bindings import rebind_from
+from happysim.sandbox.finalizers import FINALIZERS
 from happysim.sandbox.intercept import sandboxed, watch
+from happysim.sandbox.real_files import CHECKED
 from happysim.sandbox.type_calls import View
 
 _T = TypeVar("_T")
@@ -120,6 +122,8 @@ class _AdoptedState:
         # A value, such as a replica's state machine, never reads the clock of a host.
         self.snapshot, self.outside, self._is_value = snapshot, outside, is_value
         self.calls: list[Any] = []
+        if CHECKED.has_copies:  # Their finalizers must not run when the user's code drops a node.
+            FINALIZERS.anchor(self)
         # The results that must not be opaque, if the calls turn out to have made the object so.
         self._results: list[Any] = []
 

@@ -1,8 +1,8 @@
-"""Keeps compiled code, such as a database driver, from using the real network in a program.
+"""Keeps compiled code, such as a database driver, from using the real network or files.
 
-Such code bypasses the `socket` module. There are two guards:
+Such code bypasses the `socket` module and the virtual disk. There are two guards:
 
-- On Linux, each library that can connect has its calls to the C library intercepted during a step.
+- On Linux, each library has those calls to the C library intercepted during a step.
   This covers any driver, and connections that were opened before the program started.
 - The entry points that `libraries/` declares are rejected. This covers other systems, and drivers
   that leave their I/O to threads of their own or load a library only when they connect.
@@ -24,6 +24,8 @@ from contextlib import contextmanager, suppress
 from functools import cache, partial, update_wrapper
 from typing import Any
 
+from happysim.errors import HappysimError
+from happysim.programs.compiled_writes import FILE_FUNCTIONS, changes_a_file, may_change_files
 from happysim.programs.driver_outside_program import driver_in_scenario, scenario_guard
 from happysim.programs.errors import ProgramError, StartAgain
 from happysim.programs.libraries.postgres import libpq
@@ -32,8 +34,8 @@ from happysim.programs.library import LIBRARIES, check_version, has_tested_versi
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.cpython import mutable
 from happysim.sandbox.elf_imports import Library, imports_of, loaded_libraries, writable_slot
-from happysim.sandbox.finalizers import FINALIZERS
-from happysim.sandbox.intercept import here, sandboxed
+from happysim.sandbox.finalizers import FINALIZERS, CutOff
+from happysim.sandbox.intercept import here, permit_change, sandboxed
 from happysim.sandbox.patching import REPLACED
 
 _INSTEAD = (
@@ -110,7 +112,7 @@ def _in_libc(name: str, count: int) -> Any:
 @cache
 def _interceptor(name: str, library: str) -> Any:
     """Return the C callback that guards or emulates libc's function `name` for `library`."""
-    count, failure = _FUNCTIONS.get(name) or (libpq.CALLS[name], -1)
+    count, failure = _FUNCTIONS.get(name) or FILE_FUNCTIONS.get(name) or (libpq.CALLS[name], -1)
     is_emulated = library.startswith("libpq") and name in libpq.CALLS
     _in_libc(name, count)
 
@@ -120,6 +122,9 @@ def _interceptor(name: str, library: str) -> Any:
         if is_emulated and (loop := _loop_with_postgres()) and libpq.is_emulated(name, args):
             made, args = libpq.Call(loop, name, args), ()
             return made.run()
+        if name in FILE_FUNCTIONS and not _may_call(name, library, args):
+            ctypes.set_errno(errno.EACCES)
+            return failure
         is_cut_off = FINALIZERS.is_cut_off()
         may_redirect = is_emulated and not is_cut_off
         if (
@@ -141,6 +146,16 @@ def _interceptor(name: str, library: str) -> Any:
         return failure
 
     return _prototype(count)(call)
+
+
+def _may_call(name: str, library: str, args: tuple[int, ...]) -> bool:
+    """Return whether `library` may call the file function `name` with `args`."""
+    try:
+        if changes_a_file(name, args):
+            permit_change(f"{library}: {name}")
+    except (HappysimError, CutOff):  # It cannot pass through C. A step ends with it all the same.
+        return False
+    return True
 
 
 def _is_misplaced(name: str, library: str, descriptor: int) -> bool:
@@ -344,9 +359,14 @@ class CompiledDriverGuard:
         file = library.path.rpartition("/")[2]
         is_threaded = any(each in library.path.rpartition("-packages")[2] for each in _THREADED)
         names = {*_FUNCTIONS, *(libpq.CALLS if file.startswith("libpq") else ())}
-        found = [] if is_threaded or file.startswith(_OF_PYTHON) else imports_of(library, names)
-        # A library that can only write is writing to files.
-        for name, address in () if {"write", "writev"}.issuperset(dict(found)) else found:
+        if is_threaded or file.startswith(_OF_PYTHON):
+            return
+        found = imports_of(library, names | FILE_FUNCTIONS.keys())
+        if FILE_FUNCTIONS.keys() >= dict(found).keys():  # It cannot connect.
+            names = set()
+        if may_change_files(library.path):
+            names |= FILE_FUNCTIONS.keys()
+        for name, address in [each for each in found if each[0] in names]:
             slot = writable_slot(library, address)
             made = ctypes.cast(_interceptor(name, file), ctypes.c_void_p).value or 0
             self._slots.append((slot, slot.value, made))

@@ -84,13 +84,20 @@ def callers() -> Iterator[FrameType]:
         frame = frame.f_back
 
 
-def is_aside() -> bool:
-    """Return True if the caller is code that is not scheduled, such as logging or an import."""
+def is_aside(is_write: bool = False) -> bool:
+    """Return True if the caller is code that is not scheduled, such as logging or an import.
+
+    `is_write` says that it would change a real file.
+    """
     # This runs at every switch point, so it does not use `callers`, and skips most frames.
     frame: FrameType | None = sys._getframe(1)
     hooks = gc.callbacks
     while frame is not None and (module := frame.f_globals.get("__name__")) != _RUNNER:
-        if (hooks or is_free_module(module)) and is_free(frame) and not _runs_a_file(frame):
+        if (
+            (hooks or is_free_module(module))
+            and is_free(frame, is_write)
+            and not _runs_a_file(frame)
+        ):
             return True
         frame = frame.f_back
     return False

@@ -1,7 +1,7 @@
 """Keeps the finalizers of a run's objects off the real network and files outside its steps.
 
-Python does not record which code created an object, so a thread is cut off from the network, and
-from the paths that runs have changed on virtual disks, whenever such a finalizer may run on it:
+Python does not record which code created an object, so a thread is cut off from the network
+whenever such a finalizer may run on it, and `real_files.py` then looks at each change to a file:
 
 - while it discards a run;
 - while it runs the collector, until a full collection has removed the garbage of all runs;
@@ -13,19 +13,21 @@ from __future__ import annotations
 
 import atexit
 import gc
-import os
 import sys
 import threading
+import time
 import weakref
 from _thread import get_ident
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from pathlib import Path
-from typing import Any
+from types import FrameType
+from typing import Any, NoReturn
 
-from happysim.sandbox.intercept import BEFORE_NETWORK, BEFORE_WRITES, intercept_sockets, sandboxed
+from happysim.sandbox.intercept import BEFORE_NETWORK, intercept_io, sandboxed
+from happysim.sandbox.patching import CALLS, PATCHES
 
 _OLDEST_GENERATION = 2
+_WAITS_MAX, _WAIT_SECONDS = 500, 0.002
 _THREADING: Any = threading
 
 
@@ -34,13 +36,15 @@ class CutOff(BaseException):
 
 
 class _Silence:
-    """An unraisable hook that drops the errors of finalizers that were denied the network."""
+    """An unraisable hook that drops the errors of finalizers that were cut off."""
 
-    def __init__(self) -> None:
-        self._outer, sys.unraisablehook = sys.unraisablehook, self
+    def __init__(self, is_once: bool = False) -> None:
+        self._outer, sys.unraisablehook, self._is_once = sys.unraisablehook, self, is_once
 
     def __call__(self, unraisable: Any) -> None:
-        if not FINALIZERS.is_cut_off():
+        if self._is_once:
+            self.end()
+        if unraisable.exc_type is not CutOff and not FINALIZERS.is_cut_off():
             self._outer(unraisable)
 
     def end(self) -> None:
@@ -66,11 +70,13 @@ class _Finalizers:
         self.of_compiled_code: list[Callable[[], Callable[[], None]]] = []
         # The identifiers of finished threads of programs.
         self.finished: set[int] = set()
-        # The files and folders that exist only virtually for runs, as absolute paths.
-        self.virtual_paths: set[str] = set()
+        # Those that were waited for once, and may never end.
+        self._blocked: set[int] = set()
         self._discarding: list[int] = []
         self._collecting: int | None = None
+        self._interrupted: FrameType | None = None
         self._undo: list[Callable[[], None]] = []
+        self._undo_io: Callable[[], None] = lambda: None
         self._watched: dict[int, weakref.ref[Any]] = {}
         self._is_installed = self._has_garbage = False
 
@@ -81,8 +87,25 @@ class _Finalizers:
             self._is_installed = True
             gc.callbacks.append(ON_COLLECTION)
             BEFORE_NETWORK.append(self.check)
-            BEFORE_WRITES.append(self._check_write)
-            atexit.register(intercept_sockets)
+            atexit.register(intercept_io)
+            PATCHES.finders.append(self._wait_for_threads)
+
+    def _wait_for_threads(self, level: int) -> None:
+        """Let finished threads end the finalizers of their locals, before the patches go."""
+        if not (self.finished and level < CALLS <= PATCHES.level):
+            return
+        for _ in range(_WAITS_MAX):
+            busy = set(filter(self._is_finished, sys._current_frames())) - self._blocked
+            if not busy - {get_ident()}:
+                return
+            sandboxed(None, time.sleep, _WAIT_SECONDS)
+        self._blocked |= busy
+
+    def _is_finished(self, ident: int) -> bool:
+        # A later thread may have got the same identifier.
+        thread = _THREADING._active.get(ident)
+        is_unlisted = thread is None or isinstance(thread, _THREADING._DummyThread)
+        return ident in self.finished and is_unlisted
 
     def watch(self, holder: object) -> None:
         """Once `holder` is collected, block the network for the finalizers of its objects.
@@ -92,12 +115,9 @@ class _Finalizers:
         reference = weakref.ref(holder, self._on_death)
         self._watched[id(reference)] = reference
 
-    def watch_error(self, error: BaseException) -> None:
-        """Block the network for finalizers once `error` is collected.
-
-        Its traceback holds the objects of a run.
-        """
-        anchor = vars(error)["happysim_anchor"] = _Anchor(error)
+    def anchor(self, holder: object) -> None:
+        """Like `watch`, for an object that is in no cycle, such as an error with its traceback."""
+        anchor = vars(holder)["happysim_anchor"] = _Anchor(holder)
         self.watch(anchor)
 
     def _on_death(self, reference: weakref.ref[Any]) -> None:
@@ -109,11 +129,14 @@ class _Finalizers:
     def on_collection(self, phase: str, details: dict[str, int]) -> None:
         """Block the network for this thread while it collects garbage. This is a `gc` callback."""
         if phase == "start":
-            self._collecting = get_ident()
+            self._collecting, self._interrupted = get_ident(), sys._getframe().f_back
+            # Always, because a run may have left an object in state that all runs share.
+            self._undo_io = intercept_io()
             if self._has_garbage:
                 self._cut_collector_off()
             return
-        self._collecting = None
+        self._undo_io()
+        self._collecting = self._interrupted = None
         while self._undo:
             self._undo.pop()()
         if details["generation"] == _OLDEST_GENERATION:
@@ -124,7 +147,7 @@ class _Finalizers:
             self._undo = self._cut()
 
     def _cut(self) -> list[Callable[[], None]]:
-        return [_Silence().end, intercept_sockets(), *(each() for each in self.of_compiled_code)]
+        return [_Silence().end, intercept_io(), *(each() for each in self.of_compiled_code)]
 
     @contextmanager
     def discarding(self) -> Iterator[None]:
@@ -143,25 +166,24 @@ class _Finalizers:
         me = get_ident()
         if me in self._discarding or (me == self._collecting and self._undo):
             return True
-        if me in self.finished:  # A later thread may have got the same identifier.
-            thread = _THREADING._active.get(me)
-            return thread is None or isinstance(thread, _THREADING._DummyThread)
+        if me in self.finished:
+            return self._is_finished(me)
         return self._is_installed and sys.is_finalizing()
+
+    def interrupted(self) -> FrameType | None:
+        """Return the frame that the collector has interrupted, if this thread is collecting."""
+        return self._interrupted if self._collecting == get_ident() else None
 
     def check(self) -> None:
         """Raise `CutOff` if this thread must not use the real network now."""
         if self.is_cut_off():
-            if sys.is_finalizing():
-                _Silence()
-            raise CutOff
+            self.stop()
 
-    def _check_write(self, arguments: tuple[Any, ...]) -> None:
-        """Raise `CutOff` if a finalizer would change the real file behind a virtual one."""
-        for each in arguments[:2] if self.virtual_paths and self.is_cut_off() else ():
-            if isinstance(each, str | bytes | os.PathLike):
-                path = Path(sandboxed(None, os.path.realpath, os.fsdecode(each)))
-                if not self.virtual_paths.isdisjoint(map(str, (path, *path.parents))):
-                    self.check()
+    def stop(self) -> NoReturn:
+        """Raise `CutOff` in the running finalizer, and keep Python from printing it."""
+        if not isinstance(sys.unraisablehook, _Silence):
+            _Silence(is_once=not sys.is_finalizing())
+        raise CutOff
 
 
 FINALIZERS = _Finalizers()

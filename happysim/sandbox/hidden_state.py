@@ -11,7 +11,7 @@ import gc
 import reprlib
 import sys
 from collections import deque
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
 from contextvars import ContextVar
 from functools import cached_property, lru_cache, partial
@@ -64,6 +64,12 @@ class HiddenState:
         self._before = {
             kind: _summaries(places, ownership) for kind, places in self._places.items()
         }
+
+    def values(self) -> Iterator[tuple[str, Any]]:
+        """Yield the description and the present value of each global or other place."""
+        for places in self._places.values():
+            for place, look in places.items():
+                yield place, look()
 
     def changed(self) -> str:
         """Describe the first change since this record was made, or return "" if there is none."""

@@ -13,6 +13,8 @@ reject a call but not answer it.
 from __future__ import annotations
 
 import importlib
+import mmap
+import os
 import sys
 import threading
 from builtins import id
@@ -23,6 +25,7 @@ from types import ModuleType
 from typing import Any, NamedTuple, TypeVar
 
 from happysim.sandbox import clock_log, entropy_log, other_tools
+from happysim.sandbox.descriptors import is_real_file
 from happysim.sandbox.patching import CALLS, CLOCKS, PATCHES, Replacement, register
 
 _T = TypeVar("_T")
@@ -93,7 +96,8 @@ FUNCTIONS: dict[str, dict[str, str]] = {
     "os": {
         "chance": "urandom getrandom",
         "processes": "getpid getppid times getloadavg",
-        "files": "write pwrite writev",
+        "files": "write pwrite writev pwritev posix_fallocate sendfile copy_file_range splice "
+        "mkfifo mknod",
     },
     "random": {
         "chance": "random uniform triangular randint randrange randbytes getrandbits choice "
@@ -135,7 +139,8 @@ EVENTS: dict[str, str] = {
     event: kind
     for kind, events in {
         "files": "open os.chmod os.chown os.link os.mkdir os.remove os.rename os.rmdir os.symlink "
-        "os.truncate os.utime os.chdir os.putenv os.unsetenv sqlite3.connect builtins.input",
+        "os.truncate os.utime os.setxattr os.removexattr sqlite3.connect mmap.__new__ "
+        "os.chdir os.putenv os.unsetenv builtins.input",
         "network": "socket.__new__ socket.bind socket.connect socket.sendto socket.sendmsg "
         "socket.getaddrinfo socket.gethostbyname socket.gethostbyaddr socket.gethostname",
         "processes": "subprocess.Popen os.exec os.fork os.forkpty os.kill os.killpg os.posix_spawn "
@@ -149,12 +154,12 @@ LOGGED = clock_log.CLOCKS | {entropy_log.CALL}
 LISTENERS: dict[str, Callable[[Sandbox, tuple[Any, ...]], None]] = {}
 # Called before Python's sockets send anything or look a name up. They may raise.
 BEFORE_NETWORK: list[Callable[[], None]] = []
-# Called with the arguments of an audit event that changes a file. They may raise.
-BEFORE_WRITES: list[Callable[[tuple[Any, ...]], None]] = []
+# Called before a real file or another process is changed. They may raise.
+BEFORE_CHANGES: list[Callable[[], None]] = []
 _LOCAL_EVENTS = ("socket.__new__", "socket.bind", "socket.gethostname")
 # Called whenever a debugger is created.
 WHEN_DEBUGGED: list[Callable[[], None]] = []
-_WRITES = sys.modules["os"].O_WRONLY | sys.modules["os"].O_RDWR | sys.modules["os"].O_CREAT
+WRITE_FLAGS = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC
 
 
 def _is_harmless(event: str, args: tuple[Any, ...]) -> bool:
@@ -163,7 +168,12 @@ def _is_harmless(event: str, args: tuple[Any, ...]) -> bool:
         path, mode, flags = args
         if path in ("/dev/urandom", "/dev/random"):
             return False
-        return not (set(mode) & set("wax+") if isinstance(mode, str) else (flags or 0) & _WRITES)
+        return not (
+            set(mode) & set("wax+") if isinstance(mode, str) else (flags or 0) & WRITE_FLAGS
+        )
+    if event == "mmap.__new__":
+        descriptor, _, access, _ = args
+        return access in (mmap.ACCESS_READ, mmap.ACCESS_COPY) or not is_real_file(descriptor)
     return event == "sqlite3.connect" and args[0] == ":memory:"
 
 
@@ -200,6 +210,8 @@ class _Interceptor:
 
     def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
         sandbox = here.sandbox
+        if self._reach.kind == "files" and _is_about_file(args):
+            permit_change(self._reach.name)
         if self._is_clock and (sandbox is None or sandbox.logs_clocks):
             return _logged(self._reach, self._real(*args, **kwargs))
         if self._reach.name == entropy_log.CALL and (sandbox is None or sandbox.logs_clocks):
@@ -222,6 +234,13 @@ class _Interceptor:
 
     def __reduce__(self) -> Any:
         return by_name(self.__module__, self._reach.name.rpartition(".")[2])
+
+
+def _is_about_file(args: tuple[Any, ...]) -> bool:
+    """Return whether a function of `os` has got a path, or a file's descriptor, in `args`."""
+    if args and type(args[0]) is not int:
+        return True
+    return any(type(each) is int and is_real_file(each) for each in args[:2])
 
 
 def by_name(module: str, name: str) -> Any:
@@ -272,7 +291,7 @@ _AT_IMPORT = {name: {**vars(sys.modules[name])} for name in FUNCTIONS if sys.mod
 INTERCEPTORS: dict[int, Any] = {}
 # The patches of `FUNCTIONS`, `METHODS` and `waits.py`, by the name of the call.
 DEFINITIONS: dict[str, Replacement] = {}
-_OF_SOCKETS: list[Replacement] = []
+_OF_IO: list[Replacement] = []
 
 
 @contextmanager
@@ -299,9 +318,10 @@ def log_clocks() -> None:
         PATCHES.keep(CLOCKS)
 
 
-def intercept_sockets() -> Callable[[], None]:
-    """Patch the methods of sockets alone, even between checks. Return a function that undoes it."""
-    patches = _OF_SOCKETS[:] if PATCHES.level < CALLS else []
+def intercept_io() -> Callable[[], None]:
+    """Patch the calls for sockets and files, even between checks. Return a function to undo it."""
+    # The level does not say which are in place: the collector may interrupt a change of level.
+    patches = [each for each in _OF_IO if each.read() is each.real]
     for each in patches:
         each.apply()
 
@@ -346,6 +366,8 @@ def _add_patches(title: str, module: ModuleType | None) -> None:
         for name in filter(partial(hasattr, module), names.split()):
             make = partial(_function_interceptor, title, kind)
             _define(f"{title}.{name}", module, name, make, _AT_IMPORT.get(title, {}).get(name))
+            if kind == "files":
+                _OF_IO.append(DEFINITIONS[f"{title}.{name}"])
     for of, methods in METHODS.get(title, {}).items() if module else ():
         owner = getattr(module, of)
         while owner.__name__ != of and owner.__base__.__name__ == of:  # a fake's subclass
@@ -355,7 +377,8 @@ def _add_patches(title: str, module: ModuleType | None) -> None:
                 reach = InterceptedCall(kind, f"{of}.{name}")
                 make = partial(_method_interceptor, reach=reach, is_of_class=of == "datetime")
                 _define(reach.name, owner, name, make)
-                _OF_SOCKETS.extend([DEFINITIONS[reach.name]] * (kind == "network"))
+                if kind == "network":
+                    _OF_IO.append(DEFINITIONS[reach.name])
     for path in other_tools.ENTRIES.get(title, ()):
         *owners, name = path.split(".")
         if hasattr(owner := reduce(lambda a, b: getattr(a, b, None), owners, module), name):
@@ -429,8 +452,16 @@ def _permit(event: str, args: tuple[Any, ...]) -> None:
     if kind == "network" and event not in _LOCAL_EVENTS:
         for each in BEFORE_NETWORK:
             each()
-    if (here.sandbox is not None or BEFORE_WRITES) and not _is_harmless(event, args):
-        for check in BEFORE_WRITES if kind == "files" else ():
-            check(args)
-        if here.sandbox is not None:
+    if (here.sandbox is not None or BEFORE_CHANGES) and not _is_harmless(event, args):
+        if kind != "network":
+            permit_change(event, kind)
+        elif here.sandbox is not None:
             here.sandbox.permit(InterceptedCall(kind, event))
+
+
+def permit_change(name: str, kind: str = "files") -> None:
+    """Raise unless the call `name` may change a real file now. Each such change comes here."""
+    for check in BEFORE_CHANGES:
+        check()
+    if here.sandbox is not None:
+        here.sandbox.permit(InterceptedCall(kind, name))

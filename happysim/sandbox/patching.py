@@ -187,6 +187,10 @@ class _Patches:
         if level in self._floors:
             self._floors.remove(level)
 
+    @property
+    def is_checking(self) -> bool:
+        return bool(self._checks)
+
     def is_kept(self, level: int) -> bool:
         """Return whether `keep(level)` is in effect."""
         return level in self._floors

@@ -10,9 +10,10 @@ from types import CodeType, FrameType, FunctionType
 from typing import Any, TypeVar, cast
 
 from happysim.errors import DeterminismError, HappysimError, ProtocolError
+from happysim.sandbox import open_files
 from happysim.sandbox.current_handler import node_name_in, place_of
 from happysim.sandbox.debugger import DebuggerQuit
-from happysim.sandbox.finalizers import ON_COLLECTION
+from happysim.sandbox.finalizers import FINALIZERS, ON_COLLECTION
 from happysim.sandbox.intercept import KINDS, InterceptedCall, Sandbox, apply_patches, here
 from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.sandbox.patching import CALLS, PATCHES
@@ -36,7 +37,10 @@ _EXEMPT_PACKAGES = {
     *("importlib", "_frozen_importlib", "_frozen_importlib_external"),
     *("bdb", "pdb", "coverage", "debugpy", "pydevd", "_pydevd_bundle"),
 }
-
+_INTERCEPTORS = (
+    *(Sandbox.__module__, "happysim.sandbox.waits", open_files.__name__),
+    "happysim.programs.shims.install",
+)
 
 # The functions that install a sandbox. The frames that they call are the sandboxed code.
 _ENTRIES: set[CodeType] = set()
@@ -88,7 +92,7 @@ class RejectingSandbox(Sandbox):
     def permit(self, reach: InterceptedCall) -> None:
         if reach.kind in self.allows:
             return
-        callers = _callers()
+        callers = _callers(reach.kind == "files")
         if callers is None:
             return
         where = self.where or _title(callers)
@@ -137,12 +141,14 @@ def without_randomness(function: Callable[..., _T]) -> Callable[..., _T]:
     return partial(property_sandbox().run, function)
 
 
-def _callers() -> list[FrameType] | None:
+def _callers(is_write: bool = False) -> list[FrameType] | None:
     """Return the frames from the intercepted call to the handler, or None if the call is exempt."""
     found = []
     frame: FrameType | None = sys._getframe(2)
     while frame is not None and frame.f_code not in _ENTRIES:
-        if is_free(frame) or frame.f_code.co_name == "__del__":
+        if is_free(frame, is_write) or (
+            frame.f_code.co_name == "__del__" and _may_be_stray(is_write)
+        ):
             return None
         if owner_of_file(frame.f_code.co_filename) is not Owner.ENGINE:
             found.append(frame)
@@ -155,8 +161,7 @@ def _callers() -> list[FrameType] | None:
 def _is_sandbox_frame(frame: FrameType) -> bool:
     """Return whether `frame` belongs to a sandbox or an interceptor."""
     module = frame.f_globals.get("__name__")
-    interceptors = Sandbox.__module__, "happysim.sandbox.waits", "happysim.programs.shims.install"
-    return module in interceptors or isinstance(frame.f_locals.get("self"), Sandbox)
+    return module in _INTERCEPTORS or isinstance(frame.f_locals.get("self"), Sandbox)
 
 
 def _lines(callers: list[FrameType]) -> str:
@@ -184,9 +189,22 @@ def is_free_module(name: object) -> bool:
     return str(name).partition(".")[0] in _EXEMPT_PACKAGES
 
 
-def is_free(frame: FrameType) -> bool:
-    """Return whether `frame` is exempt from the sandbox, because it does not affect a run."""
-    if is_free_module(frame.f_globals.get("__name__")):
+def _may_be_stray(is_write: bool) -> bool:
+    """Return whether a finalizer that runs inside a step is taken to be no part of that step.
+
+    For a write that needs the collector, and `real_files.py` has then stopped those of runs.
+    """
+    return not is_write or FINALIZERS.interrupted() is not None
+
+
+def is_free(frame: FrameType, is_write: bool = False) -> bool:
+    """Return whether `frame` is exempt from the sandbox, because it does not affect a run.
+
+    `is_write` says that the call in question would change a real file.
+    """
+    if is_free_module(module := frame.f_globals.get("__name__")):
+        if module == "weakref":
+            return _may_be_stray(is_write)
         # A listener is a thread that its user starts and stops.
         return not frame.f_code.co_qualname.startswith("QueueListener.")
     # The collector calls these at arbitrary points. Hypothesis uses one to time collections.

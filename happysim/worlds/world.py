@@ -126,7 +126,7 @@ class World(WorldParts, NodesByName):
         `DeterminismError`. So do handlers that change class attributes, defaults, closures or
         globals, although `functools.cache` is allowed. These cases are not detected:
 
-        - writes to a file that was already open, and work passed to a thread through a queue;
+        - work passed to a thread through a queue;
         - a function such as `time.time` that was stored before the first `World.of`, if no name in
           the handler's code leads to it;
         - randomness in C libraries other than `numpy.random`, unless two runs differ;

@@ -290,10 +290,13 @@ def test_another_thread_is_not_sandboxed() -> None:
     assert seen
 
 
-def test_known_limit_a_file_that_is_open_already_can_be_written_to(tmp_path: Path) -> None:
+def test_a_file_that_is_open_already_is_written_only_by_code_outside(tmp_path: Path) -> None:
     with (tmp_path / "open").open("w") as file:
-        one_node(lambda node, host: file.write("x") and None).choices()
-    assert (tmp_path / "open").read_text() == "xx"
+        file.write("before ")
+        with pytest.raises(DeterminismError, match=r"calls file\.write\(\)"):
+            one_node(lambda node, host: file.write("x") and None).choices()
+        file.write("after")
+    assert (tmp_path / "open").read_text() == "before after"
 
 
 def test_a_gc_callback_may_read_the_clock_during_a_handler() -> None:

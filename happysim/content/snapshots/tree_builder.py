@@ -38,6 +38,7 @@ from happysim.sandbox.cpython import (
 )
 from happysim.sandbox.early_bindings import intercepted
 from happysim.sandbox.patching import REPLACED
+from happysim.sandbox.real_files import CHECKED
 
 # No object lies below this address.
 _ADDRESS_MIN = 1 << 32
@@ -383,6 +384,8 @@ def _rule(kind: type) -> _Rule:
         raise ExternalResource(kind, _REJECTED[name])
     if issubclass(kind, _FILES):
         raise ExternalResource(kind, _STORAGE)
+    if finalizers := [vars(base)["__del__"] for base in kind.__mro__ if "__del__" in vars(base)]:
+        CHECKED.add_copied(finalizers)
     if issubclass(kind, _SHARED) or _SHARED_BY_NAME.intersection(names):
         return TreeBuilder.shared
     if issubclass(kind, types.BuiltinFunctionType | types.MethodWrapperType):

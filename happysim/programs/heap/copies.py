@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import array
 import copy
+import csv
 import functools
 import gc
 import inspect
@@ -11,12 +12,20 @@ import io
 import itertools
 from ast import literal_eval
 from collections.abc import Callable, Container, Iterable
-from types import BuiltinMethodType, FunctionType, GeneratorType, MethodType, MethodWrapperType
+from types import (
+    BuiltinMethodType,
+    FunctionType,
+    GeneratorType,
+    MethodType,
+    MethodWrapperType,
+    SimpleNamespace,
+)
 from typing import Any
 
 from happysim.sandbox.cpython import ATOMS, dict_of, locals_of
 
 CACHED = type(functools.cache(len))
+CSV_WRITER = type(csv.writer(io.StringIO()))
 # The iterators that can be copied. A mock holds one for its `side_effect`.
 ITERATORS: tuple[type, ...] = (type(iter([])), type(iter(())), type(iter(range(0))))
 _VARIADIC = inspect.CO_VARARGS | inspect.CO_VARKEYWORDS
@@ -144,6 +153,8 @@ def parts_of(value: Any) -> tuple[Any, ...]:
         return (value.__func__,)
     if kind is functools.partial:
         return value.func, value.args, tuple(value.keywords.values())
+    if kind is CSV_WRITER:
+        return tuple(each for each in gc.get_referents(value) if type(each) is BuiltinMethodType)
     if issubclass(kind, property):
         return tuple(each.__get__(value) for each in _ACCESSORS)
     return value if _is_bare_tuple(kind) else ()
@@ -156,6 +167,8 @@ def rebuilt(value: Any, parts: list[Any]) -> Any:
         return getattr(parts[0], value.__name__)
     if kind is MethodType:
         return MethodType(*parts)
+    if kind is CSV_WRITER:
+        return csv.writer(SimpleNamespace(write=parts[0]), value.dialect)
     if issubclass(kind, tuple):
         return tuple.__new__(kind, parts)
     made: Any

@@ -14,7 +14,7 @@ import re
 import sys
 import weakref
 from functools import cache, partial
-from operator import itemgetter
+from operator import attrgetter, itemgetter
 from types import FunctionType
 from typing import Any
 
@@ -25,6 +25,7 @@ from happysim.sandbox.cpython import attributes_of, behind_proxy, dict_of, is_in
 
 _ADDRESS = re.compile(r"\b(0x)?[0-9a-f]{9,}\b")
 _HASHES = ("_hashlib.HASH", "_hashlib.HMAC", "_blake2.blake2b", "_blake2.blake2s")
+_OF_DIALECT = "delimiter doublequote escapechar lineterminator quotechar quoting"
 _OF_REAL_THREADS = (
     *("_ident", "_native_id", "_handle", "_os_thread_handle", "_tstate_lock", "_is_stopped"),
     *("_stderr", "_invoke_excepthook", "_happysim_hash"),
@@ -171,6 +172,8 @@ def register_all_rules() -> None:
             "_contextvars.Token": lambda token: (token.var.name, token.old_value),
             "Token.MISSING": constant,
             "_ssl.MemoryBIO": _of_buffer,
+            "_csv.writer": gc.get_referents,
+            "_csv.Dialect": attrgetter(*_OF_DIALECT.split()),
             "_struct.Struct": lambda form: form.format,
             "_thread.RLock": lambda lock: lock._is_owned(),
             "_thread._local": _of_main_thread,

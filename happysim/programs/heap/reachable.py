@@ -32,7 +32,7 @@ from operator import is_
 from typing import Any
 
 from happysim.programs.heap import orm
-from happysim.programs.heap.copies import CACHED, ITERATORS, cache_entries, call_behind
+from happysim.programs.heap.copies import CACHED, CSV_WRITER, ITERATORS, cache_entries, call_behind
 from happysim.programs.heap.fingerprint import digest
 from happysim.programs.heap.isolated_modules import (
     fakes_in,
@@ -76,7 +76,7 @@ _CONSTANT = (
 )
 _WRAPPERS = (
     *(types.MethodType, staticmethod, classmethod, property, functools.partial),
-    *(types.BuiltinFunctionType, types.MethodWrapperType, types.MappingProxyType),
+    *(types.BuiltinFunctionType, types.MethodWrapperType, types.MappingProxyType, CSV_WRITER),
 )
 _METHODS = (types.FunctionType, classmethod, staticmethod, property, CACHED)
 _PLAIN: tuple[type, ...] = (
@@ -194,6 +194,11 @@ class Reachable:
             waiting += fakes_in(value, self._ownership)
         elif _may_change(value):
             waiting += self._inside(self._named(name, value, address), value)
+
+    @property
+    def functions(self) -> list[types.FunctionType]:
+        """The isolated functions that the program can reach."""
+        return [function for function, _ in self._functions]
 
     def where(self, name: str) -> str:
         """Return " (file, line, in function)" for the first function found to use `name`, or ""."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import weakref
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from typing import Any
 
 from happysim.model.note import assumption
@@ -12,17 +12,22 @@ from happysim.programs.frames import is_aside
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.programs.threads.strand import Gone
 from happysim.sandbox.finalizers import FINALIZERS, CutOff
+from happysim.sandbox.real_files import without_real_files
 
 
 class _Callback:
-    """Wraps the `function` of a run's `weakref.finalize`, so that it cannot reach the network."""
+    """Wraps the `function` of a run's `weakref.finalize`, to keep it off the network and files."""
 
     def __init__(self, sandbox: ProgramSandbox, function: Callable[..., Any]) -> None:
         self.run, self.function = weakref.ref(sandbox), function
+        self._allows = sandbox.loop.config.allows
 
     def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
-        with FINALIZERS.discarding(), suppress(CutOff, Gone):
-            return self.function(*args, **kwargs)
+        guard = nullcontext() if "network" in self._allows else FINALIZERS.discarding()
+        with guard, suppress(CutOff, Gone):
+            if "files" in self._allows:
+                return self.function(*args, **kwargs)
+            return without_real_files(self.function, *args, **kwargs)
 
 
 def _register(
@@ -43,7 +48,7 @@ def _new_finalizer(
 ) -> None:
     # The first one registers the exit function that serves all of them.
     real(finalizer, *args, **kwargs)
-    if not is_aside() and "network" not in sandbox.loop.config.allows:
+    if not is_aside():
         entry = finalizer._registry[finalizer]
         entry.func = _Callback(sandbox, entry.func)
 

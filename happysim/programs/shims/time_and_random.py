@@ -83,7 +83,9 @@ class ProgramSandbox(VirtualSystem, Sandbox):
 
     def permit(self, reach: InterceptedCall) -> None:
         loop = self.loop
-        if reach.kind in loop.config.allows or reach.name == _SUBMIT or is_aside():
+        if reach.kind in loop.config.allows or reach.name == _SUBMIT:
+            return
+        if is_aside(is_write=reach.kind == "files"):
             return
         at = place(own_caller(self.loop.config.ownership))
         kind = "processes" if "multiprocessing" in map(package_of, callers()) else reach.kind

@@ -23,7 +23,7 @@ def with_location(loop: Any, error: BaseException, task: str = "") -> Exception:
         error = AssertionError(str(error))
     found = error if isinstance(error, Exception) else RuntimeError(f"it ends by {error!r}")
     vars(found).update(happysim_place=at, happysim_where=f"program {name}")
-    FINALIZERS.watch_error(found)
+    FINALIZERS.anchor(found)
     return found
 
 

@@ -17,6 +17,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from contextvars import copy_context
 from functools import partial
+from itertools import chain
 from operator import call
 from types import GeneratorType, ModuleType
 from typing import Any
@@ -51,7 +52,9 @@ from happysim.programs.states import late_imports
 from happysim.programs.threads.thread import is_pooled
 from happysim.sandbox.cpython import dict_of
 from happysim.sandbox.intercept import is_exempt, sandboxed
+from happysim.sandbox.open_files import reject_unguarded
 from happysim.sandbox.ownership import Owner
+from happysim.sandbox.real_files import CHECKED
 
 _OF_SQLITE = (sqlite3.Connection, sqlite3.Cursor)
 # The functions that read the state of a lock, bypassing the methods that a run patches in.
@@ -145,6 +148,7 @@ class Isolation:
             for each in found.hiding
             if type(each) is not CACHED or is_isolated(each.__module__)
         ]
+        self._guard_real_files()
         self._originals = Preopened(found.objects, self.config.name)
         self._copied = {id(each): each for each in hiding if can_copy(each)}
         copied = {*self._copied, *self._originals.ids}
@@ -182,6 +186,21 @@ class Isolation:
             and each is not threading.main_thread()
             and not is_pooled(each)
         ]
+
+    def _guard_real_files(self) -> None:
+        """Keep the program's finalizers, and the objects in C that it holds, off the real files."""
+        config, found = self.config, self.reachable
+        if "files" in config.allows:
+            return
+        CHECKED.add(found.functions)
+        views = (each for each in found.objects if type(each) is memoryview)
+        roots = ((found.names[id(e)].rstrip("'"), e) for e in chain(found.hiding, views))
+        if "state" in config.allows:  # Nothing has walked its objects.
+            CHECKED.is_unknown = True
+            space = {**getattr(config.target, "__globals__", {}), "app": config.target}
+            roots = ((name, each) for name, each in space.items() if name[:2] != "__")
+        quoted = ((f"`{name}`", each) for name, each in roots)
+        reject_unguarded(quoted, f"program {config.name}", ProgramError)
 
     def _convert_real_times(self) -> dict[Place, Held]:
         """Convert the times that were read before the program began to its virtual clock.

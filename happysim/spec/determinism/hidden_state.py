@@ -14,6 +14,7 @@ from happysim.content.snapshots.snapshot import classes_in
 from happysim.errors import DeterminismError
 from happysim.model.node import Node
 from happysim.sandbox.hidden_state import HiddenState
+from happysim.sandbox.open_files import reject_unguarded
 from happysim.sandbox.ownership import Ownership
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
@@ -52,6 +53,8 @@ def record_hidden_state(
         kinds = _node_classes(tables) + classes_in(tuple(node.made_with for node in nodes))
         if earlier is None or earlier.kinds != kinds:
             earlier = HiddenState(kinds, ownership_of(scenario, tables, properties))
+            if "files" not in tables.allows:
+                reject_unguarded(earlier.values(), "a handler", DeterminismError)
         tables.hidden_state = earlier
 
 

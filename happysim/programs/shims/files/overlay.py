@@ -20,6 +20,7 @@ from contextlib import suppress
 from functools import cache
 from typing import Any
 
+from happysim.sandbox.descriptors import SCRATCH
 from happysim.sandbox.intercept import sandboxed
 
 # The functions of `os`, without our shims or a program's mocks.
@@ -257,6 +258,7 @@ class Overlay:
         status = system.stat(path)
         if path == "/":
             self.root = f"{_scratch_folder()}/happysim-{system.getpid()}-{system.urandom(8).hex()}"
+            SCRATCH.add(f"{_scratch_folder()}/happysim-")
             system.mkdir(self.root, 0o700)
             self.close = weakref.finalize(self, _remove_root, self.root, system.getpid())
         else:

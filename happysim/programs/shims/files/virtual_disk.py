@@ -40,7 +40,7 @@ from happysim.programs.shims.files.overlay import (
     write_file,
 )
 from happysim.programs.shims.sqlite.database_file import BESIDE, committed
-from happysim.sandbox.finalizers import FINALIZERS
+from happysim.sandbox.real_files import CHECKED
 from happysim.sandbox.virtual_system import WALL_START_NS
 
 __all__ = ["Disk", "File", "IsReal", "Node", "OpenFile", "VirtualDisk", "after_crash", "first_disk"]
@@ -112,7 +112,6 @@ class VirtualDisk:
         """Write the snapshot `disk` of the declared folder into the overlay."""
         self._unmounted = None
         shared_paths.note_own_disk(self.loop)
-        FINALIZERS.virtual_paths.add(self.declared)
         for suffix in ("", *BESIDE):
             self.overlay.claim(self.declared + suffix)
         for name, contents, _, link in disk:
@@ -192,13 +191,15 @@ class VirtualDisk:
         `is_entry` says that the path itself is created, moved or removed, which changes its folder.
         """
         overlay, config = self.overlay, self.loop.config
+        packages = set(map(package_of, callers()))
+        CHECKED.writers |= packages
         if not overlay.owns(path):
             guard = parent_of(path) if is_entry else path
             if not overlay.has_copy(guard) or is_entry:
                 may_write = overlay.owns(guard) or system.access(guard, os.W_OK)
                 if not may_write and (is_entry or system.lstat(guard).st_uid != system.geteuid()):
                     raise failure(errno.EACCES)
-            is_temporary = "tempfile" in map(package_of, callers())
+            is_temporary = "tempfile" in packages
             if (config.faults.crashes or config.may_crash) and not is_temporary:
                 raise NotEmulated(
                     f"changes {path}, which would not survive a crash",
@@ -207,7 +208,6 @@ class VirtualDisk:
             shared_paths.note_own_disk(self.loop)
             if not is_temporary:
                 shared_paths.record(self.loop, shared_paths.CHANGES, path)
-                FINALIZERS.virtual_paths.add(path)
         self._scanned = None
         if is_entry:
             if config.faults.tracks_writes and self._is_declared(path):

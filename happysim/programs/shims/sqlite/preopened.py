@@ -20,6 +20,7 @@ from happysim.programs.shims.sqlite.cursor import Cursor
 from happysim.programs.shims.sqlite.databases import image
 from happysim.programs.shims.sqlite.session import has_rows_left, threads_here
 from happysim.sandbox.intercept import sandboxed
+from happysim.sandbox.open_files import authorize
 
 _PRAGMAS = (
     *("foreign_keys", "recursive_triggers", "ignore_check_constraints", "read_uncommitted"),
@@ -120,7 +121,7 @@ def _only_reads(file: str, action: int, *details: Any) -> int:
             f"would change the real {file}, through a connection that cannot be replaced by a copy",
             "keep the connection in a global or an attribute, or connect inside the program",
         )
-    return sqlite3.SQLITE_OK
+    return authorize(action, *details)
 
 
 class _Original:
