@@ -85,8 +85,9 @@ def detach_wrappers(*real: Any) -> None:
     Otherwise their finalizers would close the real streams.
     """
     for stream in (sys.stdout, sys.stderr):
-        is_new = isinstance(stream, io.TextIOWrapper) and "happysim_mutes" not in vars(stream)
-        if is_new and stream not in real and "happysim_mutes" in dict_of(stream.buffer):
+        if not isinstance(stream, io.TextIOWrapper) or stream in real:
+            continue
+        if "happysim_mutes" in dict_of(stream.buffer) and "happysim_mutes" not in vars(stream):
             stream.detach()
 
 

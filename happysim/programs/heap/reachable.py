@@ -235,7 +235,7 @@ class Reachable:
                 if type(value.func) is types.MethodType:
                     yield "self", value.func.__self__
             yield from _numbered(name, gc.get_referents(value))
-        else:
+        elif not is_standard_stream(value):  # Restoring its attributes would end its muting.
             yield from self._in_object(name, value)
 
     def _in_class(self, name: str, kind: type) -> _Found:
@@ -279,8 +279,6 @@ class Reachable:
                 yield name, call_behind(value)
             elif kind is CACHED and is_isolated(value.__module__):
                 yield f"{name}.cache", tuple(cache_entries(value))
-        if is_standard_stream(value):  # Restoring its attributes would end its muting.
-            return
         for place in (Attributes.of(name, value), Slots.of(name, value)):
             if place is not None:
                 self.places.append(place)

@@ -194,7 +194,7 @@ def _outside(load: Callable[[], Any], module: ModuleType | None = None) -> Any:
     sandbox.loop.aborted_by = sandbox.loop.aborted_by or StartAgain()
     events._set_running_loop(None)
     _BOOTSTRAP.update(_REAL)
-    kind, sys.__class__ = type(sys), ModuleType  # type: ignore[assignment]
+    kind, sys.__class__ = type(sys), ModuleType
     try:
         return sandboxed(None, _entered[-1].extend, load, module)
     finally:
