@@ -85,7 +85,7 @@ class Forgetful(Node):
         self.is_done = not self.is_stuck
 
 
-def test_a_timed_lasso_must_repeat_at_its_pace() -> None:
+def test_the_end_of_a_timed_lasso_is_checked_too() -> None:
     def make():
         return World.of(Forgetful("n"), timing=Timing(latency=(0, 2)))
 
