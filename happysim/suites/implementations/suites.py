@@ -1,4 +1,4 @@
-"""The five suites for any implementation. Each is a table of invariants, goals and clients."""
+"""The five suites for any implementation. Each specifies invariants, goals and clients."""
 
 from __future__ import annotations
 
@@ -17,12 +17,15 @@ from happysim.model.latency import NS_PER_S
 from happysim.model.node import Node
 from happysim.spec.property_decorators import always
 from happysim.suites.implementations import clients, long_runs, server_rules
-from happysim.suites.implementations.cases import Implementation, Options, Table
 from happysim.suites.implementations.client_rules import LockRules, StoreRules, witnessed
 from happysim.suites.implementations.clients import Client, Responses, Workload
 from happysim.suites.implementations.first_steps import Read, if_misspelled
+from happysim.suites.implementations.implementation import Implementation
 from happysim.suites.implementations.long_runs import Load
+from happysim.suites.implementations.options import Options
+from happysim.suites.implementations.scenarios import suite_for
 from happysim.suites.implementations.servers import Factory
+from happysim.suites.implementations.subject import Specification
 from happysim.suites.protocols.environment import check_count
 from happysim.suites.suite import Check, Suite
 
@@ -108,7 +111,7 @@ def replicated_log(
         return Load(long_runs.submitters(tested.env.size, is_faulty), safety, late, 12, 16)
 
     everyone = _at_every_server(clients.commands)
-    return tested.suite(Table(safety, goals, *everyone, reads=reads, load=load))
+    return suite_for(tested, Specification(safety, goals, *everyone, reads=reads, load=load))
 
 
 def consensus(
@@ -143,7 +146,7 @@ def consensus(
     safety: dict[str, Check] = {"agreement": agrees, "validity": _always(validity)}
     goals = {"never_stuck": never_stuck}
     everyone = _at_every_server(clients.proposals)
-    return tested.suite(Table(safety, goals, *everyone, reads=[decision]))
+    return suite_for(tested, Specification(safety, goals, *everyone, reads=[decision]))
 
 
 def leader_election(
@@ -180,7 +183,7 @@ def leader_election(
         safety["single_leader"] = only_one if exclusive else "exclusive=True"
     goals = {"never_stuck": never_stuck, "followers_agree": _needs(leader=leader) or agree}
     reads = _reads(read, leads=leads, term=term, leader=leader)
-    return tested.suite(Table(safety, goals, reads=reads))
+    return suite_for(tested, Specification(safety, goals, reads=reads))
 
 
 def linearizable_store(  # noqa: PLR0913 - each is a keyword that a user sets alone
@@ -239,8 +242,10 @@ def linearizable_store(  # noqa: PLR0913 - each is a keyword that a user sets al
         checks = {"linearizable": busy.on_results(busy.linearizable)}
         return Load(busy.clients, checks, {"never_stuck": busy.all_finish}, 18)
 
-    table = Table(safety, goals, *_racing(everyone, 3), takes_duplicates=exactly_once, load=load)
-    return tested.suite(table)
+    spec = Specification(
+        safety, goals, *_racing(everyone, 3), takes_duplicates=exactly_once, load=load
+    )
+    return suite_for(tested, spec)
 
 
 def fenced_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
@@ -320,10 +325,10 @@ def fenced_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
         return Load(busy.clients, checks, {"never_stuck": busy.all_finish}, max(12, 6 * idle))
 
     goals = {"never_stuck": rules.never_stuck}
-    table = Table(safety, goals, *_racing(everyone, 4), takes_duplicates=False, load=load)
+    spec = Specification(safety, goals, *_racing(everyone, 4), takes_duplicates=False, load=load)
     dying = replace(rules, clients=long_runs.dying(token_of, (lease or 0) / tested.timeout))
     deaths = Load(dying.clients, {}, {"never_stuck": dying.outlasts_holders}, 5)
-    return tested.suite(replace(table, deaths=deaths, lease=lease or 0.0) if expires else table)
+    return suite_for(tested, replace(spec, deaths=deaths, lease=lease or 0.0) if expires else spec)
 
 
 def _needs(**accessors: Accessor | None) -> str:
@@ -332,7 +337,7 @@ def _needs(**accessors: Accessor | None) -> str:
 
 
 def _reads(read: Accessors, **given: Accessor | None) -> list[Read]:
-    """Return `Table.reads` for the `given` roles. Only `leads` is read before there is a leader."""
+    """Return the `reads` for the `given` roles. Only `leads` is read before there is a leader."""
     reads = {role: partial(read.read, role) for role in given if given[role] is not None}
     return [each if role == "leads" else if_misspelled(each) for role, each in reads.items()]
 
@@ -357,7 +362,7 @@ def _check_results(tested: Implementation, submit: object, results: object) -> N
 
 
 def _at_every_server(workload: Callable[[str], Workload]) -> tuple[Any, Any, Any]:
-    """Return the three kinds of clients of a `Table`, all of which ignore their responses."""
+    """Return the three kinds of clients of a `Specification`, which ignore their responses."""
 
     def one_call_each(homes: Iterable[int]) -> list[Client]:
         return [Client(f"c{n}", at, workload, 1, times_out=False) for n, at in enumerate(homes, 1)]
@@ -376,7 +381,7 @@ def _three(*workloads: Callable[[str], Workload]) -> list[Client]:
 
 
 def _racing(everyone: list[Client], calls: int) -> tuple[Any, Any]:
-    """Return `racing` and `retrying` of a `Table`. Each racing client makes that many `calls`."""
+    """Return `racing` and `retrying` of a `Specification`. A racing client makes `calls` calls."""
 
     def racing(size: int, is_faulty: bool) -> list[Client]:
         return [replace(each, calls_max=calls, times_out=is_faulty) for each in everyone]

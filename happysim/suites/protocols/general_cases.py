@@ -9,11 +9,10 @@ from typing import Any
 from happysim.protocols.requests import ClientRequest
 from happysim.spec.property import Property
 from happysim.spec.suite import LEFT_OUT, invariant_of
+from happysim.suites.implementations.scenarios import ROWS
 from happysim.suites.implementations.suites import replicated_log
 from happysim.suites.protocols.environment import Environment
 
-# The ends of the names of the scenarios for which no shipped suite has a counterpart.
-_LACKING = ("leader_changes", "_interrupted", "long_run")
 # The shipped suites' names of invariants, so that `Suite.without` removes all their members. If
 # every server must catch up, that replaces the weaker `never_stuck`.
 _RENAMED = {"logs_agree": "state_machine_safety", "replicas_catch_up": "never_stuck"}
@@ -28,10 +27,10 @@ def general_members(
     under a timing, which the strategies do not support.
     """
     given |= {"nodes": env.size, "faults": env.faults, "effort": env.effort, "seed": env.seed}
-    members = {}
+    members, borrowed = {}, [row.name.format(size=env.size) for row in ROWS if row.is_borrowed]
     for each in () if env.timing or env.size > 9 else general(lambda name, _: make(name), **given):
         function, name = each.scenario.function, invariant_of(each.name)
-        if (scenario := each.name[len(name) + 1 : -1]).endswith(_LACKING):
+        if (scenario := each.name[len(name) + 1 : -1]) in borrowed:
             scenario = function.__name__ = f"{prefix}_{scenario}".lstrip("_")
             vars(function)[LEFT_OUT] = {}
             members[f"{_RENAMED.get(name, name)}[{scenario}]"] = each

@@ -99,41 +99,31 @@ def stuck_cases(
         return next((each for each in answers if each is not True), True)
 
     checks = checks_of(partial(eventually_always, fair=eventual_synchrony()), never_stuck)
-    for case, _ in recovery_cases(environment, make, checks, down, cuts):
-        yield replace(case, name=prefix + case.name)
-
-
-def recovery_cases(
-    environment: Environment,
-    make: Callable[[Faults], World],
-    checks: Mapping[str, Check],
-    down: int,
-    cuts: int,
-    transient: Faults = TRANSIENT,
-) -> Iterator[tuple[Case, bool]]:
-    """Like `stuck_cases`, for any liveness `checks`. Also yield whether all faults end.
-
-    `transient` are the faults if the user gave none.
-    """
-    budgets = {"transient_faults": transient}
+    budgets = {"transient_faults": TRANSIENT}
     if environment.faults is not None:
         budgets = {"given_faults": environment.faults}
     else:
-        crashes = replace(transient, crashes=down + 1, restarts=1)
+        crashes = replace(TRANSIENT, crashes=down + 1, restarts=1)
         budgets |= {"permanent_crashes": crashes} if down else {}
-        budgets |= {"permanent_cuts": replace(transient, cuts=cuts, mends=0)} if cuts else {}
+        budgets |= {"permanent_cuts": replace(TRANSIENT, cuts=cuts, mends=0)} if cuts else {}
     for name, faults in budgets.items():
-        if _is_tolerated(faults, down, cuts):
-            world, states = _with_faults(make, faults), environment.runs(_STATES)
-            case = Case(name, world, checks, max_worlds=states, unknown_passes=True)
-            yield case, _is_tolerated(faults, 0, 0)
+        if is_tolerated(faults, down, cuts):
+            yield recovery_case(environment, prefix + name, make, checks, faults)
 
 
-def _with_faults(make: Callable[[Faults], World], faults: Faults) -> Callable[[], World]:
-    return lambda: make(faults)
+def recovery_case(
+    environment: Environment,
+    name: str,
+    make: Callable[[Faults], World],
+    checks: Mapping[str, Check],
+    faults: Faults,
+) -> Case:
+    """Return the search for states of `make(faults)` in which the liveness `checks` fail."""
+    states = environment.runs(_STATES)
+    return Case(name, lambda: make(faults), checks, max_worlds=states, unknown_passes=True)
 
 
-def _is_tolerated(faults: Faults, down: int, cuts: int) -> bool:
+def is_tolerated(faults: Faults, down: int, cuts: int) -> bool:
     """Return whether `faults` leave at most `down` nodes down, or at most `cuts` links cut."""
 
     def left(begun: float, ended: float | None) -> float:

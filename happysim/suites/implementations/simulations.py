@@ -1,0 +1,203 @@
+"""The scenarios that are simulated in virtual time, with faults that a nemesis injects.
+
+Each public function builds the `Case` of a row of `scenarios.py`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from itertools import product
+from math import inf
+from typing import Any
+
+from happysim.model.choice import Faults, unlimited
+from happysim.model.latency import exponential
+from happysim.model.link import Link
+from happysim.sim.faults.disk import LoseUnsynced
+from happysim.sim.faults.network import Degrade, Echo, Partition
+from happysim.sim.faults.node import Crash
+from happysim.sim.nemesis import Randomly, at, randomly
+from happysim.sim.overtime import DefaultCalm
+from happysim.sim.simulated_strategy import Simulated
+from happysim.spec.property_decorators import eventually
+from happysim.suites.implementations.long_runs import Load
+from happysim.suites.implementations.options import Style
+from happysim.suites.implementations.subject import Subject
+from happysim.suites.names import server_names
+from happysim.suites.protocols.checks import checks_of
+from happysim.suites.protocols.environment import Environment, Plan, TimeScale, churn, lan
+from happysim.suites.suite import Case, Check
+from happysim.worlds.world import World
+
+# A simulation has no budgets, so this only selects its kinds of fault.
+_ALL_KINDS = Faults(crashes=1, unsynced_loss=True, duplicates=1, partitions=1, drops=unlimited)
+# The quick runs of nodes, and the steps after which no long run begins.
+_RUNS, _OUTAGE_STEPS = 4, 14_000
+# In timeouts: how long a simulation injects faults, and how long progress may then take.
+_FAULTY, _CALM = 30, 300
+# The fault-free period of a long run, in lengths of its faulty one. Overtime may follow.
+_LONG_CALM = 8
+# The periods for programs, whose steps cost more, and the most runs and steps of a scenario. A goal
+# that is missed gets overtime, so it needs no long fault-free period.
+_SHORT_FAULTY, _SHORT_CALM, _SHORT_RUNS, _SHORT_STEPS = 8, 32, 20, 2_000
+
+
+class _LongRuns(Simulated):
+    """A subclass, because the option `--seed` rebuilds a `Simulated` without its `steps_max`."""
+
+
+def _environment(subject: Subject) -> Environment:
+    """Return the environment whose `faults` are the kinds that a simulation may inject."""
+    return replace(subject.env, faults=subject.faults(_ALL_KINDS))
+
+
+def _progress(subject: Subject) -> dict[str, Check]:
+    """Return the checks of all goals, if all faults can end."""
+    if subject.faults(_ALL_KINDS).all_can_end:
+        return checks_of(eventually, **subject.goals)
+    if subject.style is not Style.NODES_WITH_TIMING:
+        subject.left_out |= dict.fromkeys(subject.goals, "faults= that can all end")
+    return {}
+
+
+def random_faults(subject: Subject, name: str) -> Case:
+    """Return long runs of nodes, with crashes, partitions and one-way cuts."""
+    tested, timeout, sizes = subject.tested, subject.timeout, subject.env.sizes(3, 5)
+    scale = TimeScale(2 * timeout, timeout / 100, _FAULTY * timeout, _CALM * timeout)
+    one_way = randomly(Partition(one_way=True), every=10 * timeout, lasting=4 * timeout)
+    plans = [*churn(scale), one_way, *subject.env.pauses(scale.until)]
+    network, faults = lan(scale.latency, tested.network), subject.faults(_ALL_KINDS)
+
+    def make(size: int = sizes[0]) -> World:
+        return tested.world(size, subject.spec.retrying(size), True, network, faults)
+
+    is_timed = subject.style is not Style.NODES
+    runs, calm = (10 * _RUNS, DefaultCalm(scale.calm)) if is_timed else (_RUNS, None)
+    by = _environment(subject).simulated(runs, scale.until, plans, calm, {"size": sizes})
+    return Case(name, make, subject.safety | (_progress(subject) if is_timed else {}), by)
+
+
+# -- short runs ----------------------------------------------------------------------------------
+
+
+def short_random_faults(subject: Subject, name: str) -> Case:
+    """Return short runs with crashes, partitions and one-way cuts."""
+    return _short(subject, name, subject.safety, _churn(subject))
+
+
+def power_losses(subject: Subject, name: str) -> Case:
+    """Return runs in which all servers crash at once.
+
+    A majority that forgets shows a missing sync, without a lucky interleaving.
+    """
+    timeout = subject.timeout
+    outages = product([timeout * n for n in (2, 5, 9, 13)], server_names(subject.size))
+    return _short(subject, name, subject.safety, [at(t, Crash(n), timeout / 4) for t, n in outages])
+
+
+def recovery(subject: Subject, name: str) -> Case:
+    """Return runs whose faults all end, after which every goal must be reached."""
+    return _short(subject, name, _progress(subject), _churn(subject), "all")
+
+
+def permanent_crashes(subject: Subject, name: str) -> Case:
+    """Return runs in which a minority stays down."""
+    stuck, timeout = {"never_stuck": _progress(subject)["never_stuck"]}, subject.timeout
+    crash = Crash(down_max=subject.minority)
+    plan = randomly(crash, every=timeout, lasting=_SHORT_FAULTY * timeout)
+    return _short(subject, name, stuck, [plan], "quorum")
+
+
+def _churn(subject: Subject) -> list[Plan]:
+    timeout, until = subject.timeout, _SHORT_FAULTY * subject.timeout
+    one_way = randomly(Partition(one_way=True), every=until, lasting=2 * timeout)
+    scale = TimeScale(2 * timeout, 0, until, _SHORT_CALM * timeout)
+    return [*churn(scale), one_way, *_environment(subject).pauses(until)]
+
+
+def _short(
+    subject: Subject, name: str, checks: Mapping[str, Check], plans: list[Plan], core: str = ""
+) -> Case:
+    """Return simulations. With a `core` to heal, they end in a fault-free period."""
+    env, faults = _environment(subject), subject.faults(_ALL_KINDS)
+    until, calm = _SHORT_FAULTY * subject.timeout, DefaultCalm(_SHORT_CALM * subject.timeout)
+    busy = subject.spec.retrying(subject.size)
+    clients = [replace(each, faulty_timeouts=_SHORT_FAULTY) for each in busy] if core else busy
+    by: Any = env.simulated(_SHORT_RUNS, until * (1 if core else 2), plans)
+    by = replace(by, calm=calm, core=core) if core else by
+    by = replace(by, steps_max=env.runs(_SHORT_STEPS))
+    return Case(name, lambda: subject.tested.lan_world(clients, faults), checks, by)
+
+
+# -- runs with many requests ---------------------------------------------------------------------
+
+
+def long_run(subject: Subject, name: str) -> Case:
+    """Return one run with many requests, without faults."""
+    assert subject.spec.load
+    return _long(subject, name, subject.spec.load(False), [], _needs_of_leaders(subject))
+
+
+def long_outages(subject: Subject, name: str) -> Case:
+    """Return runs with many requests, in which servers fall far behind, and then lose power."""
+    assert subject.spec.load
+    load, timeout = subject.spec.load(True), subject.timeout
+    names = server_names(subject.size) if subject.env.faults is None else ()
+    power_loss = [at(0.8 * load.faulty * timeout, Crash(each), timeout / 4) for each in names]
+    needs = _needs_of_leaders(subject) or _needs_of_outages(subject)
+    return _long(subject, name, load, [*_outages(subject, load.faulty), *power_loss], needs)
+
+
+def dead_holder(subject: Subject, name: str) -> Case:
+    """Return runs in which clients die with the lock.
+
+    Faults are rare, because a restart may end a hold that would never have expired.
+    """
+    deaths = subject.spec.deaths
+    assert deaths
+    plans = [] if _needs_of_outages(subject) else [*_outages(subject, 4 * deaths.faulty)]
+    return _long(subject, name, deaths, plans)
+
+
+def _needs_of_leaders(subject: Subject) -> str:
+    """Return what the user must change for a leader to last until a server has caught up.
+
+    No message resets an election timeout of `connect`.
+    """
+    is_lacking = subject.tested.has_several_timeouts and subject.size > 1
+    return "one tick= in place of several timeouts=" if is_lacking else ""
+
+
+def _needs_of_outages(subject: Subject) -> str:
+    """Likewise for progress after an outage. It loses messages, which need not be survived."""
+    faults = subject.faults(_ALL_KINDS)
+    return "" if faults.drops and faults.all_can_end else "faults= with drops, all of which end"
+
+
+def _outages(subject: Subject, timeouts: float) -> Iterator[Plan]:
+    """Yield faults that leave a majority at work, so that a server falls far behind."""
+    timeout, given = subject.timeout, subject.env.faults
+    # A server without a disk may have to recover before the next one crashes.
+    until, crashes = timeouts * timeout, inf if given is None else given.crashes
+    yield Randomly(Crash(), until / 4, until / 8, at_work=True, times_max=crashes)
+    yield Randomly(Partition(), until / 6, until / 4, in_turn=True)
+    yield Randomly(Degrade(Link(exponential(timeout / 8))), until / 2, until / 4)
+    yield Randomly(Echo(), until / 2, until / 6)
+    yield Randomly(LoseUnsynced(), timeout, until)
+    yield from _environment(subject).pauses(until)
+
+
+def _long(subject: Subject, name: str, load: Load, plans: Sequence[Plan], needs: str = "") -> Case:
+    """Return runs of `load`. Its goals are left out if they have `needs`."""
+    env, faults = _environment(subject), subject.faults(_ALL_KINDS)
+    checks = {key: each for key, each in load.safety.items() if not isinstance(each, str)}
+    if needs:
+        subject.left_out[f"progress in {name}"] = needs
+    else:
+        checks |= checks_of(eventually, **load.goals)
+    until, runs = load.faulty * subject.timeout, env.runs(load.runs if plans else 1)
+    steps = env.runs(_OUTAGE_STEPS // (4 if subject.tested.has_programs else 1))
+    plans, calm = tuple(env.permitted_plans(plans)), DefaultCalm(_LONG_CALM * until)
+    by = _LongRuns(1, runs, until, plans, calm, "all", workers=1, steps_max=steps)
+    return Case(name, lambda: subject.tested.lan_world(load.clients, faults), checks, by)

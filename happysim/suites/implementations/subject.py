@@ -1,0 +1,71 @@
+"""What a general suite checks: an implementation, against the specification of its protocol."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from happysim.model.choice import Faults
+from happysim.suites.implementations.clients import Client
+from happysim.suites.implementations.first_steps import Read
+from happysim.suites.implementations.implementation import Implementation
+from happysim.suites.implementations.long_runs import Load
+from happysim.suites.protocols.stuck import Goal
+from happysim.suites.suite import Check
+
+
+@dataclass(frozen=True)
+class Specification:
+    """What a suite checks for one kind of protocol.
+
+    Attributes:
+        safety: The invariants by name. A string instead says what the user must pass to get one.
+        goals: Likewise the goals that must be reached once faults stop. Only `never_stuck` is
+            required while a fault lasts.
+        racing: Returns the clients of a search for safety violations, given the number of servers
+            and whether there are faults. Each makes a few calls.
+        retrying: Returns the clients that never give up, given the number of servers.
+        proposing: Returns clients with several requests for each server, none of which waits for
+            another, given the number of servers.
+        takes_duplicates: Whether it is harmless if the network duplicates a client's request.
+        reads: Each tries one of the user's accessors on a new server.
+        load: Returns the clients and the checks of a long run, given whether it has faults.
+        deaths: Clients that die at a bad moment, and the goals that must still be reached.
+        lease: The seconds after which a hold expires, if the user has given them.
+    """
+
+    safety: Mapping[str, Check | str]
+    goals: Mapping[str, Goal | str]
+    racing: Callable[[int, bool], Sequence[Client]] = lambda size, is_faulty: ()
+    retrying: Callable[[int], Sequence[Client]] = lambda size: ()
+    proposing: Callable[[int], Sequence[Client]] = lambda size: ()
+    takes_duplicates: bool = True
+    reads: Sequence[Read] = ()
+    load: Callable[[bool], Load] | None = None
+    deaths: Load | None = None
+    lease: float = 0.0
+
+
+class Subject:
+    """The implementation `tested` and its `spec`, from which each scenario is built.
+
+    Attributes:
+        safety: The invariants of `spec` for which the user has given the arguments.
+        goals: Likewise its goals.
+        left_out: For `Suite.left_out`. It grows while the scenarios are built.
+        minority: How many servers may stay down.
+    """
+
+    def __init__(self, tested: Implementation, spec: Specification) -> None:
+        self.tested, self.spec, self.env = tested, spec, tested.env
+        self.size, self.timeout, self.style = tested.env.size, tested.timeout, tested.style
+        self.minority = (self.size - 1) // 2
+        self.safety = {name: e for name, e in spec.safety.items() if not isinstance(e, str)}
+        self.goals = {name: e for name, e in spec.goals.items() if not isinstance(e, str)}
+        both = {**spec.safety, **spec.goals}
+        self.left_out = {name: each for name, each in both.items() if isinstance(each, str)}
+
+    def faults(self, preferred: Faults) -> Faults:
+        """Return the user's faults, or `preferred` without duplicates that may do harm."""
+        is_harmless = self.spec.takes_duplicates and self.tested.network is None
+        return self.env.budget(preferred if is_harmless else replace(preferred, duplicates=0))
