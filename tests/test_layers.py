@@ -97,7 +97,7 @@ ORDERS = {
         "compiled_writes config errors fidelity frames packets pending_event",
         "scheduler",
         "heap internal_errors server_engine tasks",
-        "clock driver_outside_program",
+        "caught_assertions clock driver_outside_program",
         "threads timers",
         "additional_loop",
         "loop",
