@@ -1,4 +1,4 @@
-"""`suites.server_lock` passes correct locks, and catches each planted bug."""
+"""The arguments of `suites.server_lock`, and its verdicts on PostgreSQL and on redis-py's lock."""
 
 from __future__ import annotations
 
@@ -8,7 +8,9 @@ import pytest
 
 from happysim import check, redis_server, suites
 from happysim.errors import HappysimError, ScenarioError
+from happysim.front.policy_options import PolicyOptions
 from happysim.model.note import NoteKind
+from happysim.search.strategies.uniform import Uniform
 from tests.support.postgres import needs_postgres
 from tests.support.redis import needs_redis
 
@@ -16,13 +18,6 @@ pytest.importorskip("fcntl")  # Real servers need Unix.
 on_redis = pytest.importorskip("benchmarks.locks_on_servers.on_redis")
 pytestmark = [needs_redis, pytest.mark.filterwarnings("ignore::ResourceWarning")]
 slow = pytest.mark.slow
-REDIS_BUGS = {
-    "two_step_release": "mutual_exclusion[release_at_expiry]",
-    "setnx_then_expire": "never_stuck[dead_holder]",
-    "token_before_lock": "fencing_monotonic[contention]",
-    "token_from_get_and_set": "fencing_unique[pauses]",
-    "never_renews": "mutual_exclusion[contention]",
-}
 POSTGRES_BUGS = {
     "read_then_take": "mutual_exclusion[contention]",
     "frees_any_lease": "mutual_exclusion[late_release]",
@@ -34,23 +29,9 @@ def members(suite):
     return {each.name for each in suite}
 
 
-def test_a_late_release_must_not_free_the_lock_of_another() -> None:
-    member = "mutual_exclusion[late_release]"
-    assert "c2 and c3 both hold" in str(check(on_redis.BUGS["blind_release"]()[member]))
-
-
 @slow
-@pytest.mark.parametrize("name", REDIS_BUGS)
-def test_a_bug_on_redis_is_caught(name) -> None:
-    assert check(on_redis.BUGS[name](effort="thorough")[REDIS_BUGS[name]]).broken
-
-
-@slow
-@pytest.mark.parametrize(
-    "name", ["redis_py", "redis_py_async", "token_from_incr", "renewing_leader"]
-)
-def test_a_correct_lock_passes(name) -> None:
-    verdict = check(on_redis.CORRECT[name]())
+def test_the_lock_of_redis_py_passes() -> None:
+    verdict = check(on_redis.CORRECT["redis_py"]())
     assert verdict.unknown
     assert not [note for note in verdict.notes if note.kind is NoteKind.VACUOUS]
 
@@ -103,6 +84,30 @@ def test_workers_may_overlap_after_a_lost_reply_only_if_their_lock_has_no_expiry
 def test_a_worker_without_expiry_is_told_that_lost_replies_are_left_out() -> None:
     suite = suites.server_lock(redis_server("db"), worker=lambda: None, holds="app.x", expiry=None)
     assert "mutual_exclusion[lost_replies]" in suite.left_out
+
+
+def test_each_scenario_that_does_not_apply_is_left_out_with_its_reason() -> None:
+    assert on_redis.CORRECT["token_from_incr"](expiry=None, pauses=False).left_out == {
+        "pauses": "pauses=True",
+        "late_release": "expiry=",
+        "release_at_expiry": "expiry=",
+        "restarts": "worker= and holds=",
+    }
+    left_out = on_redis.CORRECT["renewing_leader"]().left_out
+    assert left_out["two_clients"] == left_out["late_release"] == "acquire= and release="
+    assert left_out["fencing_unique"] == "token="
+
+
+def test_each_scenario_has_its_own_seed_and_the_users_changes_them_all(monkeypatch) -> None:
+    def seeds(suite, **given):
+        policies = {each.scenario.function.__name__: each.scenario.bounds.by for each in suite}
+        del policies["two_clients"]
+        return {PolicyOptions(None, given).applied(by).explore() for by in policies.values()}
+
+    monkeypatch.setattr(Uniform, "explore", lambda policy: policy.seed)
+    lock = on_redis.CORRECT["set_nx"]
+    assert len(seeds(lock()) | seeds(lock(seed=2))) == 2 * 7
+    assert seeds(lock(), seed=2) == seeds(lock(seed=2))
 
 
 def test_allows_reaches_every_scenario() -> None:

@@ -3,7 +3,7 @@
 import asyncio
 import inspect
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from types import SimpleNamespace
@@ -16,11 +16,12 @@ from happysim.errors import ScenarioError
 Turn = tuple[float, float, float]
 
 
-def contender(acquire: Any, release: Any, turns: list[Turn], **limits: Any) -> SimpleNamespace:
+def contender(acquire: Any, release: Any, turns: Sequence[Turn], **limits: Any) -> SimpleNamespace:
     """Return the target of a program that takes its `turns` with the lock.
 
-    Its `grant` is the result of `acquire` while it may rely on the lock, and otherwise None. It is
-    a namespace because objects of happysim's own classes are not restored between runs.
+    Its `grant` is the result of `acquire` while it may rely on the lock, and otherwise None.
+    `grants` counts them. It is a namespace because objects of happysim's own classes are not
+    restored between runs.
 
     There are four `limits`. `retry` is the longest wait before another attempt. `errors` is the
     number of exceptions that injected faults explain; after more it gives up, because its
@@ -29,6 +30,7 @@ def contender(acquire: Any, release: Any, turns: list[Turn], **limits: Any) -> S
     many `slices`, each of which is a chance to crash.
     """
     app = SimpleNamespace(grant=None, acquire=acquire, release=release, turns=(*turns,), **limits)
+    app.grants = 0
     app.is_async = any(map(inspect.iscoroutinefunction, (acquire, release)))
     app.run = partial(_contend if app.is_async else _without_loop, app)
     return app
@@ -65,6 +67,7 @@ async def _contend(app: SimpleNamespace) -> None:
                     raise
                 if (failures := failures + 1) > app.errors:
                     return
+        app.grants += 1
         app.grant = None if app.slowest and time.monotonic() - began > app.slowest else grant
         for _ in range(app.slices):
             await _sleep(app, works / app.slices)

@@ -15,14 +15,19 @@ from happysim.search.strategies.uniform import Uniform
 
 @dataclass(frozen=True)
 class LockRuns(Uniform):
-    """Random runs that each place their faults over the length of the runs before them."""
+    """Random runs that each place their faults over the length of the runs before them.
 
+    The name of the `scenario` is mixed into `seed`, so that no two scenarios repeat their runs.
+    """
+
+    scenario: str = field(default="", repr=False)
     # For each run so far: the statistics of the runs before it, and its own.
     _earlier: list[tuple[Profile, Profile]] = field(default_factory=list, compare=False, repr=False)
 
     def explore(self, *arguments: Any, **options: Any) -> Any:
         """See `Policy`."""
-        return Uniform.explore(replace(self, _earlier=[]), *arguments, **options)
+        seed = Random(self.seed, self.scenario).below(1 << 32)
+        return Uniform.explore(replace(self, seed=seed, _earlier=[]), *arguments, **options)
 
     def guide(self, random: Random) -> MixedScheduler:
         """See `RandomRuns`."""

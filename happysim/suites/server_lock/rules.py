@@ -1,7 +1,8 @@
 """The invariants of `server_lock`. They read the contenders only through two accessors."""
 
+from collections.abc import Callable
 from itertools import pairwise, permutations
-from typing import Any
+from typing import Any, NamedTuple
 
 from happysim.errors import ScenarioError
 from happysim.invariants.accessors import Accessor, make_property, shown
@@ -12,27 +13,49 @@ from happysim.worlds.past import Past
 from happysim.worlds.world import World
 
 TITLE, TIMER, NAMES = "suites.server_lock", "timer", ("c1", "c2", "c3")
+_NEVER_GETS = "never gets a true value from acquire= or holds="
+
+
+class Rule(NamedTuple):
+    """An invariant with the `name` of its members. Scenarios differ in how they check progress."""
+
+    name: str
+    holds: Callable[[World], bool | str]
+    witness: Witness
+
+    def searched(self) -> "Rule":
+        """Return it for a search, which may run out of states before any run has got far."""
+        return self._replace(witness=self.witness._replace(is_inferred=True))
 
 
 class Rules:
     """The invariants over contenders for which `holds` says whether they hold the lock, or lead."""
 
     def __init__(self, holds: Accessor, token: Accessor | None, patience: float) -> None:
-        self._holds, self._patience = Subjects(TITLE, None, holds=holds), patience
+        self._holds, self.patience = Subjects(TITLE, None, holds=holds), patience
         self._token = token and Subjects(TITLE, None, token=token)
         # The tokens that a contender has held, oldest first, with None for a hold without one. And
         # whether it held the lock when it last ran.
         self._past = Past[Any](((), False), self._updated, name=TITLE, programs=True)
+        self.has_token = bool(token)
+        held = Witness(self._was_held, "no contender ever held the lock")
+        replaced = Witness(self._was_replaced, "no dead holder was ever replaced")
+        handed_over = Witness(self._was_handed_over, "the lock was never handed over")
+        elected = Witness(self._has_outcome, held.lack)
+        self.exclusive = Rule("mutual_exclusion", self.mutual_exclusion, held)
+        self.unique = Rule("fencing_unique", self.fencing_unique, held)
+        self.monotonic = Rule("fencing_monotonic", self.fencing_monotonic, held)
+        self.recovers = Rule("never_stuck", self.never_stuck, held)
+        self.replaces = Rule("never_stuck", self.never_stuck, replaced)
+        self.takes_turns = Rule("never_stuck", self._takes_turns, handed_over)
+        self.elects = Rule("never_stuck", self._elects, elected)
 
-    def stated(self, rule: Any, scenario: Scenario) -> Any:
-        """Return the method `rule` as a property over `scenario`."""
+    def stated(self, rule: Rule, scenario: Scenario) -> Any:
+        """Return `rule` as a property over `scenario`."""
 
-        function = lambda world: rule(world)  # noqa: E731, PLW0108 - a method takes no attributes
-        function.__name__, function.__doc__ = rule.__name__, rule.__doc__
-        witness = Witness(self._was_held, "no contender ever held the lock")
-        if rule == self.never_stuck and scenario.function.__name__.startswith("dead_holder"):
-            witness = Witness(self._was_replaced, "no dead holder was ever replaced")
-        return make_property(function, scenario, {}, witness, self._past)
+        function = lambda world: rule.holds(world)  # noqa: E731, PLW0108 - methods take no attributes
+        function.__name__, function.__doc__ = rule.name, rule.holds.__doc__
+        return make_property(function, scenario, {}, rule.witness, self._past)
 
     def _is_holder(self, each: Any) -> bool:
         if each.name not in NAMES or not each.is_up:
@@ -62,6 +85,17 @@ class Rules:
         died_holding = _has_crashed(first) and self._past.of(world, first.name)[1]
         is_replaced = died_holding and any(map(self._is_holder, others))
         return is_replaced or self.never_stuck(world) is not True
+
+    def _was_handed_over(self, world: World) -> bool:
+        holders = [each for each in _contenders(world) if each.app.grants]
+        return len(holders) > 1 or self._takes_turns(world) is not True
+
+    def _has_outcome(self, world: World) -> bool:
+        return self._was_held(world) or self._elects(world) is not True
+
+    def awaits_leader(self, world: World) -> bool:
+        """Return whether the timer's first span still lasts, or no worker has held the lock yet."""
+        return not (world[TIMER].app.passed and self._was_held(world))
 
     def is_worth_running(self, world: World) -> bool:
         """Return whether a run of workers may still show that a dead one blocks the others.
@@ -102,9 +136,29 @@ class Rules:
         waiting = [each for each in _contenders(world)[1:] if each.is_up and not each.is_done]
         if world[TIMER].app.passed < 2 or not waiting or self._was_held(world, 1):
             return True
-        self._holds.read("holds", waiting[0])  # Raises if the accessor is misspelled.
-        advice = f"if that may take over {self._patience:g} s, raise patience="
-        return f"{waiting[0].name} never gets a true value from acquire= or holds=; {advice}"
+        return self._stuck(waiting[0], _NEVER_GETS)
+
+    def _takes_turns(self, world: World) -> bool | str:
+        """Without faults, the lock is taken again after each release, until nobody wants it."""
+        contenders = _contenders(world)
+        waiting = [each for each in contenders if not each.is_done]
+        # The timer's first span is empty, and each later one allows for one more grant.
+        passed = world[TIMER].app.passed
+        if passed < 2 or not waiting or sum(each.app.grants for each in contenders) >= passed:
+            return True
+        return self._stuck(waiting[0], "is stuck in acquire= or release=, without any fault")
+
+    def _elects(self, world: World) -> bool | str:
+        """Without faults, some worker gets the lock."""
+        if world[TIMER].app.passed < 2 or self._was_held(world):
+            return True
+        return self._stuck(_contenders(world)[0], _NEVER_GETS)
+
+    def _stuck(self, waiter: Any, problem: str) -> str:
+        if waiter.is_up:
+            self._holds.read("holds", waiter)  # Raises if the accessor is misspelled.
+        advice = f"if that may take over {self.patience:g} s, raise patience="
+        return f"{waiter.name} {problem}; {advice}"
 
 
 def _contenders(world: World) -> list[Any]:

@@ -1,4 +1,4 @@
-"""`server_lock`: the scenarios for a lock or an election on Redis or PostgreSQL."""
+"""`server_lock`: the suite for a lock or an election on Redis or PostgreSQL."""
 
 import inspect
 from collections.abc import Callable, Sequence
@@ -10,14 +10,14 @@ from happysim.errors import ScenarioError
 from happysim.invariants.accessors import Accessor, check_accessor, follow
 from happysim.model.choice import Faults
 from happysim.programs.program import Program, program
+from happysim.search.strategies.bfs import bfs
 from happysim.suites.protocols.environment import Environment
 from happysim.suites.server_lock.contenders import Turn, contender, timer, until_error
 from happysim.suites.server_lock.lock_runs import LockRuns
-from happysim.suites.server_lock.rules import NAMES, TIMER, TITLE, Rules
+from happysim.suites.server_lock.rules import NAMES, TIMER, TITLE, Rule, Rules
+from happysim.suites.server_lock.scenarios import UNIT, Row, rows
 from happysim.suites.suite import Case, Effort, Suite
 from happysim.worlds.world import World
-
-_WITHOUT_EXPIRY = {"mutual_exclusion[lost_replies]": "expiry="}
 
 
 def server_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
@@ -39,7 +39,8 @@ def server_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
 
     Give either `acquire` and `release`, or `worker` and `holds`. Up to three contenders, c1 to c3,
     run as programs, each with its own globals. The members are `mutual_exclusion`, `never_stuck`,
-    and with a `token` also `fencing_monotonic` and `fencing_unique`. All are sampled.
+    and with a `token` also `fencing_monotonic` and `fencing_unique`. The scenario `two_clients` is
+    searched exhaustively, and is `Unknown` if it has too many states. The others are sampled.
 
     A pause can outlast any lease, so the scenario `pauses` checks only the tokens if there are any.
 
@@ -59,8 +60,8 @@ def server_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
         token: The accessor for the fencing token, a number or a tuple. It gets the grant, or the
             program of a worker that holds the lock.
         pauses: Whether to add the scenario `pauses`; by default if there is a `token`.
-        patience: The seconds within which a dead holder must be replaced. By default five times
-            `expiry` plus 10, or 60 if there is no expiry.
+        patience: The seconds within which a dead holder must be replaced, or a released lock be
+            taken. By default five times `expiry` plus 10, or 60 if there is no expiry.
         allows: As for `World.of`, such as `["processes"]` if the code installs a signal handler.
         effort: "quick", or "thorough" for 15 times as many steps.
         seed: Another seed gives other runs.
@@ -79,18 +80,16 @@ def server_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
         if value is not None and not (type(value) in (int, float) and 0 < value < float("inf")):
             raise ScenarioError(f"{TITLE}: {option}={value!r}; give seconds above 0, or None")
     check_accessor(TITLE, "token", token)
-    unit, patience = expiry or 2, patience or (5 * expiry + 10 if expiry else 60)
-    # A hold is far shorter than a lease, and short enough that a waiter polls only a few times.
-    beat = min(unit / 8, 0.25)
+    patience = patience or (5 * expiry + 10 if expiry else 60)
     of_grant: Any = partial(follow, token) if isinstance(token, str) else token
     read = (lambda each: of_grant(each.app.grant)) if token and is_lock else token
     rules = Rules(holds or (lambda each: each.app.grant is not None), read, patience)
 
-    def process(name: str, turns: list[Turn], faults: Faults) -> Program:
+    def process(name: str, turns: Sequence[Turn], faults: Faults) -> Program:
         errors, slowest = faults.drops + faults.pauses, faults.drops and expiry and expiry / 2
         if acquire and release:
             call = partial(acquire, *_name_for(acquire, name))
-            limits = {"retry": unit / 2, "errors": errors, "slowest": slowest}
+            limits = {"retry": (expiry or UNIT) / 2, "errors": errors, "slowest": slowest}
             slices = 5 if name in (faults.crashable or ()) else 1
             app = contender(call, release, turns, slices=slices, **limits)
             return program(name, app, daemon=True)
@@ -98,49 +97,29 @@ def server_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
         made = program(name, target, *_name_for(getattr(target, "run", target), name), daemon=True)
         return _with(made, main=until_error(made.happysim_config.main)) if errors else made
 
-    def world(faults: Faults, plan: list[list[Turn]], latency_us: int = 0) -> World:
-        """Return contenders with the turns of `plan`. Of workers, only their number counts."""
-        own = [process(name, turns, faults) for name, turns in zip(NAMES, plan, strict=False)]
-        has_deadline = is_lock or faults.restarts == 0 < faults.crashes
-        spans = [0 if is_lock else 3 * unit, patience, beat] if has_deadline else [4 * unit]
-        slow = partial(_with, latency=(0, latency_us))
+    def world(row: Row) -> World:
+        plan = zip(NAMES, row.plan, strict=False)
+        own = [process(name, turns, row.faults) for name, turns in plan]
+        slow = partial(_with, latency=(0, round(row.latency * 1e6)))
         used = [each if any(each.happysim_config.latency) else slow(each) for each in servers]
-        return World.of(*used, *own, program(TIMER, timer(*spans)), faults=faults, allows=allows)
+        clock = program(TIMER, timer(*row.spans))
+        return World.of(*used, *own, clock, faults=row.faults, allows=allows)
 
-    def case(name: str, steps: int, checked: Sequence[Any], *setup: Any) -> Case:
-        checks = {each.__name__: partial(rules.stated, each) for each in checked if each}
-        within = rules.is_worth_running if name == "dead_holder" and not is_lock else None
-        by = LockRuns(1, most := environment.runs(steps), steps)
-        made = Case(name, lambda: world(*setup), checks, by, within=within, max_worlds=most)
-        return replace(made, left_out={} if is_lock or expiry else _WITHOUT_EXPIRY)
+    def case(row: Row) -> Case:
+        checked = map(Rule.searched, row.checks) if row.exhaustive else row.checks
+        checks = {each.name: partial(rules.stated, each) for each in checked}
+        most = environment.runs(row.steps)
+        by = bfs() if row.exhaustive else LockRuns(1, most, row.steps, scenario=row.name)
+        limits: dict[str, Any] = {"within": row.within, "max_worlds": most, "unknown_passes": True}
+        return Case(row.name, lambda: world(row), checks, by, left_out=left_out, **limits)
 
-    def released(at: float, second: float) -> list[list[Turn]]:
-        """Return a plan in which c1 releases `at` a time at which c2 may hold; then c3 comes."""
-        return [[(0, beat, at - beat)], [(second, 3 * beat, 0)], [(at + beat, beat, 0)]]
-
-    once, waiter, latecomer = ([(wait, beat, 0)] for wait in (0, beat / 2, 0.6 * patience))
-    twice, crash = [once * 2] * 2, Faults(crashes=1, crashable=NAMES[:2])
-    safety = rules.mutual_exclusion, token and rules.fencing_monotonic
-    unique = token and rules.fencing_unique
-    death = Faults(crashes=1, restarts=0, crashable=NAMES[: 1 if is_lock else 3])
-    # A lock that ends with its connection is lost before its worker can know.
-    lossy = (is_lock or expiry) and rules.mutual_exclusion, unique, is_lock and rules.never_stuck
-    progress, stall = (*safety, rules.never_stuck), Faults(pauses=1, pause_max=3 * unit)
-    may_pause, may_overrun = pauses or (token and pauses is None), is_lock and expiry
-    # With some latency, the lease can lapse between two requests of a release.
-    just_in_time = released(unit - beat / 8, unit), round(beat / 4 * 1e6)
-    too_late = released(2 * unit + 1 + beat, 2 * unit + 1)
-    table: list[tuple[Any, ...]] = [
-        (may_pause, "pauses", 1500, [unique or rules.mutual_exclusion], stall, twice),
-        (True, "contention", 600, safety, Faults(), twice),
-        (may_overrun, "late_release", 200, safety, Faults(), too_late),
-        (may_overrun, "release_at_expiry", 800, safety, Faults(), *just_in_time),
-        (is_lock, "dead_holder_latecomers", 1200, progress, death, [once, latecomer, latecomer]),
-        (True, "dead_holder", 1500, progress, death, [once, waiter] if is_lock else [once] * 3),
-        (not is_lock, "restarts", 1500, safety, crash, twice),
-        (any(lossy), "lost_replies", 1200, lossy, Faults(drops=1), twice),
-    ]
-    return environment.suite_of(case(*row) for applies, *row in table if applies)
+    may_pause = bool(token) if pauses is None else pauses
+    table = rows(rules, is_lock=is_lock, expiry=expiry, pauses=may_pause)
+    left_out = {} if token else dict.fromkeys(("fencing_monotonic", "fencing_unique"), "token=")
+    left_out |= {row.name: row.needs for row in table if row.needs}
+    if not (is_lock or expiry):
+        left_out["mutual_exclusion[lost_replies]"] = "expiry="
+    return environment.suite_of(case(row) for row in table if not row.needs)
 
 
 def _name_for(function: Any, name: str) -> list[str]:
