@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib
+import io
 import os
 import stat
 import sys
@@ -23,6 +24,17 @@ def is_real_file(descriptor: int) -> bool:
         if descriptor > 2 and stat.S_ISREG(status.st_mode) and status.st_nlink:
             return not _FCNTL or bool(_FCNTL["fcntl"](descriptor, _FCNTL["F_GETFL"]) & os.O_ACCMODE)
     return False
+
+
+def mappings() -> list[tuple[range, str, str]]:
+    """Return the addresses, permissions and path of each mapped file. Only Linux shows them."""
+    found = []
+    with suppress(OSError), io.FileIO("/proc/self/maps") as file:
+        for line in os.fsdecode(file.readall()).splitlines():
+            addresses, permissions, *_, path = line.split(maxsplit=5)
+            start, end = (int(each, 16) for each in addresses.split("-"))
+            found.append((range(start, end), permissions, path))
+    return found
 
 
 def real_files() -> dict[int, str]:

@@ -10,6 +10,7 @@ from __future__ import annotations
 import gc
 import io
 import mmap
+import re
 import sys
 import weakref
 from collections.abc import Callable, Iterable, Iterator
@@ -18,7 +19,7 @@ from functools import partial
 from types import BuiltinMethodType, FrameType, FunctionType, ModuleType
 from typing import Any
 
-from happysim.sandbox.descriptors import real_files
+from happysim.sandbox.descriptors import mappings, real_files
 from happysim.sandbox.intercept import permit_change, sandboxed
 from happysim.sandbox.patching import CALLS, PATCHES, Patch
 
@@ -28,6 +29,7 @@ _LAYERS = (io.TextIOWrapper, *_BINARY)
 _IN_C = frozenset({"_gdbm.gdbm", "_dbm.dbm", "sqlite3.Blob"})
 _NOT_HOLDERS = (*_LAYERS, type, ModuleType, FunctionType, FrameType)
 _HOLDER_DEPTH = 6
+_NO_DATA = re.compile(r"(-shm|lock[^/]*)$")
 # From sqlite3.h: the actions PRAGMA, and READ, SELECT, TRANSACTION, FUNCTION, SAVEPOINT, RECURSIVE.
 _SQL_PRAGMA, _SQL_READS = 19, (20, 21, 22, 31, 32, 33)
 
@@ -140,8 +142,19 @@ def authorize(action: int, name: object, value: object, *details: object) -> int
 def reject_unguarded(roots: Iterable[tuple[str, Any]], user: str, error: type[Exception]) -> None:
     """Raise `error` if one of the named `roots` lets `user` change a real file unnoticed."""
     OPEN_FILES.refresh()
-    for name, root in roots if OPEN_FILES.descriptors else ():
-        if what := next(filter(None, map(_unguarded, _held_by(root))), ""):
+    if not OPEN_FILES.descriptors:
+        return
+    maps = sandboxed(None, mappings)
+    # Locks and SQLite's index of its log are mapped too, but hold no data.
+    shared = {path for _, permissions, path in maps if permissions == "rw-s"}
+    mapped = [e for e in OPEN_FILES.descriptors.values() if e in shared and not _NO_DATA.search(e)]
+    libraries = [addresses for addresses, _, path in maps if mapped and "-packages/" in path]
+    for name, root in roots:
+        what = next(filter(None, map(_unguarded, _held_by(root))), "")
+        # A library in C may have made the map itself. Its classes are part of its binary.
+        if not what and any(id(type(root)) in each for each in libraries):
+            what = f"an object in C that may use the memory map of {mapped[0]}"
+        if what:
             raise error(
                 f"{user} could change a real file through {name}, which holds {what} from before "
                 "the check. Open the file where it is used, or only for reading. To allow the "

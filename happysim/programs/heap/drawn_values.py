@@ -10,6 +10,7 @@ from __future__ import annotations
 import os
 import random  # noqa: TID251 - its generators are seeded
 import re
+import socket
 import sys
 from base64 import b64encode, urlsafe_b64encode
 from builtins import id
@@ -28,18 +29,23 @@ from happysim.programs.config import ProgramConfig
 from happysim.programs.heap.copies import parts_of, rebuilt
 from happysim.programs.heap.drawing_statements import drawing_statements
 from happysim.programs.heap.isolated_modules import is_isolated
-from happysim.programs.heap.places import Bases, Cell, Entries, Generator, Items, Place
+from happysim.programs.heap.places import Bases, Cell, Entries, Generator, Held, Items, Place
 from happysim.programs.heap.reachable import Reachable
+from happysim.programs.library import LIBRARIES
 from happysim.sandbox import entropy_log
 from happysim.sandbox.entropy_log import Draw, Line
+from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.ownership import Owner
 
 # Code often shortens an id, so this many characters of it are enough to recognize it.
 _PREFIX = 8
+# Of the process that has imported the scenario, from which a worker may have been forked.
+_PID = sandboxed(None, os.getpid)
 _TEXT_MAX, _UUID_BYTES = 300, 16
 _HEX = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|([0-9a-f]{2}){4,}")
 _LOOKS_RANDOM = re.compile(r"[0-9a-f]{8}|\A(?=.*\d)[\w+/=-]{16,}\Z|[\x80-\xff]", re.ASCII)
 _OF_SECRET = re.compile(r"key|secret|passw|token|salt|seed|nonce|auth|sign", re.IGNORECASE)
+_OF_PID = re.compile(r"pid|process", re.IGNORECASE)
 _OF_ID = re.compile(r"(^|_)(u?u?id|ident\w*|name|owner|node|worker|consumer)$", re.IGNORECASE)
 
 
@@ -87,6 +93,7 @@ class DrawnValues:
         self._config, self._pid = config, str(os.getpid())
         # The libraries' ids and unseeded generators.
         self.own: list[_Value] = []
+        self._with_pid = self._places_with_pid(found)
         restarts = config.may_crash or config.faults.crashes
         if not restarts and len(config.names) - len(config.servers) < 2:
             return
@@ -120,6 +127,22 @@ class DrawnValues:
                     assumption(text, f"one `{name}` for all programs", detail=SHARED_DRAW)
                 )
 
+    def _places_with_pid(self, found: Reachable) -> list[Place]:
+        """Return the objects that have saved the real process id, as to detect a fork.
+
+        A driver should take its program for a fork, because it then drops its real connections.
+        """
+        if any(issubclass(type(each), socket.socket) for each in found.objects):
+            return []
+        places = [each for each in found.places if any(map(_has_pid, each.first))]
+        return [
+            place
+            for place in places
+            if any(_OF_PID.search(e.variable) and _has_pid(e.value) for e in _entries([place]))
+            and not (_is_module(place) and self._is_users(place))
+            and not any(module.partition(".")[0] in LIBRARIES for module, _ in _definers(place))
+        ]
+
     def _values(self, found: Reachable) -> list[_Value]:
         """Return the logged values that `found` holds, and those that its source shows."""
         entries = list(_entries(found.places))
@@ -152,7 +175,8 @@ class DrawnValues:
                 continue
             scope, number, function, is_certain = statement
             # A library keeps the process id to detect a fork.
-            if "pid" in entry.variable.lower() and not self._is_users(entry.place):
+            is_replaced = entry.place in self._with_pid or not self._is_users(entry.place)
+            if "pid" in entry.variable.lower() and is_replaced:
                 return
             digits = _HEX.search(entry.text) if type(entry.value) in (str, bytes, UUID) else None
             data = bytes.fromhex(digits[0].replace("-", "")) if digits else b""
@@ -223,6 +247,8 @@ class DrawnValues:
 
         `life` distinguishes that run from other programs, and from itself before a restart.
         """
+        for place in self._with_pid:
+            place.write(_with_pid(place, pid))
         counts = Counter[str]()
         for value in self.own:
             first = value.entries[0]
@@ -239,6 +265,27 @@ class DrawnValues:
                 )
             for place in dict.fromkeys(each.place for each in value.entries):
                 place.write(tuple(_replaced(each, value, forms) for each in place.read()))
+
+
+def _has_pid(value: Any) -> bool:
+    """Return whether `value` is the real process id, or a short tuple with it."""
+    parts = value[:3] if type(value) is tuple else (value,)
+    return any(type(each) is int and each == _PID for each in parts)
+
+
+def _with_pid(place: Place, pid: int) -> Held:
+    """Return the variables of `place`, with `pid` in those that are named for the process id."""
+
+    def replaced(value: Any) -> Any:
+        if not _has_pid(value):
+            return value
+        return tuple(map(replaced, value)) if type(value) is tuple else pid
+
+    if type(place) is Cell:
+        return tuple(map(replaced, place.read()))
+    space = dict(place.pairs(place.read()))
+    space |= {name: replaced(each) for name, each in space.items() if _OF_PID.search(name)}
+    return (*space, *space.values())
 
 
 def _forms(draw: Draw) -> list[str]:

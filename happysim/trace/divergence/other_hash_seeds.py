@@ -12,7 +12,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from happysim.trace.file.format import Trace, dumps
+from happysim.trace.file.format import Trace, TraceError, dumps
 from happysim.trace.file.hosted import is_hosted
 
 # Its last line says whether the replay fails, or else names its steps and states.
@@ -30,7 +30,10 @@ _UNTRIED = "other hash seeds could not be tried"
 
 
 def doubt_about(trace: Trace, root: Path) -> str:
-    """Return why the hash seed may hide the bug of `trace`, or "" if its replay is independent."""
+    """Return why the hash seed may hide the bug of `trace`, or "" if its replay is independent.
+
+    Raises `TraceError` if the trace still fails under another hash seed.
+    """
     if trace.hash_seeds and is_hosted(trace):
         return f"{_UNTRIED}, because the trace needs its test"
     runs = set[bytes]()
@@ -40,7 +43,10 @@ def doubt_about(trace: Trace, root: Path) -> str:
         except (OSError, subprocess.SubprocessError):
             return f"{_UNTRIED}, because the replay did not work in a new process"
         if run == b"fails":
-            return f"it still fails with PYTHONHASHSEED={seed}"
+            raise TraceError(
+                f"{trace.source}: the bug is still there, but this process's hash seed hides it, "
+                f"as the order of a set can. Replay it with PYTHONHASHSEED={seed}"
+            )
     return "it depends on the hash seed, as the order of a set does" if len(runs) > 1 else ""
 
 

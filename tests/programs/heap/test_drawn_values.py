@@ -104,6 +104,14 @@ def test_an_id_of_a_library_differs_between_programs(imported, how):
     assert vars(module.node) == before
 
 
+def test_an_object_that_has_saved_the_process_id_sees_no_fork(imported):
+    library = node("self.owner_pid, self.limit = os.getpid(), os.getpid()")
+    library += "process = os.getpid(), 'host'\n"
+    read = "node.owner_pid == library.process[0] == os.getpid(), node.limit"
+    main = imported(library, "node = library.Node()", read).main
+    assert run_programs(program("a", main)) == {"a": (True, os.getpid())}
+
+
 def test_an_id_that_is_imported_by_name_differs(imported):
     module = imported("ID = uuid.uuid4().hex", "ID = library.ID", "ID")
     assert results_differ(module.main).holds

@@ -40,16 +40,17 @@ def test_a_replay_warns_only_if_the_hash_seed_hides_the_bug(tmp_path):
         env = {**os.environ, "PYTHONHASHSEED": seed, "PYTHONPATH": os.pathsep.join(sys.path)}
         env["PYTHONDONTWRITEBYTECODE"] = "1"
         command = [sys.executable, *arguments]
-        return subprocess.run(
+        done = subprocess.run(
             command, cwd=tmp_path, env=env, capture_output=True, text=True, check=False
-        ).stdout
+        )
+        return done.stderr if done.returncode == 2 else done.stdout
 
     seeds = {python(each, "-c", "print(*{'a', 'b'})")[0]: each for each in "123456"}
     (tmp_path / "app.py").write_text(SOURCE.format("{'a', 'b'}"))
     python(seeds["b"], "-m", "happysim", "check", "app.py", "--save", "traces")
     (trace,) = tmp_path.rglob("*.trace")
     replay = seeds["a"], "-m", "happysim", "replay", str(trace)
-    assert "it still fails with PYTHONHASHSEED=" in " ".join(python(*replay).split())
+    assert "Replay it with PYTHONHASHSEED=" in " ".join(python(*replay).split())
 
     (tmp_path / "app.py").write_text(SOURCE.format("sorted({'a', 'b'})"))
     trace.write_text(trace.read_text().replace("hash seeds: 6", "hash seeds: 2"))
