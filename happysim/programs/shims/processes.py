@@ -12,7 +12,7 @@ from itertools import count
 from pathlib import Path
 from typing import Any
 
-from happysim.programs.frames import callers, is_aside
+from happysim.programs.frames import callers, is_aside, package_of
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.intercept import LISTENERS, Sandbox, sandboxed
 from happysim.sandbox.patching import PATCHES
@@ -34,6 +34,28 @@ def _reject(error: tuple[str, str], sandbox: Sandbox, args: tuple[Any, ...]) -> 
     # `os.spawnv` and the like fork only to execute a command.
     if not is_aside() and all(each.f_code.co_name != "_spawnvef" for each in callers()):
         sandbox.loop.reject(*error)
+
+
+def _check_signal(sandbox: Sandbox, args: tuple[Any, ...]) -> None:
+    """Reject a signal to the id of a program, which may be that of any real process."""
+    if type(sandbox) is not ProgramSandbox or "processes" not in sandbox.loop.config.allows:
+        return
+    config, (pid, number) = sandbox.loop.config, args
+    first = sandbox.pid() - config.names.index(config.name)
+    is_of_program = pid <= 0 or first <= pid < first + len(config.names)
+    if number and is_of_program and "subprocess" not in map(package_of, callers()):
+        sandbox.loop.reject(
+            "sends a signal to a program, whose process id is virtual",
+            "call the signal's handler directly, or inject a crash with Faults(crashes=1)",
+        )
+
+
+def _exit(sandbox: ProgramSandbox, real: Any, /, *args: Any, **kwargs: Any) -> None:
+    if all(each.f_code.co_name != "_spawnvef" for each in callers()):  # Else this is the child.
+        sandbox.loop.reject(
+            f"calls os.{real.__name__}(), which would end the checker", "use sys.exit() instead"
+        )
+    real(*args, **kwargs)
 
 
 def _end_with_run(sandbox: ProgramSandbox, end: Callable[[], None]) -> None:
@@ -116,11 +138,14 @@ def _new_finalizer(sandbox: ProgramSandbox, real: Any, /, *args: Any, **kwargs: 
 
 
 LISTENERS["os.fork"] = LISTENERS["os.forkpty"] = partial(_reject, _FORKS)
+LISTENERS["os.kill"] = LISTENERS["os.killpg"] = _check_signal
 LISTENERS["os.exec"] = partial(_reject, _EXECUTES)
 SHIMS: dict[str, Callable[..., Any]] = {
     "subprocess:Popen.__init__": _popen,
     "os:posix_spawn": _spawn,
     "os:posix_spawnp": _spawn,
+    "os:_exit": _exit,
+    "os:abort": _exit,
     "os:_spawnvef": _spawn_or_wait,
 }
 OF_MULTIPROCESSING: dict[str, Callable[..., Any]] = {

@@ -246,3 +246,22 @@ def test_runs_that_differ_are_shown_from_the_first_different_byte() -> None:
     named().kept = []
     with pytest.raises(RunsDiffer, match=r"\.run \d+' to server in one run"):
         verdict_on(program("server", serves), program("client", sends))
+
+
+def test_a_signal_to_a_programs_id_does_not_reach_the_real_process_with_that_id(monkeypatch):
+    def main():
+        os.kill(os.getpid(), signal.SIGKILL)
+
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as other:
+        monkeypatch.setattr("happysim.programs.shims.time_and_random.FIRST_PID", other.pid)
+        with pytest.raises(ProgramError, match="sends a signal to a program"):
+            verdict_on(program("app", main), allows=["processes"])
+    assert other.returncode == 0
+
+
+def test_a_program_cannot_end_the_checker(tmp_path):
+    source = "import os, happysim as h\nh.run_programs(h.program('app', lambda: os._exit(0)))"
+    command = [sys.executable, "-c", source]
+    done = subprocess.run(command, capture_output=True, text=True, cwd=tmp_path, check=False)
+    assert done.returncode == 1
+    assert "would end the checker" in done.stderr
