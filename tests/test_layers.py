@@ -58,7 +58,7 @@ ARROWS = {
     "faults": {"sim", "model"},
     "logs": {"conformance"},
     "networks": {"model"},
-    "notes": {"model"},
+    "notes": {"spec", "model"},
     "strategies": {"front"},
     "steps": {"worlds"},
     "objects": {"spec"},

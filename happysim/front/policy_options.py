@@ -174,7 +174,7 @@ class PolicyOptions:
             kept = {"seed": 1, **(_arguments(own, unless_default=True) if is_related else {})}
         parameters = signature(make).parameters
         made = make(**{**{key: kept[key] for key in kept if key in parameters}, **given})
-        return own if made == own and not given.keys() & {"workers", "executor"} else made
+        return own if made == own and not given.keys() & {"workers", "executor", "runs"} else made
 
     def for_default(self, own: Policy | None) -> Policy | None:
         """Return a scenario's policy `own` with these options applied; `--by` is only a default.

@@ -59,7 +59,9 @@ def agreement(
                 return _conflict("decided", made[0], (name, value))
         return True
 
-    witness = Witness(lambda world: bool(decisions(world)), "no node ever decided")
+    witness = Witness(
+        lambda world: bool(decisions(world)), "no node ever decided", name="decisions"
+    )
     return make_property(agreement, scenario, arguments, witness, past)
 
 
@@ -114,7 +116,7 @@ def logs_agree(
     def has_entry(world: World) -> bool:
         return any(past.of(world, node) for node in read.nodes(world))
 
-    witness = Witness(has_entry, "nothing was ever committed")
+    witness = Witness(has_entry, "nothing was ever committed", name="commits")
     return make_property(logs_agree, scenario, arguments, witness, past)
 
 

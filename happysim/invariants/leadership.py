@@ -58,7 +58,7 @@ def single_leader_per_term(
     def has_leader(world: World) -> bool:
         return any(led.of(world, node) for node in read.nodes(world))
 
-    witness = Witness(has_leader, "no leader was ever elected")
+    witness = Witness(has_leader, "no leader was ever elected", name="elections")
     return make_property(single_leader_per_term, scenario, arguments, witness, led)
 
 

@@ -129,7 +129,7 @@ def fencing_monotonic(
 
     lack = "no lock was granted twice" + "; pass token= for a lock of your own" * (token is None)
     lack += field_hint(token) + "; to read nodes instead of calls, pass order= or of="
-    witness = Witness(lambda world: any(pairs(world)), lack)
+    witness = Witness(lambda world: any(pairs(world)), lack, name="second grants")
     return make_property(fencing_monotonic, scenario, arguments, witness)
 
 

@@ -14,12 +14,15 @@ from collections import deque
 from collections.abc import Callable, Collection
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context
+from dataclasses import replace
 from typing import Any, NoReturn
 from weakref import ref
 
 from happysim.errors import HappysimError, memory_error_in
 from happysim.model.note import Note, NoteKind, approximation
-from happysim.model.raised import Stack
+from happysim.model.raised import Stack, error_stack
+from happysim.model.stack_text import stack_lines
+from happysim.model.uncaught import UNCAUGHT, Fate, Uncaught
 from happysim.programs.additional_loop import AdditionalLoop
 from happysim.programs.caught_assertions import watch_assertions
 from happysim.programs.config import ProgramConfig
@@ -255,7 +258,28 @@ class Loop(TimedLoop):
                 at = place_of_error(error, self.config.ownership)
                 text = f"{what} in a task or callback that was never awaited"
                 text = f"{what} in a thread{at and f' ({at})'}" if in_thread else text
-                self.note(Note(NoteKind.UNHANDLED, text))
+                found = self.note_uncaught(error, Fate.THREAD if in_thread else Fate.TASK)
+                self.note(Note(NoteKind.UNHANDLED, text, detail=found))
+
+    def note_uncaught(self, error: BaseException, fate: Fate) -> Uncaught:
+        """Record that `error` has ended a thread or a task in this run, and return the record."""
+        ownership, known = self.config.ownership, UNCAUGHT.found
+        found = Uncaught(type(error).__name__, place_of_error(error, ownership), fate)
+        if found not in known and fate is not Fate.AWAITED:
+            stack = error_stack(f"traceback in program {self.config.name}", error, ownership)
+            found = replace(found, traceback=_ADDRESS.sub("0x0", "\n".join(stack_lines([stack]))))
+        known.setdefault(found)
+        return found
+
+    def hold_failed(self) -> None:
+        """Note that the program holds a failed task or job, for `note_held` at the run's end."""
+        UNCAUGHT.holding[self.config.name] = self
+
+    def note_held(self) -> None:
+        """Record the failed tasks and jobs that nothing has read, unless the program crashed."""
+        for future in () if self.is_over else (*self.failed, *self.threads.unread):
+            if getattr(future, "_log_traceback", True):
+                self.note_uncaught(future._exception, Fate.HELD)
 
     # -- a loop that a plain function runs -------------------------------------------------------
 

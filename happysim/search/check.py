@@ -17,7 +17,7 @@ from typing import Any
 from happysim.content.freeze import Frozen, freeze
 from happysim.errors import FreezeError, HappysimError, ScenarioError
 from happysim.model.external_control import children_stopped
-from happysim.model.note import Note, NoteKind
+from happysim.model.note import Note, NoteKind, info
 from happysim.model.program_control import STALE_CLOCK
 from happysim.sandbox.intercept import patched
 from happysim.sandbox.watchdog import Hang, OutOfBudget, Watchdog, interruptible
@@ -30,9 +30,11 @@ from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.search.timing.early_timers import with_timer_note
 from happysim.search.vacuity.notes import is_certain, starts_of, with_vacuity_notes
+from happysim.search.vacuity.required import with_inconclusive
 from happysim.spec.coverage.branches import Arcs
 from happysim.spec.declarations.call_sites import caller_of, warn_if_dropped
 from happysim.spec.determinism.hidden_state import ownership_of
+from happysim.spec.evidence import Evidence, is_raised
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, PropertyError, Sort, check_property
 from happysim.spec.report import Report
@@ -40,6 +42,7 @@ from happysim.spec.scenario import Bounds, Scenario, scenario_of
 from happysim.spec.stop_reason import INTERRUPTED, stop_in
 from happysim.spec.suite import PREFLIGHT, Suite
 from happysim.spec.verdict import Holds, Unknown, Verdict
+from happysim.spec.witness import NO_EVIDENCE
 from happysim.worlds.world import World
 
 # Scenarios whose search ran out of memory. Their cached steps would leave none for the next one.
@@ -70,7 +73,8 @@ def check(prop: Property | type | Suite, **options: Any) -> Verdict:
     else:
         prop = check_property(prop)
         early = preflight(prop.scenario, [prop], options)
-        verdict = _verdict_in(early or explore(prop.scenario, prop, **options), prop)
+        (report,) = with_inconclusive([early or explore(prop.scenario, prop, **options)])
+        verdict = _verdict_in(report, prop)
     _warn_if_dropped([verdict])
     return verdict
 
@@ -116,25 +120,30 @@ def preflight(
 
 
 def _worst_of(suite: Suite, options: dict[str, Any]) -> Verdict:
-    verdicts: list[Verdict] = []
+    reports: list[Report] = []
     groups = group_by_scenario([*suite], options.get("by"))
     for scenario, group in groups:
         if early := preflight(scenario, group, options):
             return _verdict_in(early, group[0])
     for scenario, group in groups:
-        report = explore(scenario, *group, **options)
-        broken = [prop for prop in group if report[prop].broken]
-        verdicts += [_verdict_in(report, prop) for prop in broken[:1] or group]
-        if verdicts[-1].broken:
-            return verdicts[-1]
+        reports.append(report := explore(scenario, *group, **options))
+        first = next((prop for prop in group if report[prop].broken), group[-1])
+        if (verdict := _verdict_in(report, first)).broken:
+            return verdict
         if report.stopped == "interrupt":
             return Unknown(group[0], reason=INTERRUPTED)
 
+    searched = zip(with_inconclusive(reports), groups, strict=True)
+    verdicts = [_verdict_in(report, prop) for report, (_, group) in searched for prop in group]
+
     def weakness(verdict: Verdict) -> tuple[bool, bool, bool]:
         is_unexpected = verdict.unknown and not verdict.of.scenario.bounds.unknown_passes
+        is_unexpected |= any(note.detail == NO_EVIDENCE for note in verdict.notes)
         return is_unexpected, verdict.unknown, verdict.holds and not verdict.exhaustive
 
-    notes = tuple(dict.fromkeys(note for each in verdicts for note in each.notes))
+    raised = sum((each.evidence for each in reports if each.evidence), Evidence()).warnings()
+    others = (n for e in verdicts for n in e.notes if not is_raised(n))
+    notes = (*raised, *dict.fromkeys(others))
     text = f"this is the weakest verdict of the {len(verdicts)} members of the suite"
     whole = Note(NoteKind.INFO, text, detail=Suite)
     left_out = (
@@ -154,6 +163,8 @@ def _verdict_in(report: Report, prop: Property) -> Verdict:
     gaps = [note for note in notes if note.kind.is_gap or is_certain(note)]
     if isinstance(verdict, Holds) and gaps:
         verdict = replace(verdict, assumed=", ".join(filter(None, [verdict.assumed, *gaps])))
+    if report.evidence and (text := str(report.evidence)):
+        notes += (info(f"evidence in {report.scenario}: {text}", detail=report.evidence),)
     return replace(verdict, notes=notes)
 
 

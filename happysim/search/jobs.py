@@ -8,7 +8,9 @@ from dataclasses import dataclass, replace
 
 from happysim.content.garbage_collection import rare_collection
 from happysim.errors import ScenarioError
+from happysim.model.note import NoteKind, as_notes
 from happysim.model.program_control import WrongMerge
+from happysim.model.uncaught import Uncaught
 from happysim.search.checked_search import Progress
 from happysim.search.exhaustive import OBJECTS_PER_COLLECTION
 from happysim.search.initial_states import initial_violations
@@ -17,8 +19,10 @@ from happysim.search.liveness.recovery_runs import with_undecided_recoveries
 from happysim.search.programs.adversarial import adversarial
 from happysim.search.programs.sampling import with_samples
 from happysim.search.timing.strategy import under_timing
+from happysim.search.vacuity.required import with_more_work
 from happysim.search.vacuity.witnesses import Witnesses
 from happysim.search.validation import validate
+from happysim.spec.evidence import RunsSeen, counted_by, sometimes_of
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
@@ -57,6 +61,12 @@ def search(
     progress: Progress | None = None,
 ) -> Report:
     """Check `properties` over `scenario` with the strategy `bounds.by`, and return one report."""
+    return with_more_work(lambda limits: _search(scenario, limits, properties, progress), bounds)
+
+
+def _search(
+    scenario: Scenario, bounds: Bounds, properties: Sequence[Property], progress: Progress | None
+) -> Report:
     if capabilities(bounds.by).uses_tables and scenario.tables.declared.programs:
         bounds = adversarial(bounds)
     # Rounds, samples and audits make many objects between the searches, too.
@@ -101,7 +111,9 @@ def run_job(scenario: Scenario, job: Job, progress: Progress | None) -> Report:
         scenario = scenario.with_endless_daemons(all(p.scenario.is_endless for p in properties))
     while True:
         try:
-            report: Report = bounds.by.explore(scenario, properties, bounds, progress)
+            counted = counted_by(seen := RunsSeen(), bounds)
+            report = bounds.by.explore(scenario, properties, counted, progress)
+            report = _with_evidence(report, seen)
             if not capabilities(bounds.by).confirms_schedules:
                 _confirm_all(scenario, report)
             report = _with_merges_audited(scenario, with_samples(report, bounds, progress))
@@ -126,6 +138,17 @@ def run_job(scenario: Scenario, job: Job, progress: Progress | None) -> Report:
                     "history=False, but a property or `within` reads the history; leave it out"
                 ) from None
             bounds = replace(bounds, history=True)
+
+
+def _with_evidence(report: Report, seen: RunsSeen) -> Report:
+    """Return `report` with the totals of `seen`, which replace shorter notes on its exceptions."""
+    evidence = seen.evidence(report.scenario)
+    if not evidence.raised and sometimes_of(report.scenario) is None:
+        return report
+    names = {each.name for each in evidence.uncaught}
+    notes = as_notes(report.held_fixed, NoteKind.ASSUMPTION)
+    others = (e for e in notes if not (isinstance(e.detail, Uncaught) and e.detail.name in names))
+    return replace(report, evidence=evidence, held_fixed=(*others,))
 
 
 def finish(planned: JobPlan, reports: list[Report]) -> Report:

@@ -31,6 +31,8 @@ class Controls:
         self._degraded: dict[tuple[str, str], list[Link | None]] = {}
         # When a fault last began or ended, in nanoseconds.
         self.last_fault_at = 0
+        # The kinds of the faults, and of their ends, so far.
+        self.struck: set[Kind] = set()
 
     def _update_broken(self) -> None:
         """Record the violation or exception that stopped the run, if any."""
@@ -103,6 +105,7 @@ class Controls:
         assert disk is not None
         surviving = run.surviving(point)
         live.cut_short(point.sync, surviving)
+        self.struck.add(Kind.CRASH)
         held.release_until(point, surviving)
         self.cluster.history.add("abandon", name, None)
         if run.is_ordered:
@@ -364,11 +367,13 @@ class Controls:
         # No handler ran, so there are no random choices or clock readings to record.
         live.host.picks, live.host.readings = [], []
         self.last_fault_at = self.now
+        self.struck.add(kind)
         if live.observe is not None:
             live.observe(kind, live, "", what, None)
 
     def note(self, kind: Kind, told: str, name: str = "") -> None:
         """Record a fault with the text `told` for the node `name`, or else for the network."""
         self.last_fault_at = self.now
+        self.struck.add(kind)
         if self.recorder is not None:
             self.recorder.note(kind, name, told)

@@ -17,8 +17,9 @@ from happysim.errors import NotReproduced
 from happysim.model.adopted_outside import CLOCKS_ASSUMED, CONNECTED_CLOCK_ASSUMED
 from happysim.model.choice import budget_text
 from happysim.model.external_control import children_stopped
-from happysim.model.note import NoteKind, as_notes, info, vacuous
+from happysim.model.note import Note, NoteKind, as_notes, info, vacuous
 from happysim.model.raised import is_deadlock
+from happysim.model.uncaught import UNCAUGHT, Uncaught
 from happysim.sandbox.hidden_state import HiddenState
 from happysim.sandbox.intercept import patched
 from happysim.sandbox.watchdog import interruptible
@@ -34,6 +35,14 @@ from happysim.spec.determinism.hidden_state import (
     record_hidden_state,
 )
 from happysim.spec.determinism.leaks import LeakCheck
+from happysim.spec.evidence import (
+    Evidence,
+    RunObserver,
+    Seen,
+    count_run,
+    recovery_from,
+    sometimes_of,
+)
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
@@ -79,6 +88,7 @@ class RunResult:
     outlasted: tuple[tuple[tuple[str, int], bool], ...] = ()
     # Which run it was, and when and why it was ended early, or "".
     cut: str = ""
+    seen: Seen | None = None
 
     def agrees_with(self, other: RunResult) -> bool:
         """Return whether this result and `other` can come from the same run."""
@@ -171,16 +181,25 @@ class RunSeries:
         record_hidden_state(scenario, world.tables, self.properties, self.hidden_state)
         self.hidden_state = world.tables.hidden_state
         covered = RunCoverage() if self.bounds.coverage else None
+        sometimes, programs = sometimes_of(scenario), in_form(world).tables.programs
+        observer = None if sometimes is None else RunObserver(sometimes)
+        if programs:
+            UNCAUGHT.take()  # Those of a probe, of overtime or of a repeated run.
         with ExitStack() as stack:
             if covered is not None:
                 ownership = ownership_of(scenario, world.tables, self.properties)
                 stack.enter_context(covered.tracing(world.tables, ownership))
             checked = self._without(self.dropped)
             simulation, broken = run_once(
-                world, checked, knobs, trace=covered is not None, is_limited=True
+                world, checked, knobs, trace=covered is not None, is_limited=True, observer=observer
             )
+        seen: Seen | None = UNCAUGHT.take() if programs else None
+        if observer is not None and not broken:
+            seen = observer.finish(simulation.world, simulation.struck).union(seen or ())
+            if knobs.checks_liveness and any(each.sort is Sort.EVENTUALLY for each in checked):
+                seen |= recovery_from(simulation.world)
         check_hidden_state(scenario, world.tables)
-        if programs := in_form(world).tables.programs:
+        if programs:
             programs.audit()
         if covered is not None:
             covered.note(world.tables, simulation.schedule)
@@ -198,6 +217,7 @@ class RunSeries:
             has_crashed=any(live.life for live in simulation.nodes),
             outlasted=tuple(timers_outlasted(simulation).items()),
             cut=simulation.cut_short and f"seed {knobs.seed} ended {simulation.cut_short}",
+            seen=seen,
         )
         if isinstance(knobs.calm, DefaultCalm) and broken and simulation.broken is None:
             return self._after_overtime(result, simulation, knobs)
@@ -300,6 +320,7 @@ class RunSeries:
     def take(self, result: RunResult) -> None:
         """Add the `result` of the next run to the totals."""
         self.made += 1
+        count_run(self.bounds, result.seen)
         self.handled += result.handled
         self.faults += result.faults
         self.allows.update(result.allows)
@@ -340,7 +361,11 @@ class RunSeries:
         if at in self.broken:
             return self.failure(prop, *self.broken[at])
         if prop.sort is Sort.REACHABLE and at in self.reached:
-            return self.witness(prop, self.reached[at])
+            # Nobody sees the run to a suite's hidden check for vacuity, so it is not repeated.
+            is_hidden = is_of_suite(self.scenario) and hasattr(
+                prop.function, "happysim_is_companion"
+            )
+            return Holds(prop) if is_hidden else self.witness(prop, self.reached[at])
         said = "not reached" if prop.sort is Sort.REACHABLE else "no violation"
         runs = f"{self.made:,} simulated run{'s' * (self.made != 1)}"
         others = ", ".join(self.properties[each].name for each in sorted(self.broken))
@@ -382,7 +407,11 @@ class RunSeries:
         assumed = {text for each in world.tables.processes for text in each.site.assumed}
         assumed.discard(CONNECTED_CLOCK_ASSUMED)  # That was in the untimed initial state.
         clocks = as_notes([each for each in CLOCKS_ASSUMED if each in assumed], NoteKind.WARNING)
-        notes = (info(f"run {number}, seed {knobs.seed}{drawn}"), *clocks)
+        notes = (
+            *self._causes(prop, first),
+            info(f"run {number}, seed {knobs.seed}{drawn}"),
+            *clocks,
+        )
         notes += (*programs.approximations(),) if programs else ()
         schedule = simulation.schedule
         if prop.sort is Sort.QUIESCENT or is_deadlock(reason):
@@ -393,6 +422,13 @@ class RunSeries:
         if prop.sort is Sort.EVENTUALLY and isinstance(knobs.calm, DefaultCalm):
             course = replace(course, has_overtime=True)
         return Broken(of, reason=reason, schedule=schedule, start=start, notes=notes, course=course)
+
+    def _causes(self, prop: Property, result: RunResult | None) -> list[Note]:
+        """Return a warning for each thread or task that died in a run that missed a goal."""
+        seen = result.seen if result and prop.sort is Sort.EVENTUALLY else None
+        raised = {e: 1 for e in sorted(seen or (), key=repr) if isinstance(e, Uncaught)}
+        found = Evidence(1, raised=raised).uncaught
+        return [Note(NoteKind.WARNING, f"likely cause: {each}") for each in found]
 
     def failure_within(self, number: int, steps_max: int) -> tuple[Broken | None, int]:
         """Make run `number` for up to `steps_max` steps. Return its counterexample and its steps.

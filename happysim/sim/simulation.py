@@ -46,6 +46,7 @@ from happysim.sim.step_checker import StepChecker
 from happysim.sim.summary import Summary
 from happysim.sim.timeout_check import check_timeouts
 from happysim.spec.declarations.call_sites import guarded_truth
+from happysim.spec.evidence import RunObserver
 from happysim.spec.property import Property, Sort, check_property
 from happysim.step.local_step import NEW
 from happysim.worlds.program_forms import in_form
@@ -142,6 +143,8 @@ class Simulation(Controls):
         self._no_raise = next((each for each in properties if each.sort is Sort.NO_RAISE), None)
         self._checker: StepChecker | None = None
         self._nemesis_watches = False
+        # For the engine: it is shown each step, if there are properties.
+        self.observer: RunObserver | None = None
         self._observe()
         self._prepare(disks, faults)
         self._start()
@@ -239,6 +242,8 @@ class Simulation(Controls):
             live.observe = self._step if wanted else None
 
     def _step(self, kind: Any, process: Any, source: str, what: Any, operation: Any) -> None:
+        if self.observer is not None and process.raised is None:
+            self.observer.step(self.world)
         if self.recorder is not None:
             self.recorder.step(kind, process, source, what, operation)
         if self._checker is not None and process.raised is None:

@@ -27,6 +27,7 @@ from happysim.sim.runtime.client import EndlessRetries, LiveClient
 from happysim.sim.runtime.disk import Disk
 from happysim.sim.runtime.event_queue import NS, ns_of, seconds_text
 from happysim.sim.simulation import LossRecordingSimulation, Simulation
+from happysim.spec.evidence import RunObserver
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Course
@@ -81,6 +82,7 @@ def run_once(
     trace: bool = False,
     is_limited: bool = False,
     may_be_cut: bool = True,
+    observer: RunObserver | None = None,
 ) -> tuple[LossRecordingSimulation, list[tuple[Property, str]]]:
     """Make one run with `knobs`. Return it, and its violated properties with their messages.
 
@@ -89,6 +91,7 @@ def run_once(
     early: its `cut_short` then says why, and its liveness properties are undecided.
     """
     simulation = _simulation(world, properties, knobs, trace)
+    simulation.observer = observer
     clients = [each for each in simulation.processes.values() if isinstance(each, LiveClient)]
     patience = 0.0 if is_limited else math.inf
     uncollected = no_collection(world.tables.has_programs)

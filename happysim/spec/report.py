@@ -10,6 +10,7 @@ from happysim.model.note import SHARED_DRAW, UNIQUE_DRAWS, Note, NoteKind, as_no
 from happysim.spec.assumptions import assumption
 from happysim.spec.coverage import Coverage
 from happysim.spec.declarations.call_sites import guarded_truth
+from happysim.spec.evidence import Evidence
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
 from happysim.spec.stop_reason import stop_in
@@ -63,6 +64,7 @@ class Report:
             exercised. Its `never` lists those that were not, and `|` merges two.
         held_fixed: For programs and adopted objects, the nondeterminism that was not varied.
         is_simulated: True if the runs were in virtual time.
+        evidence: What happened in the runs of a suite's scenario or of programs, or None.
     """
 
     scenario: Scenario
@@ -87,6 +89,7 @@ class Report:
     coverage: Coverage | None = None
     held_fixed: tuple[str, ...] = ()
     is_simulated: bool = False
+    evidence: Evidence | None = None
 
     def __post_init__(self) -> None:
         notes = as_notes(self.warnings, NoteKind.WARNING)
@@ -136,7 +139,8 @@ class Report:
     @property
     def notes(self) -> tuple[Note, ...]:
         """The assumptions and warnings of all verdicts."""
-        texts = filter(None, (self.assumption, *self.held_fixed, *self.warnings))
+        raised = self.evidence.warnings() if self.evidence else ()
+        texts = filter(None, (*raised, self.assumption, *self.held_fixed, *self.warnings))
         return as_notes(texts, NoteKind.ASSUMPTION)
 
     def notes_on(self, prop: Property) -> tuple[Note, ...]:

@@ -21,12 +21,30 @@ class Witness(NamedTuple):
             complete search, or after all the runs of a sample.
         only_if: If set, the warning is given only if some state satisfies this predicate. Like
             `holds`, it must be true where the invariant is violated.
+        name: If set, a suite requires this evidence, and counts it under that name.
     """
 
     holds: Callable[[World], bool]
     lack: str
     is_inferred: bool = False
     only_if: Callable[[World], bool] | None = None
+    name: str = ""
+
+
+class Missing(NamedTuple):
+    """The `Note.detail` of a warning that the required evidence `name` is missing."""
+
+    name: str
+
+
+class DefaultWork(int):
+    """A limit on runs or states that a suite has set. It is exceeded if evidence is missing."""
+
+
+# On the function of a suite's scenario: the names of the scenarios of each invariant.
+PEERS = "happysim_peers"
+# The `Note.detail` on a verdict that is inconclusive, because no scenario had its evidence.
+NO_EVIDENCE = "no evidence"
 
 
 def witnesses_of(function: object) -> tuple[Witness, ...]:

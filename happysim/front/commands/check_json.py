@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Literal
 
 from happysim.front.discovery.marks import Expectation
+from happysim.front.reporting.evidence_text import evidence_fields
 from happysim.front.reporting.json_output import Document, Fields, verdict_fields
 from happysim.front.reporting.reporter import Shown
 from happysim.front.reporting.results import PropertyResult, ResultStatus, error_behind
@@ -49,6 +50,7 @@ def add_result(
             **_details(result.prop, mark),
             "stopped": report.stopped,
             "violated": verdict.of.name if verdict.broken and not is_error else None,
+            "evidence": evidence_fields(result.prop, report),
         },
     )
 
@@ -74,4 +76,5 @@ def _details(prop: Property, mark: Expectation | None) -> Fields:
         "mark": None if mark is None else str(mark),
         "stopped": None,
         "violated": None,
+        "evidence": None,
     }

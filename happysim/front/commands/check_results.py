@@ -37,6 +37,7 @@ from happysim.front.reporting.state_growth import growth_in
 from happysim.front.reporting.summary import Summary
 from happysim.front.reporting.totals import Outcome
 from happysim.kernel.switch import kernel
+from happysim.search.vacuity.required import with_inconclusive
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
@@ -296,6 +297,11 @@ class CheckResults:
         for search in searches:
             if search.report is not None:
                 self.on_report(search, replace(search.report, stopped=None), search.scenario)
+        ended = [(each, each.report) for each in searches if each.report is not None]
+        for (search, _), report in zip(
+            ended, with_inconclusive([e for _, e in ended]), strict=True
+        ):
+            search.report = report
         for search in searches:
             self._show_failures(search)
             if search.report is None:

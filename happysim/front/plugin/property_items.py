@@ -224,6 +224,8 @@ class PropertyItem(pytest.Function):
             ("worlds", report.worlds),
             ("steps", report.steps),
         ]
+        if report.evidence and str(report.evidence):
+            self.user_properties.append(("evidence", str(report.evidence)))
         if note := self._searches.policy_note(self.prop.scenario):
             self.user_properties.append(("policy", note))
         if left_out := left_out_of(self.prop.scenario):

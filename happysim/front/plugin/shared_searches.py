@@ -23,6 +23,7 @@ from happysim.front.reporting.state_growth import growth_in
 from happysim.front.time_slicing import explore_for, interleave
 from happysim.front.unused_code_warnings import UnusedCodeWarnings
 from happysim.search.check import group_by_scenario, preflight
+from happysim.search.vacuity.required import missing_in, peers_of, with_inconclusive
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
@@ -173,7 +174,24 @@ class SharedSearches:
         if isinstance(report, Exception):
             # Restore the original traceback, which grows each time that an item re-raises.
             raise report.with_traceback(self.tracebacks[id(report)])
-        return report
+        return self._with_peers(item, report) if missing_in(report, item.prop) else report
+
+    def _with_peers(self, item: PropertyTest, report: Report) -> Report:
+        """Return the `report` of `item`, inconclusive if no member of its invariant has evidence.
+
+        The others are searched now, until one has it.
+        """
+        reports, peers = [report], peers_of(item.prop)
+        for each in self.session.items if peers else ():
+            if not _is_property_test(each) or each.prop is item.prop or _is_left_out(each):
+                continue
+            if peers_of(each.prop) is peers and _fixtures(each) == _fixtures(item):
+                self._search(each)
+                other = self.reports.get(id(each.prop))
+                if not (isinstance(other, Report) and missing_in(other, each.prop)):
+                    return report
+                reports.append(other)
+        return with_inconclusive(reports)[0]
 
     def reports_under(
         self, variant: frozenset[str] = frozenset()

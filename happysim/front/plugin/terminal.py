@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from happysim.front.reporting.evidence_text import exception_lines, merged
 from happysim.front.reporting.progress import ProgressLog
 from happysim.front.reporting.reporter import Reporter, not_checked, warned
 from happysim.front.reporting.rows import Row, is_warning
@@ -72,9 +73,13 @@ def summarize(terminal: Any, reports: Sequence[Any]) -> None:
     more = warned(rows), not_checked(sum(each.failed for each in rest))
     rows.sort(key=lambda row: row.home)
     listed = rows if reporter.is_verbose else [_warnings_of(row) for row in rows if row.has_warning]
-    if listed:
+    samples = [row.sample for row in rows]
+    lines = [*exception_lines(samples, screen), *verdict_lines(listed, screen, reporter.is_verbose)]
+    for (group, name), found in merged(samples, True).items() if reporter.is_verbose else ():
+        lines += screen.wrapped(f"evidence in {group}[{name}]: {found}") if str(found) else ()
+    if lines:
         terminal.section("verdicts" if reporter.is_verbose else "happysim warnings")
-        for line in verdict_lines(listed, screen, reporter.is_verbose):
+        for line in lines:
             terminal.line(line)
     for line in screen.wrapped(f"happysim: {totals(outcomes, *more)}"):
         terminal.line(line)

@@ -204,7 +204,8 @@ class Reporter:
 def warned(rows: Iterable[Row]) -> str:
     """Return "N with a warning" for the passes among `rows` that have one, or "" if none has."""
     passes = Outcome.PASSED, Outcome.SAMPLED, Outcome.ALLOWED
-    count = sum(row.has_warning and row.outcome in passes for row in rows)
+    passed = [row for row in rows if row.outcome in passes]
+    count = sum(bool(e.has_warning or (e.sample and e.sample.fields["exceptions"])) for e in passed)
     return f"{count} with a warning" if count else ""
 
 

@@ -5,9 +5,11 @@ from __future__ import annotations
 import json
 from dataclasses import dataclass, replace
 
+from happysim.front.reporting.evidence_text import Sample, sample_of
 from happysim.front.reporting.results import PropertyResult, ResultStatus, is_clean_sample
 from happysim.front.reporting.totals import Outcome
 from happysim.model.note import Note, NoteKind, as_notes, info
+from happysim.spec.evidence import is_raised
 from happysim.spec.partial_samples import partial_sample_of
 from happysim.spec.property import Sort
 from happysim.spec.report import Report
@@ -28,6 +30,7 @@ class Row:
         details: The lines that explain the headline, such as the reason.
         own: The notes on this property alone.
         shared: The notes on its whole scenario.
+        sample: The evidence of its search, which is shown for its whole scenario or suite.
     """
 
     home: str
@@ -38,6 +41,7 @@ class Row:
     details: tuple[str, ...] = ()
     own: tuple[Note, ...] = ()
     shared: tuple[Note, ...] = ()
+    sample: Sample | None = None
 
     @property
     def has_warning(self) -> bool:
@@ -48,14 +52,15 @@ class Row:
         """Return the row as JSON."""
         notes = [[(n.kind.value, n, n.brief) for n in some] for some in (self.own, self.shared)]
         texts = self.home, self.name, self.outcome.value, self.headline
-        return json.dumps([*texts, self.counts, self.details, *notes])
+        return json.dumps([*texts, self.counts, self.details, self.sample, *notes])
 
     @classmethod
     def loads(cls, text: str) -> Row:
         """Return the row that `dumps` has written."""
-        home, name, outcome, headline, counts, details, *notes = json.loads(text)
+        home, name, outcome, headline, counts, details, sample, *notes = json.loads(text)
         own, shared = (tuple(Note(NoteKind(k), *rest) for k, *rest in some) for some in notes)
-        return cls(home, name, Outcome(outcome), headline, (*counts,), (*details,), own, shared)
+        row = cls(home, name, Outcome(outcome), headline, (*counts,), (*details,), own, shared)
+        return replace(row, sample=sample and Sample(*sample))
 
 
 def is_warning(note: Note) -> bool:
@@ -70,6 +75,7 @@ def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -
     """
     prop, verdict, outcome = result.prop, result.verdict, outcome_of(result, report)
     row = Row(home, prop.name, outcome, _headline(result, report), _counts(report))
+    row = replace(row, sample=sample_of(home, prop, report))
     is_failure = result.status is ResultStatus.FAILED
     if isinstance(verdict, Broken):
         # The diagram has the whole of a long reason.
@@ -82,7 +88,7 @@ def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -
         details.append(f"within {verdict.bounds}")
     if result.status is not ResultStatus.PASSED and place:
         details.append(f"property: {place}")
-    notes = report.notes_on(prop)
+    notes = [each for each in report.notes_on(prop) if not is_raised(each)]
     own = (*_qualifications(verdict), *verdict.notes, *(note for note in notes if note.subject))
     shared = (note for note in notes if not note.subject and note not in own)
     return replace(row, details=tuple(details), own=own, shared=tuple(dict.fromkeys(shared)))

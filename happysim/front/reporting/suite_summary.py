@@ -6,6 +6,7 @@ from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from happysim.front.reporting.evidence_text import Sample, merged
 from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.results import PropertyResult, ResultStatus, is_clean_sample
 from happysim.front.reporting.rows import Row
@@ -55,6 +56,7 @@ class _Suite:
     left_out: dict[str, str] = field(default_factory=dict)
     # The scenarios in which an exception has failed a member.
     raising: set[str] = field(default_factory=set)
+    samples: list[Sample | None] = field(default_factory=list)
 
     def by_invariant(self, is_cut: bool) -> list[tuple[str, str, str]]:
         """Return the name, the results and the color of each invariant.
@@ -105,6 +107,7 @@ class SuiteSummary:
         suite = self.suites[f"{row.home}::{variable}"]
         outcome = _outcome(result, report)
         suite.outcomes[invariant][outcome] += 1
+        suite.samples.append(row.sample if result.verdict.unknown else None)
         suite.left_out.update(left_out_of(result.prop.scenario))
         scenario = result.prop.name.removeprefix(name).strip("[]") or str(report.scenario)
         suite.raising.update([scenario] if outcome == _RAISED else [])
@@ -129,6 +132,13 @@ class SuiteSummary:
                 width = name_width_of([row[:2] for row in table], screen)
                 for name, text, color in table:
                     lines += named_lines(name, text, width, screen, color)
+            found = merged(suite.samples, by_scenario=True).items()
+            evidence = [(name, str(each)) for (_, name), each in found if str(each)]
+            if evidence and not is_brief:
+                lines.append("  evidence")
+                lines += (
+                    e for name, text in evidence for e in screen.wrapped(f"{name}: {text}", 4)
+                )
             reporter.write(lines)
 
 

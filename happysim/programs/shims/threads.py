@@ -12,6 +12,7 @@ from concurrent.futures import Future
 from functools import partial
 from typing import Any
 
+from happysim.model.uncaught import Fate
 from happysim.programs.errors import is_assertion
 from happysim.programs.frames import is_aside
 from happysim.programs.heap.stable_hashes import replace_identity_hash
@@ -216,6 +217,7 @@ def _set_exception(sandbox: ProgramSandbox, real: Any, future: Any, exception: A
         sandbox.loop.threads.failed.append(future)
     elif isinstance(exception, Exception):
         sandbox.loop.threads.unread.append(future)
+        sandbox.loop.hold_failed()
     real(future, exception)
 
 
@@ -232,6 +234,7 @@ def _retrieve(sandbox: ProgramSandbox, real: Any, future: Any, *args: Any, **kwa
         for failed in sandbox.loop.threads.failed, sandbox.loop.threads.unread:
             if future._exception is not None and future in failed:
                 failed.remove(future)
+                sandbox.loop.note_uncaught(future._exception, Fate.AWAITED)
 
 
 # -- event loops ---------------------------------------------------------------------------------

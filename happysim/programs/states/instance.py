@@ -19,6 +19,7 @@ from weakref import WeakValueDictionary
 
 from happysim.content.garbage_collection import collections, is_collection_rare
 from happysim.model.note import Note, NoteKind, assumption
+from happysim.model.uncaught import Fate
 from happysim.programs.clock import CLOCK_WORDS
 from happysim.programs.compiled_code_guard import GUARD
 from happysim.programs.errors import Discarded, ProgramError, is_assertion
@@ -411,6 +412,8 @@ class Instance:
         return None if error is None else with_location(loop, error, names.get(id(error), ""))
 
     def _report_unretrieved(self, ended: list[Any]) -> None:
+        for error in [each._exception for each in self.failed if not each._log_traceback]:
+            self.loop.note_uncaught(error, Fate.AWAITED)
         ended[:0] = self.failed
         self.failed.clear()
         while ended:
@@ -426,6 +429,7 @@ class Instance:
                     )
                 else:
                     self.failed.append(task)
+                    self.loop.hold_failed()
 
     def unawaited(self) -> Exception | None:
         """Return the failed assertion of a task or thread that nothing has awaited, or None.

@@ -21,7 +21,9 @@ from happysim.search.liveness.monitor_state import MonitorState
 from happysim.search.property_checker import PropertyChecker
 from happysim.search.runs.walk import seed_words
 from happysim.search.runs.work import CHECK, GUIDED_CALL, GUIDED_STEP, SECOND, call_work
+from happysim.search.vacuity.observed_runs import ObservedRuns, is_observed
 from happysim.spec.determinism.hidden_state import check_hidden_state
+from happysim.spec.evidence import Seen
 from happysim.spec.property import Property
 from happysim.spec.scenario import Bounds, Scenario
 
@@ -69,6 +71,7 @@ class Run(NamedTuple):
     depth: int
     quiet_runs: int | None
     hits: tuple[tuple[int, Hit], ...]
+    seen: Seen | None = None
 
 
 @dataclass
@@ -124,7 +127,7 @@ class Episode:
         style: int = PLAIN,
     ) -> None:
         self.search, self.result, self.limits = search, Result(), limits
-        self.is_over = False
+        self.is_over, self._observed = False, ObservedRuns.of(search)
         native, stream = getattr(kernel(), "GuidedRuns", None), f"episode {number}"
         with search.setting_uses_up():
             starts = list(search.starts.values())
@@ -164,12 +167,19 @@ class Episode:
             depth,
             None if self.model.setup.has_soup else (tally.quiet_runs + 1) * (now[1:] == before[1:]),
             self._new_hits() if len(self.model.found) > len(self.result.hits) else (),
+            self._seen(),
         )
         tally.add(run)
         is_full = calls + checks >= _FACTS_MAX or steps >= _STEPS_MAX or tally.work > self._work_max
         is_done = bool(self.result.hits) and self.model.is_done
         self.is_over = is_done or is_full or tally.has_reached(self.limits)
         return run
+
+    def _seen(self) -> Seen | None:
+        if self._observed is None or not is_observed(self.result.tally.runs):
+            return None
+        steps = [*map(self.model.steps.__getitem__, self.runs.steps())]
+        return self._observed.after(self.model.starts[self.runs.start()], steps)
 
     def _new_hits(self) -> tuple[tuple[int, Hit], ...]:
         hits = tuple(

@@ -32,6 +32,7 @@ from happysim.search.guided.episode import Episode, Hit, Limits, Plan, Run, Tall
 from happysim.search.property_checker import Finding, PropertyChecker
 from happysim.search.runs.work import GUIDED_STEP, SECOND
 from happysim.search.schedule import follow
+from happysim.spec.evidence import count_run
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.verdict import Verdict
@@ -288,6 +289,7 @@ class GuidedSearch:
     def _take(self, run: Run) -> None:
         """Add the counts and findings of the next `run`, and stop if that was the last."""
         self.tally.add(run)
+        count_run(self.search.bounds, run.seen)
         for index, hit in run.hits:
             prop = self.search.properties[index]
             if prop not in self.found and (verdict := self._verdict(prop, hit)) is not None:

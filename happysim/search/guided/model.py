@@ -114,7 +114,8 @@ class Model:
         self.found: dict[Property, tuple[int, tuple[Choice, ...]]] = {}
         self.values = Values(tables.names)
         self._classes, self._events = Numbers(), Numbers()
-        self._steps: list[Effect | Choice] = []
+        # The steps by their numbers.
+        self.steps: list[Effect | Choice] = []
         # The ticks that each step stands for, if it skips some.
         self.repeats: dict[int, int] = {}
         self.idle_ticks: IdleTicks | None = None
@@ -218,11 +219,11 @@ class Model:
             effects = tables.event_effects(slot, state, event := self._events.by_number[which][1])
             if self.idle_ticks and (skip := self.idle_ticks.skipped(slot, state, event)):
                 # A run draws one outcome. A single tick changes the order of later deadlines.
-                self.repeats |= {len(self._steps) + at: skip[0] for at in range(_SKIP_ODDS)}
+                self.repeats |= {len(self.steps) + at: skip[0] for at in range(_SKIP_ODDS)}
                 effects = [skip[1]] * _SKIP_ODDS + effects
         else:
             effects = tables.fault_effects(slot, state)
-        steps, batches, outcomes = self._steps, tables.batches.values, []
+        steps, batches, outcomes = self.steps, tables.batches.values, []
         for effect in effects:
             after, sent, sends, record, cost, choice, _, _, _ = effect
             cuts: tuple[int, ...] = ()
@@ -257,18 +258,18 @@ class Model:
         return [(after, self._step(choice)) for after, choice in faults]
 
     def _step(self, step: Effect | Choice) -> int:
-        self._steps.append(step)
-        return len(self._steps) - 1
+        self.steps.append(step)
+        return len(self.steps) - 1
 
     def check_raise(self, slot: int, step: int) -> int:
         """See `GuidedChecker.check_raise`."""
-        effect = self._steps[step]
+        effect = self.steps[step]
         assert isinstance(effect, Effect)
         return self.checker.check_raise(slot, effect)
 
     def schedule(self, steps: Sequence[int]) -> tuple[Choice, ...]:
         """Convert the step numbers `steps` of a guided run to a schedule of choices."""
-        taken = (self._steps[each] for each in steps for _ in range(self.repeats.get(each, 1)))
+        taken = (self.steps[each] for each in steps for _ in range(self.repeats.get(each, 1)))
         return tuple(each if isinstance(each, Choice) else each.choice for each in taken)
 
     def note_found(self, start: int, steps: Sequence[int]) -> None:

@@ -23,6 +23,7 @@ from happysim.search.liveness.graph_search import (
     seeks_dead_states,
 )
 from happysim.search.liveness.temporal_search import TemporalSearch
+from happysim.spec.evidence import Evidence
 from happysim.spec.policy import LivenessSearch, Policy, capabilities
 from happysim.spec.property import Property, PropertyError
 from happysim.spec.report import Report
@@ -115,8 +116,10 @@ def merged(properties: Sequence[Property], jobs: Sequence[Job], reports: list[Re
         first = max(raising, key=lambda prop: said[prop].broken)
         verdicts[first] = said[first]
     stops = [report.stopped for report in reversed(reports) if report.stopped]
+    evidence = [report.evidence for report in reports if report.evidence]
     return replace(
         reports[0],
+        evidence=sum(evidence, Evidence()) if evidence else None,
         verdicts=verdicts,
         seconds=sum(report.seconds for report in reports),
         complete=all(report.complete for report in reports),

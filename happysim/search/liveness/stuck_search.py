@@ -28,6 +28,8 @@ from happysim.search.liveness.product_space import ProductSpace
 from happysim.search.liveness.stalls import Stalls, Violation, shortest
 from happysim.search.liveness.walk import Lasso
 from happysim.search.runs.work import STUCK_CALL, STUCK_STATE
+from happysim.search.vacuity.observed_runs import faults_of
+from happysim.spec.evidence import Seen, count_run, recovery_from
 from happysim.spec.liveness.dead_states import PHASES, Trial
 from happysim.spec.liveness.stall import Suspicion
 from happysim.spec.property import Property, Sort
@@ -75,6 +77,8 @@ class Prober:
         # Otherwise a message can wait for free, and the probe decides whether it is lost.
         self._has_patience = prop.liveness.has_patience
         self.probes, self.random = 0, Random(seed, "probes")
+        # What happened in the current run and its probes, if that is observed.
+        self.seen: Seen | None = None
 
     def probe(self, stalls: Stalls, prefix: Prefix) -> Lasso | Violation | None:
         """Add some last faults to `prefix`. Return the counterexample that follows, if any."""
@@ -82,6 +86,8 @@ class Prober:
         ended = with_last_faults(prefix, random).repaired(random.choice)
         if ended is None:
             return None
+        if self.seen is not None:
+            self.seen |= faults_of(ended.schedule) | recovery_from(ended.state.world)
         care = random.unit()
         trial = Trial(random.below(PHASES), care < _STRICT, is_hasty=care >= _CAREFUL)
         share = _LOSE_ALL_OF_FEW if self._has_patience else _LOSE_ALL
@@ -143,7 +149,7 @@ class StuckSearch(Prober):
 
     def _run(self) -> Iterator[tuple[str, Lasso | Violation]]:
         episode, dead, before = self._episode, self._stalls.dead, self._counts()
-        episode.run()
+        self.seen = run.seen if (run := episode.run()) else None
         for hit in episode.result.hits.values():
             yield self._roots[hit.start][0], Violation(hit.schedule)
         episode.result.hits.clear()
@@ -159,6 +165,7 @@ class StuckSearch(Prober):
                 # A probe that has followed a count to its end has cost as much as many runs.
                 if found or dead.undecided + dead.cleared > undecided + cleared:
                     break
+        count_run(self.bounds, self.seen)
         self._charge(*(now - then for now, then in zip(self._counts(), before, strict=True)))
 
     def _charge(self, steps: int, calls: int, entries: int) -> None:

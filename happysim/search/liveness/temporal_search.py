@@ -24,6 +24,8 @@ from happysim.search.liveness.stalls import Stalls, Violation, shortest
 from happysim.search.liveness.walk import HOT_STEPS, Lasso, Walk
 from happysim.search.property_checker import Finding
 from happysim.search.runs.walk import Picker, RandomStrategy
+from happysim.search.vacuity.observed_runs import ObservedRuns
+from happysim.spec.evidence import count_run
 from happysim.spec.liveness.dead_states import PHASES, Trial
 from happysim.spec.liveness.stall import Suspicion
 from happysim.spec.property import Property, PropertyError
@@ -69,7 +71,7 @@ class TemporalSearch(CheckedSearch):
         ]
         self.exploration = Exploration(outside=len(self.initial_states) < len(self.starts))
         self.found: dict[Property, Verdict] = {}
-        self.runs = 0
+        self.runs, self._observed = 0, ObservedRuns.of(self)
         # A run that may be stuck, but that is no evidence.
         self.suspicion: Suspicion | None = None
         # Under `eventual_synchrony`: whether the graph has a cycle with a timer or a fault in it.
@@ -166,6 +168,9 @@ class TemporalSearch(CheckedSearch):
         lasso = walk.closed()
         while lasso is None and len(walk.taken) < policy.steps and self._step(start, walk, picker):
             lasso = walk.closed()
+        if self._observed is not None:
+            seen = self._observed.along([each.world for each in walk.states], walk.schedule)
+            count_run(self.bounds, seen)
         if lasso is None and not self.found and self.space.is_synchronous:
             self.probe(start, walk.schedule)
         elif lasso is None and not self.found:

@@ -30,8 +30,10 @@ from happysim.search.checked_search import CheckedSearch
 from happysim.search.programs.live_walk import LiveWalker, RunResult
 from happysim.search.programs.mixed_scheduler import MixedScheduler, Profile
 from happysim.search.programs.run_script import RunScript
+from happysim.spec.evidence import count_run
 from happysim.spec.property import Property
 from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.suite import is_of_suite
 from happysim.spec.verdict import Verdict
 
 # Starting and closing the programs costs about as much as this many steps.
@@ -181,7 +183,8 @@ class CompleteRuns:
         return results_on(self._executor, job, count, _agree)
 
     def _take(self, result: _Result) -> None:
-        steps, has_ended, had_choice, suspect = result.walked
+        steps, has_ended, had_choice, suspect, seen = result.walked
+        count_run(self.search.bounds, seen if is_of_suite(self.search.scenario) else None)
         self.length = max(self.length, steps * has_ended)
         self.had_choice |= had_choice
         self.runs, self.work = self.runs + 1, self.work + steps + _START_WORK

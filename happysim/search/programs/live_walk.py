@@ -8,7 +8,7 @@ live run cannot raise a false alarm.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Hashable
 from typing import Any, NamedTuple
 
 from happysim.content.prng import Random
@@ -16,6 +16,7 @@ from happysim.kernel.contract import DONE, OUTSIDE
 from happysim.model.choice import Choice, Kind
 from happysim.model.note import Note, NoteKind
 from happysim.model.program_runs import Decisions, Guide, GuidedRun, Offer, OfferKind
+from happysim.model.uncaught import UNCAUGHT
 from happysim.sandbox.cpython import names_in
 from happysim.sandbox.watchdog import interruptible
 from happysim.search.checked_search import CheckedSearch
@@ -23,6 +24,7 @@ from happysim.search.programs.run_script import RunScript, ScriptRecorder
 from happysim.search.property_checker import Finding, PropertyChecker, is_decided
 from happysim.search.runs.lazy_walk import events_in, moves_of
 from happysim.search.runs.walk import Enabled
+from happysim.spec.evidence import RunObserver, Seen, sometimes_of
 from happysim.worlds.tables.rows import Move
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
@@ -38,6 +40,8 @@ _NOT_REPEATED = Note(
     "depend on an address, on a __del__, or on state in a C library",
     "a failure did not repeat",
 )
+# By the `strand` of its offer: the kind of a fault.
+_FAULTS: dict[Hashable, Kind] = {**{each.value: each for each in Kind}, "crash_client": Kind.CRASH}
 
 
 class Suspect(NamedTuple):
@@ -61,6 +65,7 @@ class RunResult(NamedTuple):
     has_ended: bool
     had_choice: bool
     suspect: Suspect | None
+    seen: Seen = frozenset()
 
 
 def has_live_runs(tables: Tables) -> bool:
@@ -156,6 +161,8 @@ class LiveWalker:
         checker.reopen({properties[at]: Finding(0, "") for at in skip})
         running = self.programs.running(guide, sample, stabilizes, self._shows_tasks)
         with running as run, interruptible(PATIENCE_SECONDS):
+            observer = RunObserver(sometimes_of(search.scenario) or ())
+            UNCAUGHT.take()  # Those of a replay.
             walk = _Walk(checker, starts[start], run)
             while not walk.is_over:
                 enabled = walk.enabled()
@@ -168,13 +175,19 @@ class LiveWalker:
                 if not _is_own(event[0]):
                     faults[len(walk.schedule)] = event[0]
                 walk.take(event)
+                if not walk.has_raised:
+                    observer.step(walk.world)
+            seen: Seen = UNCAUGHT.take()
+            if not walk.has_raised:
+                struck = (_FAULTS.get(each.offer.strand) for each in recorder.turns if each.offer)
+                seen |= observer.finish(walk.world, filter(None, struck))
         self._steps += len(walk.schedule)
         findings = enumerate(map(checker.findings.get, properties))
         found = {at: each.reason for at, each in findings if each and at not in skip}
         script = RunScript(start, sample, (*recorder.turns,))
         suspect = Suspect(script, run.decisions, faults, found, walk.has_raised) if found else None
         had_choice |= bool(run.decisions.picks) or any(each.choosing for each in walk.schedule)
-        return RunResult(len(walk.schedule), walk.is_over, had_choice, suspect)
+        return RunResult(len(walk.schedule), walk.is_over, had_choice, suspect, seen)
 
     def confirm(self, suspect: Suspect, note: Callable[[int, list[Choice]], None]) -> None:
         """Replay the failing random run `suspect` with the search's own states and checker.
@@ -215,6 +228,7 @@ class LiveWalks:
     """Makes the runs of `pct` and `delays` for a world of only programs. It implements `Walks`."""
 
     calls = 0
+    seen: Seen | None = None
 
     def __init__(
         self, search: CheckedSearch, note: Callable[[int, list[Choice]], None], seed: int
@@ -232,7 +246,7 @@ class LiveWalks:
         start, sample = self.walker.beginning(random)
         walked = self.walker.walk(policy.guide(random), start, sample, limit.__gt__, skip)
         self.worlds, self.steps = self.worlds + walked.steps + 1, self.steps + walked.steps
-        self.depth = max(self.depth, walked.steps + 1)
+        self.depth, self.seen = max(self.depth, walked.steps + 1), walked.seen
         if walked.suspect is not None:
             self.walker.confirm(walked.suspect, self.note)
         asked = search.properties[:-1]

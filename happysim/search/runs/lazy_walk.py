@@ -51,7 +51,7 @@ class LazyWalks(PlainWalks):
         self.start = self._random.below(len(self.starts))
         picker = policy.picker(self._random, policy.steps)
         self._fault_rarity = 2 << self._random.below(_FAULT_RARITIES)
-        self._uses_up, self.schedule = number % 2 == 1, []
+        self._uses_up, self.schedule, self.visited = number % 2 == 1, [], []
         self._ignored: set[Choice] = set()
         world: World | None = self.starts[self.start]
         if world is None or not self.arrive(world):

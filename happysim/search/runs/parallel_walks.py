@@ -18,9 +18,10 @@ from typing import NamedTuple
 from happysim.cluster.forked_workers import results
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.coverage import handlers_run
-from happysim.search.runs.walk import RandomStrategy, Schedules, Walks
+from happysim.search.runs.walk import PlainWalks, RandomStrategy, Schedules, Walks
 from happysim.search.runs.work import CACHED_STATES, CHECK, SECOND, call_work
 from happysim.spec.determinism.hidden_state import check_hidden_state
+from happysim.spec.evidence import Seen, count_run
 from happysim.spec.property import Property
 from happysim.spec.scenario import Bounds, Scenario
 
@@ -40,6 +41,13 @@ class _Counts(NamedTuple):
     quiescent: int
     waiting: int
     found: tuple[int, ...]
+    seen: Seen | None
+
+
+def _seen(walks: Walks, policy: RandomStrategy) -> Seen | None:
+    """Return what happened in the last run. Native runs are not observed, with either kernel."""
+    is_native = type(walks) is PlainWalks and getattr(policy, "native_picker", None)
+    return None if is_native else getattr(walks, "seen", None)
 
 
 class _Batch(NamedTuple):
@@ -93,12 +101,14 @@ class ParallelWalks:
             walks.run(number, policy)
             self.worlds, self.steps, self.depth = walks.worlds, walks.steps, walks.depth
             self.stopped = walks.stopped
+            count_run(self._search.bounds, _seen(walks, policy))
             return
         counts, checker = next(self._scouted), self._search.checker
         if counts is None or self._must_repeat(counts):
             self._repeat(number, policy)
             return
         self._add(counts)
+        count_run(self._search.bounds, counts.seen)
         checker.quiescent_worlds += counts.quiescent
         checker.waiting_worlds += counts.waiting
 
@@ -142,6 +152,7 @@ class ParallelWalks:
         walks = policy.walks(search, self._schedules)
         walks.run(number, policy)
         self._add(walks)
+        count_run(search.bounds, _seen(walks, policy))
         self.stopped = walks.stopped
 
     def _add(self, counts: _Counts | Walks) -> None:
@@ -185,4 +196,5 @@ class _Scout:
             return None
         found = tuple(map(search.properties.index, checker.findings))
         ends = checker.quiescent_worlds, checker.waiting_worlds
-        return _Counts(walks.worlds - worlds, walks.steps - steps, walks.depth, *ends, found)
+        counts = walks.worlds - worlds, walks.steps - steps, walks.depth
+        return _Counts(*counts, *ends, found, _seen(walks, self._policy))

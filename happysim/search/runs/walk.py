@@ -14,6 +14,8 @@ from happysim.kernel.contract import DONE, LOCAL, OUTSIDE
 from happysim.model.choice import Choice
 from happysim.model.network import Inbox
 from happysim.search.checked_search import CheckedSearch
+from happysim.search.vacuity.observed_runs import ObservedRuns
+from happysim.spec.evidence import Seen
 from happysim.spec.property import Property
 from happysim.worlds.tables.rows import Move, is_ignored
 from happysim.worlds.world import World
@@ -104,6 +106,15 @@ class PlainWalks:
         self.worlds = self.steps = self.depth = self.calls = self.start = 0
         self.stopped: str | None = None
         self.schedule: list[Choice] = []
+        # The states of the last run, after its initial one.
+        self.visited: list[World] = []
+        self._observed = ObservedRuns.of(search)
+
+    @property
+    def seen(self) -> Seen | None:
+        """What happened in the last run, if that is observed."""
+        worlds = [self.starts[self.start], *self.visited]
+        return self._observed.along(worlds, self.schedule) if self._observed else None
 
     def conclude(self, bits: int) -> None:
         """Record the schedule of any new finding, and stop if the checker's flags have `DONE`."""
@@ -151,7 +162,7 @@ class PlainWalks:
         random = Random(self.seed, f"run {number}")
         self.start = random.below(len(self.starts))
         picker = policy.picker(random, policy.steps)
-        self.schedule = []
+        self.schedule, self.visited = [], []
         world = self.starts[self.start]
         if not self.arrive(world):
             return
@@ -199,6 +210,7 @@ class PlainWalks:
             self.schedule.pop()
             return None
         self.steps += 1
+        self.visited.append(after)
         took(len(self.schedule))
         if self.checker.judges_steps and not is_ignored(move):
             self.conclude(self.checker.step(0, world.numbers, after.numbers))

@@ -37,6 +37,8 @@ from happysim.search.runs.work import CHECK, TIMED_OBSERVATION, TIMED_STEP, call
 from happysim.search.timing.adversary import Adversary, Mood
 from happysim.search.timing.plans import Follower, Manner, plan_of
 from happysim.search.timing.steps import RESUME, Clocks, Moment, Steps
+from happysim.search.vacuity.observed_runs import ObservedRuns, is_observed
+from happysim.spec.evidence import STRIDE, Seen
 from happysim.spec.property import Property, Sort
 from happysim.step.local_step import NodeState
 from happysim.worlds.tables.rows import NOWHERE
@@ -117,6 +119,15 @@ class GuidedRuns:
             else {}
         )
 
+    @property
+    def seen(self) -> Seen | None:
+        """What happened in the last run, if that is observed."""
+        observed, (_, steps, moments) = self._episode and self._episode.observed, self.last
+        if not (observed and steps and moments and is_observed(self.runs)):
+            return None
+        states: list[Sequence[int]] = [each.states for each in moments[::-STRIDE]]
+        return observed.seen(states, moments[-1].history, steps.schedule_of(moments[-1]))
+
     def forget(self, prop: Property) -> None:
         """Look for another schedule for `prop`."""
         del self.hits[prop]
@@ -132,6 +143,7 @@ class _Episode:
         has_own_tables, self._is_fine = number > 1 and not given.bounds.coverage, number % 2 == 0
         scenario = given.scenario.with_new_tables() if has_own_tables else given.scenario
         search = CheckedSearch(scenario, asked[:-1], given.bounds)
+        self.observed = ObservedRuns.of(search)
         self.asked, self._draw, self._names = asked, draw, [*search.starts]
         self.tables, self._checker = search.tables, search.checker_of(asked)
         model = Model([*search.starts.values()], GuidedChecker(self._checker, None, {}), False)

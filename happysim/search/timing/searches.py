@@ -17,6 +17,7 @@ from happysim.search.runs import work as prices
 from happysim.search.timing.guided_runs import GuidedRuns
 from happysim.search.zones.checks import looks_ahead
 from happysim.search.zones.search import ZoneSearch
+from happysim.spec.evidence import count_run, counted_by, sometimes_of
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.liveness.stall import Suspicion
 from happysim.spec.policy import Policy, capabilities
@@ -136,6 +137,7 @@ class Untimed(Search):
         left = bounds.seconds and max(1e-9, bounds.seconds - (time.perf_counter() - search.began))
         states = bounds.max_worlds if is_last else self._states
         limits = replace(bounds, by=self._policy, max_worlds=states, seconds=left)
+        limits = counted_by(None, limits)  # Untimed runs may be impossible.
         report = self.report = self._policy.explore(search.scenario, asked, limits, None)
         if report.stopped == "interrupt":
             raise KeyboardInterrupt
@@ -282,7 +284,9 @@ class Live(Search):
         except ScenarioError:
             self.is_over = True  # Guided runs can start from any state.
             return
-        result = self._series[start].run([each for each in properties if each is not no_raise])
+        asked = [each for each in properties if each is not no_raise]
+        result = self._series[start].run(asked, sometimes_of(search.scenario))
+        count_run(search.bounds, result.seen)
         self.work, self.runs = self.work + result.work, self.runs + 1
         steps = self.explored.steps + max(1, result.steps)
         self.explored = Exploration(steps, steps, max(self.explored.depth, result.steps))
@@ -315,6 +319,7 @@ class Guided(Search):
         """See `Search`."""
         series, no_raise = self._series, self.search.properties[-1]
         series.run([*(each for each in properties if each is not no_raise), no_raise])
+        count_run(self.search.bounds, series.seen)
         self.work, self.runs, self.handlers = series.work, series.runs, series.handlers
         self.explored = Exploration(series.steps, series.steps, series.depth)
         part = _SHORT_RUN * (1 + self._live.runs) / (1 + self._live.explored.steps)

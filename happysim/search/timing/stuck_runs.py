@@ -23,6 +23,7 @@ from happysim.search.timing.plans import Follower, Point
 from happysim.search.timing.searches import Search
 from happysim.search.timing.shrink import shrink_under_timing
 from happysim.search.timing.steps import Moment, Steps
+from happysim.spec.evidence import count_run
 from happysim.spec.property import Property, Sort
 from happysim.spec.verdict import Broken, Course
 
@@ -56,10 +57,12 @@ class Stuck(Search):
         self.handlers, (start, steps, moments) = series.handlers, series.last
         if steps is None:
             return
+        self._prober.seen = series.seen
         rare = [each for each in moments[:-1] if self._is_rare(steps, each)]
         for moment in (*rare[-_PROBES_MAX:], *moments[-1:]):
             with steps.tables.using_up(True):
                 self._probe(start, self._stalls_of(steps), moment)
+        count_run(self.search.bounds, self._prober.seen)
 
     def _is_rare(self, steps: Steps, moment: Moment) -> bool:
         """Draw whether to probe `moment`: with a chance of 1/n after the nth step of its kind."""

@@ -12,12 +12,13 @@ from happysim.model.program_node import members_of
 from happysim.search.vacuity.ended_programs import ended_program_witnesses
 from happysim.search.vacuity.sources import is_users
 from happysim.search.vacuity.triggers import trigger_witness
+from happysim.spec.evidence import Evidence
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.suite import is_of_suite
-from happysim.spec.witness import Witness, in_runs, witnesses_of
+from happysim.spec.witness import Missing, Witness, in_runs, witnesses_of
 from happysim.worlds.past import pasts_of
 from happysim.worlds.world import World
 
@@ -64,12 +65,22 @@ class Witnesses:
         has_raised = any(p.sort is Sort.NO_RAISE and v.broken for p, v in verdicts.items())
         is_whole = (report.complete or is_sample) and not has_raised
         warnings = [
-            vacuous(f"{prop.name} is vacuous: {lack}{scope * is_inferred}", lack, prop.name)
-            for prop, (_, lack, is_inferred, _), (companion, *conditions) in self._checks
+            vacuous(
+                f"{prop.name} is vacuous: {lack}{scope * is_inferred}",
+                lack,
+                prop.name,
+                Missing(name) if name else None,
+            )
+            for prop, (_, lack, is_inferred, _, name), (companion, *conditions) in self._checks
             if not (is_cut_short or report[companion].holds or report[prop].broken)
             if (is_whole or not is_inferred) and all(report[each].holds for each in conditions)
         ]
         found = (*dict.fromkeys(warnings), *report.warnings)
+        if (evidence := report.evidence) and is_of_suite(report.scenario):
+            # Runs are counted by a few of their states, but a companion is checked in all.
+            names = (e.name for _, e, own in self._checks if e.name and report[own[0]].holds)
+            least = {name: 1 for name in names if not evidence.counts.get(name)}
+            report = replace(report, evidence=evidence + Evidence(counts=least))
         return replace(report, verdicts=verdicts, warnings=found)
 
 

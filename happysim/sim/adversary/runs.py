@@ -33,6 +33,7 @@ from happysim.sim.runtime.event_queue import NS
 from happysim.sim.runtime.node import LiveNode
 from happysim.sim.runtime.world import LiveWorld
 from happysim.sim.step_checker import StepChecker
+from happysim.spec.evidence import RunObserver, Seen, Sometimes
 from happysim.spec.property import Property, Sort
 from happysim.step.local_step import FAILING
 from happysim.worlds.world import World
@@ -58,6 +59,7 @@ class LiveResult(NamedTuple):
     work: int
     steps: int
     hits: dict[Property, tuple[Choice, ...]]
+    seen: Seen | None
 
 
 class Turn(NamedTuple):
@@ -122,16 +124,22 @@ class LiveRuns:
         # The landmarks by the class of node and the message that it sent. Each group is as likely.
         self._listed: dict[object, list[Landmark]] = {}
 
-    def run(self, properties: Sequence[Property]) -> LiveResult:
-        """Make the next run, and check `properties` in it."""
+    def run(
+        self, properties: Sequence[Property], sometimes: Sequence[Sometimes] | None = None
+    ) -> LiveResult:
+        """Make the next run, check `properties` in it, and look for `sometimes`."""
         self._runs += 1
         is_probe = self._runs in _PROBES
         plan = self._next_plan(is_probe)
         with patched(), rare_collection(_GC_THRESHOLD):
             run = _Run(self, plan, properties, is_probe)
+            run.observer = None if sometimes is None else RunObserver(sometimes)
             hits = run.finish(min(_STEPS_MAX, max(1200 if is_probe else 2000, self._steps // 8)))
         self._learn(plan, run)
-        return LiveResult(run.work, run.steps, hits)
+        seen = None
+        if run.observer is not None and not any(e.raised for e in run.adversary.processes.values()):
+            seen = run.observer.finish(LiveWorld(run.adversary.cluster), run.adversary.struck)
+        return LiveResult(run.work, run.steps, hits, seen)
 
     def _next_plan(self, is_probe: bool) -> tuple[Turn, ...]:
         draw = self._draw
@@ -242,6 +250,7 @@ class _Run:
         is_probe: bool,
     ) -> None:
         self.is_probe = is_probe
+        self.observer: RunObserver | None = None
         self._series, self._properties, self._random = series, properties, Twister(plan[0].seed)
         self.adversary = adversary = Adversary(series.bounds, self._random.random, plan[0].scales)
         self.steps, self.reads_clock = 0, False
@@ -342,6 +351,8 @@ class _Run:
         if checker is None or live.raised is not None:
             return
         self.steps += 1
+        if self.observer is not None:
+            self.observer.step(checker.world)
         checker.after(kind, live)
         if checker.found or checker.reached:
             self._note_hits(checker)

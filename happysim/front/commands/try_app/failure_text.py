@@ -7,12 +7,12 @@ from typing import NamedTuple
 
 from happysim.model.program_step import StepKind
 from happysim.model.raised import raised_in, stacks_of
+from happysim.model.stack_text import stack_lines
 from happysim.programs.http_clients import APP, Request
 from happysim.programs.packets import DATA, Packet
 from happysim.search.schedule import follow, initial_world
 from happysim.spec.verdict import Broken
 from happysim.trace.render.program_captions import ProgramCaption, program_caption
-from happysim.trace.render.tracebacks import stack_lines
 
 _ROUTINE = (StepKind.START, StepKind.CONTINUE, StepKind.THREAD, StepKind.CONNECT)
 

@@ -1,0 +1,54 @@
+"""An exception that has ended a thread or a task of a program, while the program went on."""
+
+from __future__ import annotations
+
+import enum
+from dataclasses import dataclass, field
+from typing import Any
+from weakref import WeakValueDictionary
+
+
+class Fate(enum.Enum):
+    """What became of such an exception. The value says so in a warning."""
+
+    THREAD = "ended a thread"
+    TASK = "ended a task or callback that was never awaited"
+    # Python would not log it yet, because the program still has the task or the job's future.
+    HELD = "ended a task or job whose result was never read"
+    AWAITED = "was awaited"
+
+
+@dataclass(frozen=True)
+class Uncaught:
+    """The exceptions of the class `name` from one `place`, with the `traceback` of one of them."""
+
+    name: str
+    place: str
+    fate: Fate
+    traceback: str = field(default="", compare=False)
+
+    def __str__(self) -> str:
+        return f"{self.name}{self.place and f' ({self.place})'} {self.fate.value}"
+
+
+class _CurrentRun:
+    """Collects such exceptions. A process makes one run at a time.
+
+    `holding` has, by its name, the event loop of each program that holds a failed task or job.
+    """
+
+    def __init__(self) -> None:
+        self.found: dict[Uncaught, None] = {}
+        self.holding: WeakValueDictionary[str, Any] = WeakValueDictionary()
+
+    def take(self) -> frozenset[Uncaught]:
+        """Return those since the last call. Call it before a run, and while its programs exist."""
+        for loop in [*self.holding.values()]:
+            loop.note_held()
+        found = frozenset(self.found)
+        self.found.clear()
+        self.holding.clear()
+        return found
+
+
+UNCAUGHT = _CurrentRun()

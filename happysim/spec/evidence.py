@@ -1,0 +1,195 @@
+"""Evidence: in how many runs of a sample something happened, such as an election or a crash.
+
+These are the "sometimes" assertions of Antithesis, as counts. An engine shows each run to a
+`RunObserver`, which changes nothing in it. The result can be sent from a worker, and is passed to
+`count_run` in the order of the runs. The evidence that a pass requires is a `Witness`.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any, NamedTuple
+
+from happysim.errors import HappysimError
+from happysim.model.choice import Kind
+from happysim.model.note import Note, NoteKind
+from happysim.model.uncaught import Fate, Uncaught
+from happysim.sandbox.rejecting_sandbox import without_randomness
+from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.suite import is_of_suite
+from happysim.worlds.world_parts import HistoryNotKept
+
+# On the function of a suite's scenario: its `Sometimes`.
+SOMETIMES = "happysim_sometimes"
+_FAULTS = {
+    Kind.CRASH: "crashes",
+    Kind.PARTITION: "partitions",
+    Kind.CUT: "cuts",
+    Kind.DROP: "drops",
+    Kind.DUPLICATE: "duplicates",
+    Kind.PAUSE: "pauses",
+    **dict.fromkeys((Kind.SLOW, Kind.CLOG, Kind.LINK), "delays"),
+    **dict.fromkeys((Kind.DISK, Kind.FILL), "disk faults"),
+    Kind.CLOCK: "clock faults",
+}
+# Nodes are looked at after this many steps. In a long run the interval grows by one for so many.
+STRIDE, _STEPS_PER_GROWTH = 16, 32
+
+# What happened in one run.
+Seen = frozenset[str | Uncaught]
+
+
+class Sometimes(NamedTuple):
+    """Something that should happen in some runs of a scenario.
+
+    It has happened in a run if `holds(world, node)` was true of so many different `nodes`. If that
+    is 0, `holds(world)` is asked at the end of the run.
+    """
+
+    name: str
+    holds: Callable[..., Any]
+    nodes: int = 1
+
+
+@dataclass(frozen=True)
+class Evidence:
+    """What happened in the runs of a sample. `+` merges that of two samples.
+
+    Attributes:
+        runs: The number of runs that were observed. It is 0 after a search of states.
+        counts: By name, such as "commits" or "crashes", the runs in which it happened. These are
+            lower bounds, because not every state of a run is looked at.
+        raised: For each exception that ended a thread or a task, the runs in which it did.
+    """
+
+    runs: int = 0
+    counts: Mapping[str, int] = field(default_factory=dict)
+    raised: Mapping[Uncaught, int] = field(default_factory=dict)
+
+    def __add__(self, other: Evidence) -> Evidence:
+        def added(one: Mapping[Any, int], two: Mapping[Any, int]) -> dict[Any, int]:
+            return {key: one.get(key, 0) + two.get(key, 0) for key in (*one, *two)}
+
+        counts, raised = added(self.counts, other.counts), added(self.raised, other.raised)
+        return Evidence(self.runs + other.runs, counts, raised)
+
+    def __str__(self) -> str:
+        if not self.runs:
+            return ", ".join(name for name, count in self.counts.items() if count)
+        counts = ", ".join(f"{name} {count:,}" for name, count in self.counts.items())
+        return counts and f"{counts} (runs observed: {self.runs:,})"
+
+    @property
+    def uncaught(self) -> list[Uncaught]:
+        """The exceptions of `raised`, the most frequent first, unless a run has awaited them."""
+        awaited = {replace(e, fate=Fate.HELD) for e in self.raised if e.fate is Fate.AWAITED}
+        found = (e for e in self.raised if e.fate is not Fate.AWAITED and e not in awaited)
+        return sorted(found, key=lambda each: -self.raised[each])
+
+    def warnings(self) -> list[Note]:
+        """Return a note with the traceback of each `uncaught` exception. Its `detail` is `self`."""
+        notes = []
+        for each in self.uncaught:
+            brief = f"{each} in {self.raised[each]:,} of {self.runs:,} run{'s' * (self.runs != 1)}"
+            notes.append(Note(NoteKind.UNHANDLED, f"{brief}\n{each.traceback}", brief, "", self))
+        return notes
+
+
+def is_raised(note: Note) -> bool:
+    """Return whether `note` is one of `Evidence.warnings`."""
+    return note.kind is NoteKind.UNHANDLED and isinstance(note.detail, Evidence)
+
+
+class RunsSeen:
+    """Adds up the runs of one search."""
+
+    def __init__(self) -> None:
+        self._runs: Counter[Seen] = Counter()
+
+    def add(self, seen: Seen) -> None:
+        """Count a run."""
+        self._runs[seen] += 1
+
+    def evidence(self, scenario: Scenario) -> Evidence:
+        """Return the totals: first those that `scenario` declares, and then the others by name."""
+        totals: Counter[Any] = Counter()
+        for seen, runs in self._runs.items():
+            totals.update(dict.fromkeys(sorted(seen, key=repr), runs))
+        declared = [each.name for each in sometimes_of(scenario) or () if self._runs]
+        names = *declared, *sorted(each for each in totals if isinstance(each, str))
+        raised = {each: runs for each, runs in totals.items() if isinstance(each, Uncaught)}
+        return Evidence(self._runs.total(), {name: totals[name] for name in names}, raised)
+
+
+@dataclass(frozen=True)
+class _CountingBounds(Bounds):
+    runs_seen: RunsSeen | None = field(default=None, compare=False, repr=False)
+
+
+def counted_by(runs_seen: RunsSeen | None, bounds: Bounds) -> Bounds:
+    """Return `bounds` for a search whose engines add their runs to `runs_seen`."""
+    return _CountingBounds(**{**vars(bounds), "runs_seen": runs_seen})
+
+
+def count_run(bounds: Bounds, seen: Seen | None) -> None:
+    """Add what was `seen` in a run, if it was observed, to the search that has `bounds`."""
+    if seen is not None and (runs_seen := getattr(bounds, "runs_seen", None)):
+        runs_seen.add(seen)
+
+
+def sometimes_of(scenario: Scenario) -> Sequence[Sometimes] | None:
+    """Return what the runs of `scenario` are observed for, or None if it is not of a suite."""
+    return getattr(scenario.function, SOMETIMES, () if is_of_suite(scenario) else None)
+
+
+def faults_among(kinds: Iterable[Kind]) -> Seen:
+    """Return the names of the faults among the `kinds` of some steps."""
+    return frozenset(_FAULTS[each] for each in _FAULTS.keys() & kinds)
+
+
+def recovery_from(world: Any) -> Seen:
+    """Return the evidence of a run that had to make progress once its faults stopped in `world`."""
+    is_down = any(not each.is_up for each in world.nodes())
+    return frozenset(("recoveries", "lasting crashes") if is_down else ("recoveries",))
+
+
+def is_true(holds: Callable[..., Any], *arguments: Any) -> bool:
+    """Call the predicate `holds`. An accessor may fail: the invariants that need it report that."""
+    try:
+        return bool(without_randomness(holds)(*arguments))
+    except (HappysimError, HistoryNotKept):
+        return False
+
+
+class RunObserver:
+    """Looks for `sometimes` in one run."""
+
+    def __init__(self, sometimes: Sequence[Sometimes]) -> None:
+        self._sometimes, self._steps, self._due = sometimes, 0, STRIDE
+        # For each predicate of nodes: how many nodes are of interest, and those that were found.
+        self._wanted = {e.holds: e.nodes for e in sorted(sometimes, key=lambda e: e.nodes)}
+        self._found: dict[Any, set[str]] = {e.holds: set() for e in sometimes if e.nodes}
+
+    def step(self, world: Any) -> None:
+        """Note that the run has taken a step to `world`."""
+        self._steps += 1
+        if self._steps == self._due:
+            self._due += STRIDE + self._steps // _STEPS_PER_GROWTH
+            self._look(world)
+
+    def _look(self, world: Any) -> None:
+        for holds, found in self._found.items():
+            if len(found) < self._wanted[holds]:
+                others = [each for each in world.nodes() if each.name not in found]
+                found.update(each.name for each in others if is_true(holds, world, each))
+
+    def finish(self, world: Any, kinds: Iterable[Kind]) -> Seen:
+        """Return what happened in the run, which had these `kinds` of steps and ends in `world`."""
+        self._look(world)
+        return faults_among(kinds).union(
+            name
+            for name, holds, nodes in self._sometimes
+            if (len(self._found[holds]) >= nodes if nodes else is_true(holds, world))
+        )
