@@ -14,7 +14,9 @@ from happysim.errors import HandlerRaised, ScenarioError
 from happysim.model.connection import Problems
 from happysim.model.service_messages import HttpResponse
 from happysim.model.submission import SubmitRaised
+from happysim.model.uncaught import UNCAUGHT
 from happysim.sim.simulation import Simulation
+from happysim.spec.evidence import Evidence
 from happysim.suites.implementations.first_steps import FirstSteps, Read, read_with_frames
 from happysim.worlds.world import World
 
@@ -40,7 +42,18 @@ class FirstRun(FirstSteps):
         self._periods = periods
 
     def _try(self) -> None:
-        simulation, problems = Simulation(self._make()), Problems()
+        UNCAUGHT.take()  # Those of earlier runs.
+        simulation = Simulation(self._make())
+        try:
+            self._run(simulation)
+        except ScenarioError as error:
+            raised = dict.fromkeys(sorted(UNCAUGHT.take(), key=str), 1)
+            for each in Evidence(1, raised=raised).uncaught:
+                raise ScenarioError(f"{error}\nlikely cause: {each}\n{each.traceback}") from None
+            raise
+
+    def _run(self, simulation: Simulation) -> None:
+        problems = Problems()
         with suppress(HandlerRaised):
             for seconds in self._periods:
                 self._advance(simulation, seconds)
