@@ -12,6 +12,7 @@ from happysim.front.reporting.reporter import Shown
 from happysim.front.reporting.results import PropertyResult, ResultStatus, error_behind
 from happysim.spec.property import Property
 from happysim.spec.report import Report
+from happysim.spec.suite import left_out_of
 
 Unchecked = Literal["skipped", "error", "interrupted"]
 
@@ -73,6 +74,7 @@ def _details(prop: Property, mark: Expectation | None) -> Fields:
         "scenario": str(prop.scenario),
         "property_kind": prop.sort.value,
         "must_break": prop.must_break,
+        "left_out": dict(left_out_of(prop.scenario)),
         "mark": None if mark is None else str(mark),
         "stopped": None,
         "violated": None,

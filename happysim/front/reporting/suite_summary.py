@@ -74,8 +74,11 @@ class _Suite:
             rows.append((f"{len(others)} more", *_counted(Counter({_RAISED: len(self.raising)}))))
         elif others:
             rows.append((f"{len(others)} more", "no violation; -v lists them", "green"))
-        left_out = self.left_out.items()
-        return rows + [(name, f"left out; needs {needs}", "yellow") for name, needs in left_out]
+        for needs in dict.fromkeys(self.left_out.values()):
+            first, *more = (name for name, each in self.left_out.items() if each == needs)
+            several = "left out", f"{', '.join([first, *more])}; they need {needs}"
+            rows.append((*(several if more else (first, f"left out; needs {needs}")), "yellow"))
+        return rows
 
     def by_kind(self) -> list[tuple[str, str, _Explored]]:
         """Return a row for each method of search: its name, "N scenarios", and its counts."""
