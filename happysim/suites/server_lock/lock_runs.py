@@ -13,6 +13,13 @@ from happysim.search.programs.mixed_scheduler import MixedScheduler, Profile
 from happysim.search.strategies.uniform import Uniform
 
 
+class _LongPauses(MixedScheduler):
+    """Draws the start and the length of a pause uniformly: an early or short one ends no lease."""
+
+    def _scale_free(self, most: int) -> int:
+        return self.random.below(most + 1)
+
+
 @dataclass(frozen=True)
 class LockRuns(Uniform):
     """Random runs that each place their faults over the length of the runs before them.
@@ -21,6 +28,7 @@ class LockRuns(Uniform):
     """
 
     scenario: str = field(default="", repr=False)
+    has_pauses: bool = field(default=False, repr=False)
     # For each run so far: the statistics of the runs before it, and its own.
     _earlier: list[tuple[Profile, Profile]] = field(default_factory=list, compare=False, repr=False)
 
@@ -32,6 +40,7 @@ class LockRuns(Uniform):
     def guide(self, random: Random) -> MixedScheduler:
         """See `RandomRuns`."""
         known = or_(*self._earlier[-1]) if self._earlier else Profile()
-        made = MixedScheduler(random, known, len(self._earlier), self.seed)
+        kind = _LongPauses if self.has_pauses else MixedScheduler
+        made = kind(random, known, len(self._earlier), self.seed)
         self._earlier.append((known, made.seen))
         return made

@@ -1,0 +1,97 @@
+"""Each scenario of `suites.server_lock` catches a lock whose bug needs it, and passes its twin."""
+
+from typing import NamedTuple
+
+import pytest
+
+from happysim import check
+from happysim.model.note import NoteKind
+from happysim.suites import Suite
+from tests.support.redis import needs_redis
+
+pytest.importorskip("fcntl")  # Real servers need Unix.
+locks = pytest.importorskip("tests.suites.lock_canaries")
+pytestmark = [needs_redis, pytest.mark.filterwarnings("ignore::ResourceWarning")]
+slow = pytest.mark.slow
+LOCKS, WORKERS = ("sync", "async"), ("worker",)
+ALL = (*LOCKS, *WORKERS)
+
+
+class Canary(NamedTuple):
+    invariant: str
+    scenario: str
+    kind: type
+    styles: tuple[str, ...]
+    twin: type = locks.Fenced
+
+
+CANARIES = [
+    Canary("never_stuck", "two_clients", locks.TidiesWakeUp, LOCKS, locks.Waking),
+    Canary("fencing_unique", "pauses", locks.SavesTokenLate, LOCKS),
+    Canary("fencing_unique", "pauses", locks.RereadsToken, WORKERS),
+    Canary("mutual_exclusion", "contention", locks.GetsThenSets, ALL),
+    Canary("mutual_exclusion", "contention", locks.NeverRenews, WORKERS),
+    Canary("fencing_monotonic", "contention", locks.DrawsTokenFirst, LOCKS),
+    Canary("never_stuck", "contention", locks.NeverGranted, ALL),
+    Canary("never_stuck", "contention", locks.WakesOnlyOnce, LOCKS, locks.Waking),
+    Canary("mutual_exclusion", "overlapping_requests", locks.StaggersItsRace, ALL),
+    Canary("never_stuck", "overlapping_requests", locks.TidiesWakeUp, LOCKS, locks.Waking),
+    Canary("mutual_exclusion", "late_release", locks.FreesAnyLock, LOCKS),
+    Canary("mutual_exclusion", "release_at_expiry", locks.FreesInTwoSteps, LOCKS),
+    Canary("mutual_exclusion", "dead_holder_latecomers", locks.BreaksStaleLock, LOCKS),
+    Canary("never_stuck", "dead_holder", locks.SleepsThroughExpiry, ALL),
+    Canary("mutual_exclusion", "restarts", locks.CleansUpAfterRestart, WORKERS),
+    Canary("mutual_exclusion", "lost_replies", locks.FailsOpen, ALL),
+]
+SAMPLE = {("two_clients", "sync"), ("late_release", "async")}
+
+
+def cases(fields):
+    """Return the distinct `fields` of the canaries as parameters, in each of their styles."""
+    found = {}
+    for canary in CANARIES:
+        for style in canary.styles:
+            values = [getattr(canary, each) for each in fields]
+            name = "-".join([*(getattr(each, "__name__", each) for each in values), style])
+            marks = () if (canary.scenario, style) in SAMPLE else slow
+            found[name] = pytest.param(*values, style, id=name, marks=marks)
+    return pytest.mark.parametrize((*fields, "style"), found.values())
+
+
+def members_in(scenario, suite):
+    return Suite(suite.name, (each for each in suite if each.name.endswith(f"[{scenario}]")))
+
+
+@pytest.mark.parametrize("style", ALL)
+def test_every_scenario_has_a_canary(style) -> None:
+    suite = locks.suite(locks.Fenced, style, has_token=True)
+    scenarios = {each.scenario.function.__name__ for each in suite}
+    assert scenarios == {each.scenario for each in CANARIES if style in each.styles}
+    assert {*suite.left_out} <= {each.scenario for each in CANARIES}
+
+
+@cases(("invariant", "scenario", "kind"))
+def test_a_canary_is_caught(invariant, scenario, kind, style) -> None:
+    suite = locks.suite(kind, style, has_token=invariant.startswith("fencing"))
+    verdict = check(suite[f"{invariant}[{scenario}]"])
+    assert verdict.broken
+    assert verdict.of.name == f"{invariant}[{scenario}]"
+
+
+@cases(("scenario", "twin"))
+def test_its_twin_passes_without_a_warning(scenario, twin, style) -> None:
+    verdict = check(members_in(scenario, locks.suite(twin, style, twin is locks.Fenced)))
+    assert verdict.holds if scenario == "two_clients" else verdict.unknown
+    assert not [note for note in verdict.notes if note.kind is NoteKind.VACUOUS]
+
+
+@slow
+def test_patience_is_for_each_handover_and_not_for_all_together() -> None:
+    suite = locks.suite(locks.LeftToLapse, "sync", patience=2 * locks.LEASE)
+    assert check(suite["never_stuck[contention]"]).unknown
+
+
+def test_a_search_of_two_clients_that_does_not_end_says_so_and_does_not_warn() -> None:
+    verdict = check(members_in("two_clients", locks.suite(locks.Lease, "sync")), max_worlds=3)
+    assert "the state budget ran out" in verdict.reason
+    assert not [note for note in verdict.notes if note.kind is NoteKind.VACUOUS]
