@@ -33,6 +33,7 @@ def test_the_pytest_plugin_imports_almost_nothing() -> None:
         "happysim._moved",
         "happysim.sandbox",
         "happysim.sandbox.clock_log",
+        "happysim.sandbox.descriptors",
         "happysim.sandbox.entropy_log",
         "happysim.sandbox.intercept",
         "happysim.sandbox.other_tools",

@@ -6,13 +6,14 @@ import importlib
 import io
 import os
 import stat
-import sys
 from contextlib import suppress
 from typing import Any
 
 # The functions of the system, without our shims or a test's mocks.
 _SYSTEM: Any = importlib.import_module(os.name)
-_FCNTL = dict(vars(importlib.import_module("fcntl"))) if sys.platform != "win32" else {}
+_FCNTL: dict[str, Any] = {}
+with suppress(ImportError):  # Windows lacks it.
+    _FCNTL = dict(vars(importlib.import_module("fcntl")))
 # The folders that hold the copies of virtual disks.
 SCRATCH: set[str] = set()
 

@@ -118,15 +118,19 @@ def follow(  # noqa: C901, PLR0912, PLR0915 - one choice after the other, and wh
     wrong = checker.first(world)
     is_simulated = has_times or (prop is not None and prop.scenario.loose)
     left_in_flight = _left_in_flight(world, schedule, prop, is_simulated)
+    waited: Run | None = None
     for number, wanted in enumerate(schedule, 1):
         if wrong is not None:
             break
         parsed = wanted if isinstance(wanted, Choice) else Choice.parse(wanted)
         if (wait := _wait_before(parsed, world, prop)) is not None:
             later = at_time(world, wait.at)
-            wrong = checker.first(later) if within is None or within(later) else None
-            if wrong is not None:
-                return Run((*taken, wait), (*worlds, later), wrong, judged=prop)
+            said = checker.first(later) if within is None or within(later) else None
+            if said is not None:
+                waited = Run((*taken, wait), (*worlds, later), said, judged=prop)
+                # Older traces end with the step after the wait, and must repeat as recorded.
+                if number < len(schedule) or parsed is None or find(world, parsed) is None:
+                    return waited
         if parsed is not None and is_skipped(parsed, world):
             taken.append(parsed)
             worlds.append(world)
@@ -152,7 +156,7 @@ def follow(  # noqa: C901, PLR0912, PLR0915 - one choice after the other, and wh
             taken.append(choice)
             raises = prop is not None and prop.is_broken_by(move.raised)
             wrong = move.raised.reason if raises else None
-            return Run(tuple(taken), tuple(worlds), wrong, judged=prop)
+            return waited or Run(tuple(taken), tuple(worlds), wrong, judged=prop)
         after = world if stays else at_time(world.take(choice, slot, move), choice.at)
         if within is not None and not within(after):
             if not skip_missing:
@@ -166,6 +170,8 @@ def follow(  # noqa: C901, PLR0912, PLR0915 - one choice after the other, and wh
         world = after
     if wrong is None:
         wrong = checker.last(world)
+    if wrong is None and waited is not None:
+        return waited
     return Run(tuple(taken), tuple(worlds), wrong, judged=prop)
 
 

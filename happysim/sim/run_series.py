@@ -401,7 +401,8 @@ class RunSeries:
         if programs and prop not in dict(broken):
             raise NotReproduced.of(prop.name)
         reason = dict(broken).get(prop, reason)  # errors are recorded by text, per process
-        reason += first.waited if first else ""
+        if first and first.waited and prop.sort is Sort.EVENTUALLY:
+            reason += first.waited
         of = replace(prop, scenario=self._scenario(knobs).loosened(), case_of=prop)
         drawn = f": {knobs.description}" if knobs.description else ""
         assumed = {text for each in world.tables.processes for text in each.site.assumed}
