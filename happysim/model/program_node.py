@@ -57,8 +57,11 @@ class ProgramNode:
         """Return the nanoseconds to which its pending sleeps and timeouts are set."""
         return ()
 
-    def happysim_serve(self, submission: Submission | None) -> None:
-        """Make this program, which is not yet in a world, a server for the clients of a suite."""
+    def happysim_serve(self, submission: Submission | None, poll_seconds: float = 0) -> None:
+        """Make this program, which is not yet in a world, a server for the clients of a suite.
+
+        While it is idle, its shorter sleeps and timeouts may last about `poll_seconds`.
+        """
         raise NotImplementedError
 
     def happysim_deadlock(self) -> Raised | None:

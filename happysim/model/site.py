@@ -11,6 +11,8 @@ from happysim.model.host_ping import HostPing
 
 # `Scenario.has_old_clocks`, while that scenario makes its worlds.
 OLD_CLOCKS = ContextVar("OLD_CLOCKS", default=False)
+# Likewise `Scenario.has_old_pace`.
+OLD_PACE = ContextVar("OLD_PACE", default=False)
 
 
 class Site:

@@ -76,6 +76,10 @@ class ProgramConfig:
     server: Any = None
     # For the server of a suite: how it answers a `Submit`.
     submission: Submission | None = None
+    # For such a server: whether a thread goes on at a lock if nothing else can run at that instant,
+    # and the time up to which the polls of an idle server grow.
+    skips_switches: bool = False
+    poll_us: int = 0
     # Of the world: all its programs, its faults, and which calls to the outside it allows.
     names: tuple[str, ...] = ()
     # The target and the arguments of each program, by its name.

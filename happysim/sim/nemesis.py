@@ -50,6 +50,8 @@ class Randomly:
     # A swarm sets these from the world's fault budgets.
     times_max: float = field(default=inf, kw_only=True, repr=False)
     lasting_max_ns: float = field(default=inf, kw_only=True, repr=False)
+    # A suite sets this to the seconds that its cluster needs to start. They have no such fault.
+    after: float = field(default=0.0, kw_only=True, repr=False)
 
     def __post_init__(self) -> None:
         _check_fault(self.fault, "randomly")
@@ -206,7 +208,8 @@ class Nemesis:
                 if plan.lasting is not None:
                     lasts: Latency = exponential(plan.lasting)
                     duration = lasts.sampler(draw)
-                self._plan(gap(), plan, (gap, duration), random)
+                after = ns_of(plan.after)
+                self._plan(after + gap(), plan, (gap, duration), random, after)
 
     def _plan(self, wait: int, plan: Randomly, draws: Any, random: Random, rest: int = 0) -> None:
         """Schedule the next fault of `plan` in `wait` nanoseconds.

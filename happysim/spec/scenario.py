@@ -13,7 +13,7 @@ from typing import Any, Protocol, TypeVar
 from happysim.errors import HappysimError, ScenarioError
 from happysim.model.external_control import one_scenario
 from happysim.model.node import TIMED
-from happysim.model.site import OLD_CLOCKS
+from happysim.model.site import OLD_CLOCKS, OLD_PACE
 from happysim.sandbox.intercept import watch
 from happysim.spec.determinism.scenario_sandbox import ScenarioSandbox
 from happysim.worlds.past import Past
@@ -144,6 +144,9 @@ class Scenario:
     # For a trace of an earlier release: an object's monotonic clock shows the date, and a tick
     # advances no clock that has not been read yet.
     has_old_clocks: bool = field(default=False, compare=False, repr=False, kw_only=True)
+    # For a trace of an earlier release: the programs of a suite pause at every lock and poll on
+    # time, and their clients do not wait between calls.
+    has_old_pace: bool = field(default=False, compare=False, repr=False, kw_only=True)
     # Whether daemons go on after the other programs have ended, as liveness assumes.
     is_endless: bool = field(default=False, compare=False, repr=False, kw_only=True)
     # By program: why its states may not be merged, once a search has found that.
@@ -253,12 +256,13 @@ class Scenario:
         self.check_arguments()
         watch()
         sandbox = ScenarioSandbox(self.function)
-        outer = OLD_CLOCKS.set(self.has_old_clocks)
+        clocks, pace = OLD_CLOCKS.set(self.has_old_clocks), OLD_PACE.set(self.has_old_pace)
         try:
             with one_scenario():
                 made = sandbox.run(dict(self.arguments))
         finally:
-            OLD_CLOCKS.reset(outer)
+            OLD_CLOCKS.reset(clocks)
+            OLD_PACE.reset(pace)
         vars(self)["is_drawn"] = "chance" in sandbox.kinds
         worlds = made if isinstance(made, Mapping) else {"": made}
         for world in worlds.values():

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import inspect
 import sys
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
-from typing import Any
+from typing import Any, NamedTuple
 
 from happysim.spec.declarations.call_sites import guarded_truth
 from happysim.spec.declarations.records import declare_suite
@@ -20,8 +20,20 @@ LEFT_OUT = "happysim_left_out"
 PREFLIGHT = "happysim_preflight"
 # Likewise `Case.duration`.
 DURATION = "happysim_duration"
+# Likewise `Case.startup`.
+STARTUP = "happysim_startup"
 # The argument of a suite's scenario that silences clients; see `suites/idle_clients.py`.
 IDLE = "idle"
+
+
+class Startup(NamedTuple):
+    """For timed runs of programs: their cluster's `timeout` in seconds, and a predicate on a world.
+
+    `is_up` is true once the cluster has worked, as after its first election or commit.
+    """
+
+    timeout: float
+    is_up: Callable[[Any], object]
 
 
 class Suite:

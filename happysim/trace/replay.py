@@ -27,6 +27,7 @@ from happysim.trace.divergence.legacy_programs import (
     by_hash,
     programs_of,
     with_old_clocks,
+    with_old_pace,
 )
 from happysim.trace.divergence.new_fields import is_as_recorded, new_fields
 from happysim.trace.divergence.other_hash_seeds import doubt_about
@@ -141,6 +142,9 @@ def _replay_here(trace: Trace, root: Path, effort: Effort, shared: SharedSearch)
     prop = as_saved(resolve(trace, root), trace)
     try:
         found = _replay(trace, prop)
+        if not found.exact and (older := with_old_pace(prop, trace)):
+            both = found, _replay(trace, older)
+            found = min(both, key=lambda e: (len(e.missing), not e.exact, e.run.wrong is None))
         if not found.exact and (older := by_hash(prop, trace)):
             found = again if (again := _replay(trace, older)).exact else found
         if found.missing and prop.sort is Sort.NO_RAISE and programs_of(found.run.worlds[0]):

@@ -21,8 +21,9 @@ from happysim.model.node import BY_HASH, ENDLESS, ON_LINKS, ONE_NODE, TIMED, Nod
 from happysim.model.note import joined
 from happysim.model.program_control import Branched
 from happysim.model.program_node import ProgramNode
+from happysim.model.site import OLD_PACE
 from happysim.model.submission import Submission
-from happysim.programs.config import ProgramConfig, in_one_world
+from happysim.programs.config import US_PER_S, ProgramConfig, in_one_world
 from happysim.programs.internal_errors import own_errors_rejected
 from happysim.programs.schedulers.members import joint, timed
 from happysim.programs.schedulers.search.branches import branches
@@ -159,11 +160,13 @@ class Program(ProgramNode, Node):
         """Whether this program, which is not yet in a world, runs a plain function on a thread."""
         return self.happysim_config.is_plain
 
-    def happysim_serve(self, submission: Submission | None) -> None:
+    def happysim_serve(self, submission: Submission | None, poll_seconds: float = 0) -> None:
         config = self.happysim_config
         # Accessors and `submit` need the object behind a target such as `server.run`.
         target = config.target.__self__ if ismethod(config.target) else config.target
         served = replace(config, target=target, daemon=True, submission=submission)
+        if not OLD_PACE.get():
+            served = replace(served, skips_switches=True, poll_us=round(poll_seconds * US_PER_S))
         vars(self)["happysim_config"] = served
 
     def happysim_faults(self) -> tuple[dict[str, float], tuple[tuple[str, ...], ...]]:

@@ -67,7 +67,7 @@ class Locks:
         if self.threads.all and is_called_by_user(caller := sys._getframe(1)):
             method = _method_of_future(caller)
             if not (method and is_needless_in_future(method, is_release, self.threads.is_prompt)):
-                self.threads.switch()
+                self.threads.switch_at_lock()
 
     # -- Lock ------------------------------------------------------------------------------------
 

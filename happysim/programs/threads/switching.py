@@ -288,6 +288,20 @@ class ThreadScheduler:
         if self.all and self._has_other_work() and not is_aside():
             self._preempt(why)
 
+    def switch_at_lock(self) -> None:
+        """Mark a switch point at a lock or a queue, unless it is skipped; see `skips_switches`.
+
+        Skipped ones count as preemptions, so that time passes for a thread that spins on a lock.
+        """
+        loop, me = self.loop, self.current
+        may_skip = loop.config.skips_switches and not (loop.may_fire or loop.has_work)
+        if may_skip and me is not None and me.preempted < _POLLING_AFTER - 1:
+            self.refresh()
+            if loop.scheduler is not UNSCHEDULED and not any(each.wake for each in self.all):
+                me.preempted += 1
+                return
+        self.switch()
+
     def _preempt(self, why: Wait) -> None:
         me = self._pausable()
         me.preempted = (me.preempted + 1) % _POLLING_AFTER

@@ -56,7 +56,7 @@ class AdversarialRuns:
         """Make runs until all have taken `steps`, or `steps_if_finite` if the programs end."""
         try:
             series = self._series()
-            series.steps_max = steps if series.knobs.rate else steps_if_finite
+            series.steps_max = steps if series.knobs.probe.rate else steps_if_finite
             if series.handled >= series.steps_max:
                 return
             report, declared = series.report(), series.scenario.tables.declared
@@ -69,5 +69,6 @@ class AdversarialRuns:
         self.summary = f"{runs:,} timed run{'s' * (runs != 1)}"
         self.found = {p: v for p, v in report.verdicts.items() if getattr(v, "schedule", None)}
         most = min(declared.latency_ns(name, name)[1] for name in declared.programs) / 1e9
-        longer = [e / 1e9 for e in series.knobs.scales if e > 2e9 * most and declared.programs[1:]]
+        scales = series.knobs.probe.scales
+        longer = [e / 1e9 for e in scales if e > 2e9 * most and declared.programs[1:]]
         self.notes = tuple(_NO_LATE_REPLY.format(most=most, scale=each) for each in longer[:1])

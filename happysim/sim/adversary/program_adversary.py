@@ -18,23 +18,38 @@ import re
 from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from happysim.content.random_streams import floats
 from happysim.model.declared import is_of_stream
 from happysim.sim.adversary.adversary import Effect, duration_near, one_of
+from happysim.sim.adversary.healthy_run import PacedRun
 from happysim.sim.faults import Fault
 from happysim.sim.faults.network import Partition
 from happysim.sim.faults.node import Crash, Pause
 from happysim.sim.runtime.cluster import optional
 from happysim.sim.runtime.event_queue import NS
 from happysim.sim.runtime.route import Route
-from happysim.sim.simulation import LossRecordingSimulation
 
-STEPS_MAX = 10_000
 _NO_LETTERS = re.compile(r"\\x..|[^A-Za-z]")
 # The letters that identify a kind of message, the share of slow kinds, and of their late messages.
 _KIND_LETTERS, _SLOW_KINDS, _SLOW_MESSAGES = 12, 0.3, 0.8
+
+
+class Period(NamedTuple):
+    """The part of a run that has trouble: from `begin` to `end` nanoseconds, or `steps_max` steps.
+
+    The programs may have ended after `busy` nanoseconds. If there are `bursts`, each client spreads
+    so many over the period, each of `calls` calls in a row. A healthy cluster is up at `started`.
+    """
+
+    begin: int
+    end: int
+    busy: int
+    steps_max: int
+    calls: int = 0
+    bursts: int = 0
+    started: int = 0
 
 
 class _Route(Route):
@@ -60,21 +75,21 @@ class _Route(Route):
             self._depart(message, operation, now + min(max(each, least), most))
 
 
-class ProgramAdversary(LossRecordingSimulation):
-    """A run within the world's timing and fault budgets, with trouble for `until` nanoseconds.
+class ProgramAdversary(PacedRun):
+    """A run within the world's timing and fault budgets, with trouble during `period`.
 
-    `scales` are the programs' durations, up to the run's unit. Trouble may start within the first
-    `busy` nanoseconds, after which the programs may have ended. If it `is_lossy`, datagrams are
-    lost without a budget, so it shows neither a deadlock nor a missed goal.
+    `scales` are the programs' durations, up to the run's unit. If it `is_lossy`, datagrams are lost
+    without a budget, so it shows neither a deadlock nor a missed goal.
     """
 
     def __init__(
-        self, scales: Sequence[int], until: int, busy: int, is_lossy: bool, world: Any, **rest: Any
+        self, scales: Sequence[int], period: Period, is_lossy: bool, world: Any, **rest: Any
     ) -> None:
         self._draw = draw = floats(rest["seed"], "adversary")
         self._pick: Callable[[Sequence[Any]], Any] = partial(one_of, draw=draw)
         self._duration, pick = partial(duration_near, scales, draw), self._pick
-        self._unit, self.faults_until, self._is_lossy = scales[-1], until, is_lossy
+        self._unit, self.faults_until, self._is_lossy = scales[-1], period.end, is_lossy
+        self._period, busy = period, period.busy - period.begin
         self._declared, self._left = world.tables.declared, dict(vars(world.tables.faults))
         # By link: what happens to its messages, by how much they lag, and until when.
         self._troubles: dict[tuple[str, str], tuple[Effect, int, int]] = {}
@@ -85,21 +100,45 @@ class ProgramAdversary(LossRecordingSimulation):
         self._late, self._rate = pick((0, 0, 0.02, 0.1, 0.3, 0.6)), pick((1, 4, 12))
         self._has_slow_kinds = not self._late and floats(rest["seed"], "slow kinds")() < 0.5
         self._is_slow: dict[str, bool] = {}
-        self._calm_until = busy * draw() * pick((0, 0.3, 0.7))
+        self._calm_until = period.begin + busy * draw() * pick((0, 0.3, 0.7))
         # A budget is often small, so it is not always spent at the first chance.
-        self._saves_until = busy * draw() * pick((0, 0.5, 1))
+        self._saves_until = period.begin + busy * draw() * pick((0, 0.5, 1))
         self._moves = [""] * pick((1, 3, 6))
         # By daemon: the packets that other programs have sent it, less its answers.
         self._unanswered = Counter[str]()
         for budget in "partitions", "cuts", "crashes", "pauses":
             self._moves += [budget] * pick((0, 3, 8)) * bool(self._left[budget])
-        super().__init__(world, **rest)
+        # The part of the time between two bursts by which clients may be apart.
+        self._spread = pick((0, 0.1, 1)) if period.bursts else 0
+        super().__init__(self._time_of_call if period.bursts else None, world, **rest)
+        if period.begin < period.started:
+            self._disturb_start(period.started)
         # As in a search, a run without scripts is over once only daemons without work are left.
         programs: list[Any] = [self.processes[name] for name in self._declared.programs]
         awaited = [each for each in programs if not each.kind.happysim_is_daemon]
         self._awaited = awaited * (awaited != programs and len(self.nodes) == len(self.processes))
         if is_lossy:  # A message that is late for ever keeps the run from being quiescent.
             self.event_queue.at(2**62, lambda *_: None)
+
+    def _disturb_start(self, started: int) -> None:
+        """Let one node hear, or be heard, late until after `started`.
+
+        A start has so few messages that the moves which follow them would seldom hit it.
+        """
+        pick, names = self._pick, [each.name for each in self.nodes]
+        slow, (out, back) = pick(names), pick(((True, True), (True, False), (False, True)))
+        links = [(slow, e) for e in names if out] + [(e, slow) for e in names if back]
+        lag = self._duration()
+        self._troubles |= dict.fromkeys(links, (Effect.LAG, lag, started + lag))
+        self._calm_until = 0
+
+    def _time_of_call(self, made: int) -> int:
+        period = self._period
+        burst, place = divmod(made, period.calls)
+        if place:
+            return 0
+        between = (period.end - period.begin) // period.bursts
+        return period.begin + int(between * (burst + self._spread * self._draw()))
 
     def _new_cluster(self, *arguments: Any) -> Any:
         cluster: Any = super()._new_cluster(*arguments)
@@ -110,7 +149,7 @@ class ProgramAdversary(LossRecordingSimulation):
         super()._step(*step)
         is_over = self._awaited and all(each.node.is_done for each in self._awaited)
         is_over = is_over and not self._unanswered.total()
-        if self.now < self.faults_until and (is_over or self.handled >= STEPS_MAX):
+        if self.now < self.faults_until and (is_over or self.handled >= self._period.steps_max):
             self.faults_until, self.event_queue.stopped = self.now, True
 
     def count_request(self, route: Route, message: Any) -> None:
@@ -140,7 +179,7 @@ class ProgramAdversary(LossRecordingSimulation):
         key = ends, type(message), _NO_LETTERS.sub("", str(data)[:100])
         surprise = min(1, (now - self._seen.get(key, -self._unit)) / self._unit)
         self._seen[key], delay = now, least + int(draw() * self._quick)
-        if self._has_slow_kinds and data:
+        if self._has_slow_kinds and data and now >= self._period.begin:
             is_slow = self._is_slow.setdefault(key[2][:_KIND_LETTERS], draw() < _SLOW_KINDS)
             delay += int(0.9 * self._unit * draw()) * (is_slow and draw() < _SLOW_MESSAGES)
         if now < self._calm_until:

@@ -1,74 +1,83 @@
 """The strategy for programs in virtual time: runs of the adversary, over their time scales.
 
-A probe without faults shows the scales: the programs' sleeps and timeouts, and their silence before
-the first message. Code that polls its clock hides its deadlines, so multiples of the longest count
-too. Each run has one scale as its unit and lasts several, and each unit gets about as many steps.
+A probe without faults shows the scales. Code that polls its clock hides its deadlines, so multiples
+of the longest count too. Each run has one scale as its unit and lasts several, and each unit gets
+about as many steps.
+
+A suite says when its cluster is up. Its first run is healthy, and most others stay so until then.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, ClassVar
 
 from happysim.content.prng import Random
-from happysim.errors import HandlerRaised
 from happysim.model.latency import uniform_latency
 from happysim.model.link import Link
-from happysim.sandbox.intercept import patched
-from happysim.sim.adversary.program_adversary import STEPS_MAX, ProgramAdversary
-from happysim.sim.error_counterexample import noted_errors
+from happysim.sim.adversary.healthy_run import PROBE_STEPS, STEPS_MAX, PacedRun, Probe
+from happysim.sim.adversary.program_adversary import Period, ProgramAdversary
 from happysim.sim.faults.network import Partition
 from happysim.sim.faults.node import Crash, Pause
 from happysim.sim.nemesis import Randomly
 from happysim.sim.overtime import DefaultCalm
 from happysim.sim.run_series import RunSeries
 from happysim.sim.runtime.event_queue import NS
-from happysim.sim.simulation import Simulation
-from happysim.sim.single_run import Knobs, start_of
+from happysim.sim.single_run import Knobs
 from happysim.sim.swarm import Swarm
 
-# The steps of the probe, and those after which a start is over.
-_PROBE, _START = 300, 60
-_SCALE_MIN, _SCALE_MAX = 1_000_000, 2**50  # a millisecond and 13 days, in nanoseconds
 # No message is later than so many units.
 _HORIZON = 8
+# In one of so many runs of a suite, faults and calls begin before the cluster is up.
+_EARLY_EVERY = 3
+# The calls of each client during a run, and the timeouts that a healthy run lasts once it is up.
+_CALLS, _HEALTHY = 12, 3
 
 
 class Draws:
-    """Draws the configuration of each run of `scenario` for `policy`, after a probe.
+    """Draws the configuration of each run of `scenario` for `policy`, after a `probe`."""
 
-    It has found the `scales`, and the steps per nanosecond (`rate`), which are 0 if its run ended.
-    """
-
-    @patched()
     def __init__(self, policy: Adversarial, scenario: Any) -> None:
-        run, delays, silence = Simulation(start_of(scenario, 0)[1]), set[int](), 0
-        self._policy, self._declared, self._started = policy, run.cluster.declared, 0
-        with suppress(HandlerRaised, *noted_errors(run)):  # A real run will report it.
-            while run.handled < _PROBE and run.now < _SCALE_MAX and run.step():
-                self._started = run.now if run.handled <= _START else self._started
-                silence = silence or run.now * any(run.routes())
-                for live in run.nodes:
-                    of_program = getattr(live.node, "happysim_delays", None)
-                    delays.update(of_program() if of_program else [live.host.longest_delay])
-        self.rate = (run.handled >= _PROBE) * _PROBE / (1 + run.now)
-        self._end = _SCALE_MAX if self.rate else run.now
-        found = (each for each in sorted({silence, *delays}) if _SCALE_MIN <= each <= _SCALE_MAX)
-        self.scales = [*{(ns * ns).bit_length(): ns for ns in found}.values()] or [NS // 10]
-        shares = {8 * self.scales[-1]: 0.3, 64 * self.scales[-1]: 0.1}
-        self._units = self.scales[:1]
-        for unit, share in (dict.fromkeys(self.scales, 1.0) | shares).items():
-            self._units += [unit] * round(share * STEPS_MAX / max(_PROBE, 5 * unit * self.rate))
+        self._policy, self.probe = policy, Probe(scenario)
+        probe = self.probe
+        # A run in units of a poll would end before anything has happened.
+        least = min(probe.timeout, probe.started or probe.timeout) // 10
+        scales = [each for each in probe.scales if each >= least] or probe.scales
+        shares = dict.fromkeys(scales, 1.0) | {8 * scales[-1]: 0.3}
+        if not probe.timeout:
+            shares[64 * scales[-1]] = 0.1
+        self._units = scales[:1]
+        for unit, share in shares.items():
+            steps = max(PROBE_STEPS, probe.start_steps + 5 * unit * probe.rate)
+            self._units += [unit] * round(share * STEPS_MAX / steps)
+
+    def _healthy(self, seed: int) -> Knobs:
+        probe = self.probe
+        until = (probe.started + _HEALTHY * probe.timeout) / NS
+        run = partial(PacedRun, probe.time_of_call)
+        return Knobs(seed, until, description="no faults", checks_liveness=False, simulation=run)
+
+    def _period(self, unit: int, random: Random) -> Period:
+        probe = self.probe
+        end = probe.started + unit * random.choice((2, 3, 4, 6, 10))
+        if not probe.timeout:
+            return Period(0, end, end if probe.rate else min(end, probe.end), STEPS_MAX)
+        begin = probe.started if random.below(_EARLY_EVERY) else 0
+        burst = random.choice((1, 2, 3, 4, 6, _CALLS))
+        steps_max = probe.start_steps + STEPS_MAX
+        return Period(begin, end, end, steps_max, burst, _CALLS // burst, probe.started)
 
     def __call__(self, number: int) -> Knobs:
-        declared, faults, seed = self._declared, self._declared.faults, self._policy.seed_of(number)
-        random = Random(seed, "knobs")
+        declared, seed = self.probe.declared, self._policy.seed_of(number)
+        # A series of one run repeats a run of a longer one, by its seed.
+        if self.probe.timeout and number == 0 and self._policy.runs > 1:
+            return self._healthy(seed)
+        faults, random = declared.faults, Random(seed, "knobs")
         unit = random.choice(self._units)
-        scales = [*(each for each in self.scales if each < unit), unit]
-        until = self._started + unit * random.choice((2, 3, 4, 6, 10))
+        scales = [*(each for each in self.probe.scales if each < unit), unit]
+        period = self._period(unit, random)
         is_lossy = bool(declared.timing and declared.timing.loses and not random.below(3))
         # These are only limits, for the validation and the shrinker. A rate of 1 would allow no
         # message to arrive.
@@ -88,7 +97,7 @@ class Draws:
             link=lambda _: link,
             description=f"an adversary with a time scale of {unit / NS:.3g} s",
             checks_liveness=not is_lossy,
-            simulation=partial(ProgramAdversary, scales, until, min(until, self._end), is_lossy),
+            simulation=partial(ProgramAdversary, scales, period, is_lossy),
             allowed=tuple(Randomly(e, 1, lasting_max_ns=declared.pause_max_ns) for e in kinds),
         )
 

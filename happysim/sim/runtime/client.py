@@ -46,6 +46,9 @@ class LiveClient:
     gate: None = None
     is_up = True
     retries_max = inf
+    # If set, it returns the time at which to make the call with a given number. That ends each
+    # sleep whose range begins at 0.
+    time_of_call: Callable[[int], int] | None = None
 
     def __init__(
         self,
@@ -94,6 +97,8 @@ class LiveClient:
         if isinstance(request, Sleep):
             span = request.high_ns - request.low_ns
             delay = request.low_ns + (int(self.draw() * span) if span else 0)
+            if self.time_of_call is not None and not request.low_ns:
+                delay = min(span, max(0, self.time_of_call(self.script.number) - now))
             self.event_queue.at(now + delay, self.wake)
         elif request is not None:
             self.event_queue.at(now, self.choose if isinstance(request, Choose) else self.ask)

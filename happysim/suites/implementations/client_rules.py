@@ -141,6 +141,11 @@ class StoreRules(_Observer):
             )
         return value
 
+    def has_written(self, world: World) -> bool:
+        """Return whether a write has succeeded."""
+        results = (each for client in self.clients for each in self.results(world.history, client))
+        return any(each.operation.kind == "write" for each in results)
+
     def has_read(self, world: World) -> bool:
         """Return whether a read has succeeded."""
         results = (each for client in self.clients for each in self.results(world.history, client))
@@ -205,6 +210,10 @@ class LockRules(_Observer):
             if world.now < since + lease_ns:
                 return f"{second} got the lock during the lease of {first}"
         return True
+
+    def is_granted(self, world: World) -> bool:
+        """Return whether the lock was granted."""
+        return bool(self._grants(world.history))
 
     def is_granted_twice(self, world: World) -> bool:
         """Return whether the lock was granted twice."""

@@ -115,22 +115,34 @@ class Implementation:
         make = with_timing(make, self.env.timing) if self.env.timing else make
         return FirstSteps(self.title, make, server_names(1)[0], reads).check
 
-    def _servers(self, size: int) -> list[Node]:
+    def _servers(self, size: int, poll_seconds: float) -> list[Node]:
         made = make_servers(self.title, self.factory, server_names(size))
         for each in made:
             if isinstance(each, ProgramNode):
-                each.happysim_serve(self._submission)
+                each.happysim_serve(self._submission, poll_seconds)
         return [*map(self._extend, made)]
 
     def world(
-        self, size: int, clients: Sequence[Client], is_paced: bool, network: Any, faults: Faults
+        self,
+        size: int,
+        clients: Sequence[Client],
+        is_paced: bool,
+        network: Any,
+        faults: Faults,
+        *,
+        poll_seconds: float = 0,
     ) -> World:
-        """Return `size` servers with `clients`, which pause before each call if it `is_paced`."""
+        """Return `size` servers with `clients`, which pause before each call if it `is_paced`.
+
+        The polls of an idle program grow up to `poll_seconds`.
+        """
         scripts = [self.interface.script(each, server_names(size), is_paced) for each in clients]
-        servers, allows = self._servers(size), self.options.get("allows", ())
+        servers, allows = self._servers(size, poll_seconds), self.options.get("allows", ())
         return World.of(*servers, *scripts, faults=faults, network=network, allows=allows)
 
-    def lan_world(self, clients: Sequence[Client], faults: Faults) -> World:
+    def lan_world(
+        self, clients: Sequence[Client], faults: Faults, poll_seconds: float = 0
+    ) -> World:
         """Return the world of a simulation, whose links are healthy unless a fault is injected."""
         network = lan(self.timeout / 100, self.network)
-        return self.world(self.env.size, clients, True, network, faults)
+        return self.world(self.env.size, clients, True, network, faults, poll_seconds=poll_seconds)

@@ -17,7 +17,7 @@ from happysim.suites.suite import Case, Suite
 Build = Callable[[Subject, str], Case]
 
 # The steps of all timed runs of a quick suite: of nodes without clients, and of programs.
-_TIMED_STEPS, _PROGRAM_STEPS = 200_000, 24_000
+_TIMED_STEPS, _PROGRAM_STEPS = 200_000, 30_000
 # The most adversarial runs of a scenario, because a start costs as much as many steps.
 _ADVERSARIAL_RUNS = 200
 
@@ -181,7 +181,7 @@ def suite_for(tested: Implementation, spec: Specification) -> Suite:
         for case in _build(subject)
     ]
     if tested.has_programs:
-        steps = _PROGRAM_STEPS // (4 if tested.has_threads else 1)
+        steps = _PROGRAM_STEPS // (3 if tested.has_threads else 1)
         return tested.env.suite_of(cases, steps, timed_runs=_ADVERSARIAL_RUNS)
     return tested.env.suite_of(cases, _TIMED_STEPS // (4 if spec.retrying(1) else 1))
 

@@ -13,6 +13,7 @@ from typing import Any
 
 from happysim.model.choice import Faults, unlimited
 from happysim.model.network import causal
+from happysim.model.site import OLD_PACE
 from happysim.search.strategies.portfolio import portfolio
 from happysim.spec.liveness.fairness import eventual_synchrony
 from happysim.spec.property_decorators import eventually
@@ -25,6 +26,7 @@ from happysim.suites.names import server_names
 from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.stuck import TRANSIENT, is_tolerated, recovery_case
 from happysim.suites.suite import Case, Check
+from happysim.worlds.world import World
 
 _CRASHES = Faults(crashes=2, unsynced_loss=True, duplicates=1)
 # The quick guided runs of up to three servers, and of clients that choose their servers.
@@ -36,8 +38,8 @@ _LEADER_RUNS, _LEADER_STEPS = 40, 50
 # The states of a quick search: about eight steps of three servers without faults. The portfolio
 # visits so few breadth first, without any runs.
 _STATES = 30_000
-# The calls of each client in a timed run.
-_TIMED_CALLS = 12
+# The calls of each client in a timed run, and the most timeouts that a paced one waits for a call.
+_TIMED_CALLS, _PAUSE_MAX = 12, 70
 
 # -- safety --------------------------------------------------------------------------------------
 
@@ -102,9 +104,19 @@ def _guided(
     if subject.env.timing:
         # They must still be calling when the first lease has run out.
         clients = [replace(each, calls_max=_TIMED_CALLS, times_out=True) for each in clients]
-    make = partial(subject.tested.world, size, clients, False, subject.tested.network, faults)
-    runs = runs // (1 if clients else 3) // (1 if size <= 3 else 4)
-    return Case(name, make, subject.safety, subject.env.guided(runs))
+    tested, polls = subject.tested, subject.poll_seconds
+
+    def make() -> World:
+        calling = [*map(_paced, clients)] if tested.has_programs and not OLD_PACE.get() else clients
+        return tested.world(size, calling, False, tested.network, faults, poll_seconds=polls)
+
+    by = subject.env.guided(runs // (1 if clients else 3) // (1 if size <= 3 else 4))
+    return Case(name, make, subject.safety, by, startup=subject.startup(clients))
+
+
+def _paced(client: Client) -> Client:
+    """Let the adversary decide when `client` calls. More calls let it outlast a slow start."""
+    return replace(client, calls_max=2 * _TIMED_CALLS, pause=lambda *_: (0, _PAUSE_MAX))
 
 
 def _crashes(subject: Subject) -> Faults:

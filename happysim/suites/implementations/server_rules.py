@@ -174,6 +174,22 @@ def _leaders(read: Accessors, world: World) -> list[str]:
     return [e.name for e in world.nodes() if read.has("leads", e) and read.read("leads", e)]
 
 
+def has_leader(read: Accessors, world: World) -> bool:
+    """Return whether a server leads."""
+    return bool(_leaders(read, world))
+
+
+def has_commit(read: Accessors, world: World) -> bool:
+    """Return whether a server has committed a client's command."""
+    servers = (each for each in world.nodes() if read.has("committed", each))
+    return any(any(commands_in(read, "committed", each).values()) for each in servers)
+
+
+def has_decision(read: Accessors, world: World) -> bool:
+    """Return whether a server has decided."""
+    return any(read.has("decided", each) and decision(read, each) for each in world.nodes())
+
+
 def single_leader(read: Accessors) -> Goal:
     """Return the invariant of an election with a lease, for the role `leads`."""
 

@@ -127,7 +127,12 @@ def _short(
     by: Any = env.simulated(_SHORT_RUNS, until * (1 if core else 2), plans)
     by = replace(by, calm=calm, core=core) if core else by
     by = replace(by, steps_max=env.runs(_SHORT_STEPS))
-    return Case(name, lambda: subject.tested.lan_world(clients, faults), checks, by)
+    polls = 0 if core else subject.poll_seconds
+    # Clients that save their last calls for the end of the faults need that at a fixed time.
+    startup = None if core and clients else subject.startup(clients)
+    return Case(
+        name, lambda: subject.tested.lan_world(clients, faults, polls), checks, by, startup=startup
+    )
 
 
 # -- runs with many requests ---------------------------------------------------------------------

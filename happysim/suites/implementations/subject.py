@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import KW_ONLY, dataclass, replace
 
 from happysim.model.choice import Faults
+from happysim.spec.suite import Startup
 from happysim.suites.implementations.clients import Client
 from happysim.suites.implementations.first_steps import Read
 from happysim.suites.implementations.implementation import Implementation
 from happysim.suites.implementations.long_runs import Load
+from happysim.suites.implementations.options import Style
 from happysim.suites.protocols.stuck import Goal
 from happysim.suites.suite import Check
 
@@ -32,6 +34,8 @@ class Specification:
         load: Returns the clients and the checks of a long run, given whether it has faults.
         deaths: Clients that die at a bad moment, and the goals that must still be reached.
         lease: The seconds after which a hold expires, if the user has given them.
+        is_up: Whether the cluster has worked, as by a commit.
+        has_leader: Likewise for a scenario without clients.
     """
 
     safety: Mapping[str, Check | str]
@@ -44,6 +48,9 @@ class Specification:
     load: Callable[[bool], Load] | None = None
     deaths: Load | None = None
     lease: float = 0.0
+    _: KW_ONLY
+    is_up: Goal
+    has_leader: Goal | None = None
 
 
 class Subject:
@@ -64,6 +71,17 @@ class Subject:
         self.goals = {name: e for name, e in spec.goals.items() if not isinstance(e, str)}
         both = {**spec.safety, **spec.goals}
         self.left_out = {name: each for name, each in both.items() if isinstance(each, str)}
+
+    @property
+    def poll_seconds(self) -> float:
+        """How long a poll may take in a scenario for safety, or 0 if that may depend on time."""
+        needs_time = self.tested.options.get("timing") or "single_leader" in self.safety
+        return 0 if needs_time or self.style is not Style.PROGRAMS else self.timeout / 10
+
+    def startup(self, clients: Sequence[Client]) -> Startup | None:
+        """Return `Case.startup` for a scenario with `clients`."""
+        goal = self.spec.is_up if clients else self.spec.has_leader or self.spec.is_up
+        return Startup(self.timeout, goal) if self.tested.has_programs else None
 
     def faults(self, preferred: Faults) -> Faults:
         """Return the user's faults, or `preferred` without duplicates that may do harm."""

@@ -111,7 +111,9 @@ def replicated_log(
         return Load(long_runs.submitters(tested.env.size, is_faulty), safety, late, 12, 16)
 
     everyone = _at_every_server(clients.commands)
-    return suite_for(tested, Specification(safety, goals, *everyone, reads=reads, load=load))
+    is_up = partial(server_rules.has_commit, read)
+    spec = Specification(safety, goals, *everyone, reads=reads, load=load, is_up=is_up)
+    return suite_for(tested, replace(spec, has_leader=partial(server_rules.has_leader, read)))
 
 
 def consensus(
@@ -146,7 +148,8 @@ def consensus(
     safety: dict[str, Check] = {"agreement": agrees, "validity": _always(validity)}
     goals = {"never_stuck": never_stuck}
     everyone = _at_every_server(clients.proposals)
-    return suite_for(tested, Specification(safety, goals, *everyone, reads=[decision]))
+    is_up = partial(server_rules.has_decision, read)
+    return suite_for(tested, Specification(safety, goals, *everyone, reads=[decision], is_up=is_up))
 
 
 def leader_election(
@@ -183,7 +186,8 @@ def leader_election(
         safety["single_leader"] = only_one if exclusive else "exclusive=True"
     goals = {"never_stuck": never_stuck, "followers_agree": _needs(leader=leader) or agree}
     reads = _reads(read, leads=leads, term=term, leader=leader)
-    return suite_for(tested, Specification(safety, goals, reads=reads))
+    is_up = partial(server_rules.has_leader, read)
+    return suite_for(tested, Specification(safety, goals, reads=reads, is_up=is_up))
 
 
 def linearizable_store(  # noqa: PLR0913 - each is a keyword that a user sets alone
@@ -242,10 +246,8 @@ def linearizable_store(  # noqa: PLR0913 - each is a keyword that a user sets al
         checks = {"linearizable": busy.on_results(busy.linearizable)}
         return Load(busy.clients, checks, {"never_stuck": busy.all_finish}, 18)
 
-    spec = Specification(
-        safety, goals, *_racing(everyone, 3), takes_duplicates=exactly_once, load=load
-    )
-    return suite_for(tested, spec)
+    spec = Specification(safety, goals, *_racing(everyone, 3), load=load, is_up=rules.has_written)
+    return suite_for(tested, replace(spec, takes_duplicates=exactly_once))
 
 
 def fenced_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
@@ -325,7 +327,8 @@ def fenced_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
         return Load(busy.clients, checks, {"never_stuck": busy.all_finish}, max(12, 6 * idle))
 
     goals = {"never_stuck": rules.never_stuck}
-    spec = Specification(safety, goals, *_racing(everyone, 4), takes_duplicates=False, load=load)
+    spec = Specification(safety, goals, *_racing(everyone, 4), load=load, is_up=rules.is_granted)
+    spec = replace(spec, takes_duplicates=False)
     dying = replace(rules, clients=long_runs.dying(token_of, (lease or 0) / tested.timeout))
     deaths = Load(dying.clients, {}, {"never_stuck": dying.outlasts_holders}, 5)
     return suite_for(tested, replace(spec, deaths=deaths, lease=lease or 0.0) if expires else spec)

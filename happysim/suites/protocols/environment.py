@@ -22,7 +22,7 @@ from happysim.model.timing import Timing
 from happysim.model.topology import Network
 from happysim.search.strategies.guided import guided
 from happysim.search.strategies.portfolio import portfolio
-from happysim.sim.adversary.program_runs import Adversarial, Draws
+from happysim.sim.adversary.healthy_run import Probe
 from happysim.sim.declared_faults import permitted, within_timing
 from happysim.sim.faults import Fault
 from happysim.sim.faults.disk import LoseUnsynced
@@ -82,20 +82,32 @@ class _CyclingRuns(Simulated):
         them.
         """
         plain, count = super().drawer(scenario), len(self.combinations)
-        until, calm = self.until, self.calm
+        until, calm, started = self.until, self.calm, 0.0
         # Busy programs get shorter runs. Overtime keeps a shorter fault-free period sound.
-        if self.steps_max < inf and (rate := Draws(Adversarial(), scenario).rate):
-            most = round(self.steps_max / rate / NS_PER_S, 3)
+        if self.steps_max < inf and (probe := Probe(scenario)).rate:
+            started = round(probe.started / NS_PER_S, 3) if probe.timeout else 0.0
+            most = round(self.steps_max / probe.rate / NS_PER_S, 3)
             until = until if calm else min(until, most)
             calm = calm and DefaultCalm(min(calm, max(until, most / 2)))
 
         def knobs(number: int) -> Knobs:
             arguments = self.combinations[number * max(count, self.runs) // self.runs % count]
             description = ", ".join(f"{name}={value}" for name, value in arguments)
-            drawn = replace(plain(number), until=until, calm=calm)
+            drawn = replace(plain(number), until=started + until, calm=calm)
+            if started and number % 3 < 2:  # Every third run disturbs the start.
+                faults = tuple(_later(each, started) for each in self.faults)
+                moved = tuple(each for each in faults if isinstance(each, At))
+                drawn = replace(drawn, faults=faults, allowed=moved)
             return replace(drawn, arguments=arguments, description=description)
 
         return knobs
+
+
+def _later(plan: Plan, seconds: float) -> Plan:
+    """Return `plan` with its first fault so many `seconds` later."""
+    if isinstance(plan, At):
+        return replace(plan, seconds=plan.seconds + seconds)
+    return replace(plan, after=seconds)
 
 
 @dataclass(frozen=True)

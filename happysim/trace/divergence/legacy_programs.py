@@ -8,6 +8,7 @@ from dataclasses import replace
 from happysim.model.node import BY_HASH, ONE_NODE
 from happysim.model.program_node import is_searched_program
 from happysim.spec.property import Property
+from happysim.spec.suite import is_of_suite
 from happysim.step.process import NodeProcess
 from happysim.trace.file.format import Trace
 from happysim.worlds.world import World
@@ -37,7 +38,9 @@ def as_saved(prop: Property, trace: Trace) -> Property:
 
 def by_hash(prop: Property, trace: Trace) -> Property | None:
     """Return `prop` in the form `BY_HASH`, or None if `trace` cannot have been recorded in it."""
-    older = replace(prop, scenario=replace(prop.scenario, form=BY_HASH), case_of=prop)
+    older = replace(
+        prop, scenario=replace(prop.scenario, form=BY_HASH, has_old_pace=True), case_of=prop
+    )
     return older if is_of_timed_programs(trace) and not prop.scenario.form else None
 
 
@@ -46,6 +49,12 @@ def with_old_clocks(prop: Property, trace: Trace) -> Property | None:
     older = replace(prop.scenario, has_old_clocks=True)
     has_date = _DATE.search(repr((trace.first, trace.steps)))
     return replace(prop, scenario=older, case_of=prop) if has_date else None
+
+
+def with_old_pace(prop: Property, trace: Trace) -> Property | None:
+    """Return `prop` with `Scenario.has_old_pace`, or None if `trace` has no programs of a suite."""
+    older = replace(prop, scenario=replace(prop.scenario, has_old_pace=True), case_of=prop)
+    return older if is_of_timed_programs(trace) and is_of_suite(prop.scenario) else None
 
 
 def is_of_timed_programs(trace: Trace) -> bool:

@@ -10,7 +10,7 @@ from typing import Any, cast
 
 from happysim.content.garbage_collection import no_collection
 from happysim.model.choice import Choice
-from happysim.model.note import SHARED_DRAW, Note, NoteKind
+from happysim.model.note import LATE_POLLS, SHARED_DRAW, Note, NoteKind
 from happysim.model.program_control import ProgramControl, ValuesRead
 from happysim.model.program_runs import Decisions, Guide, GuidedRun, PickKind
 from happysim.model.program_step import Observation, ProgramStep
@@ -90,7 +90,8 @@ class Control(ProgramControl):
         return [
             e
             for e in notes
-            if e.kind is NoteKind.APPROXIMATION or e.detail in (CAUGHT_ASSERTION, SHARED_DRAW)
+            if e.kind is NoteKind.APPROXIMATION
+            or e.detail in (CAUGHT_ASSERTION, SHARED_DRAW, LATE_POLLS)
         ]
 
     def learned(self) -> object:

@@ -17,11 +17,14 @@ from happysim.errors import DiskFull
 from happysim.model.host import Host
 from happysim.model.latency import NS_PER_S
 from happysim.model.node import durable, on
+from happysim.model.note import LATE_POLLS, assumption
 from happysim.programs import packets
+from happysim.programs.config import seconds
 from happysim.programs.internal_errors import own_errors_rejected
 from happysim.programs.net import os_rules
 from happysim.programs.net.node_messages import letter, send_letter
 from happysim.programs.packets import End, Packet, Port
+from happysim.programs.pending_event import Pending
 from happysim.programs.scheduler import Scheduler
 from happysim.programs.schedulers.member import Member, check_alive
 from happysim.programs.schedulers.search.program_search import BEGINS, GOES_ON
@@ -45,6 +48,8 @@ _IS_BACK, _LISTENS = "is back", "listens"
 _RESEND = "resend"
 # A loop that is never idle continues a millisecond later, at most this many times.
 _POLLS_MAX = 500
+# A server that polls is idle once it has set this many short timers without a message in or out.
+_IDLE_AFTER = 3
 # A fault is injected at one in this many opportunities, while its budget lasts.
 _FAULT_EVERY = 4
 
@@ -70,6 +75,8 @@ class TimedProgram(Member):
     chance: int = 0
     dialled: int = 0
     polls: int = 0
+    # The timers below `ProgramConfig.poll_us` that it has set since its last message.
+    short_timers: int = 0
     boot: int = durable(default=-1)
     ended: str = durable(default="")
     spent: str = durable(default="")
@@ -257,6 +264,8 @@ class _HandlerScheduler(Scheduler):
         node.file = {each.name: True for each in after.disk if any(each.contents[-1:])}
         for record in step.records:
             self.host._record_for(*record)
+        if kind == PACKET or step.sent:
+            node.short_timers = 0
         self._plan_pending(step)
         for packet in step.sent:
             self._send(packet)
@@ -283,8 +292,29 @@ class _HandlerScheduler(Scheduler):
             new.sort(key=lambda at: (keeps[at] and ages[at] + 1, events[at], ages[at]))
         for place in new:
             pending = events[place]
+            if 0 < pending.least < self.config.poll_us and not pending.is_thread:
+                self.plan(*self._poll_delay(pending), DUE, place)
+                continue
             is_prompt = pending.is_thread and self.sample(4)
             self.plan(pending.least, pending.least if is_prompt else pending.most, DUE, place)
+
+    def _poll_delay(self, poll: Pending) -> tuple[int, int]:
+        """Return the least and the most microseconds of the short timer `poll`.
+
+        They double with each poll of an idle server, so a long wait takes few steps. A timer that
+        sends something stays exact, and no poll is late by much more than the server has been idle.
+        """
+        node, longest = self.node, self.config.poll_us
+        node.short_timers = min(node.short_timers + 1, _IDLE_AFTER + longest.bit_length())
+        if node.short_timers <= _IDLE_AFTER:
+            return poll.least, poll.most
+        text = (
+            f"sleeps and timeouts below {seconds(longest)} took up to {seconds(2 * longest)} while "
+            "their server was idle; if safety depends on them, pass timing=Timing()"
+        )
+        self.config.notes.assumptions.add(assumption(text, "polls oversleep", detail=LATE_POLLS))
+        least = min(longest, poll.least << (node.short_timers - _IDLE_AFTER - 1))
+        return least, max(2 * least, poll.most)
 
     def _has(self, name: str, budget: float) -> bool:
         return self.node.spent.split().count(name) < budget

@@ -1,0 +1,195 @@
+"""The runs of a suite of programs wait until their cluster is up, and its idle polls are cheap."""
+
+import asyncio
+import threading
+import time
+from contextvars import ContextVar
+
+import pytest
+
+from happysim import Faults, Simulation, Timing, explore, program, rpc, suites
+from happysim.front.cli import main
+from happysim.model.choice import Kind
+from happysim.notes import NoteKind
+from happysim.sim.adversary.healthy_run import Probe
+from happysim.sim.adversary.program_runs import Adversarial
+from happysim.sim.single_run import run_once
+
+NS = 10**9
+
+
+class Polling:
+    """It polls its clock under a lock, and leads term 1 after `wait` seconds."""
+
+    term, leads, polls = 1, False, 0
+
+    def run(self, wait):
+        lock, began = threading.Lock(), time.monotonic()
+        threading.Timer(3600, print).start()
+        while True:
+            time.sleep(0.01)
+            with lock:
+                self.polls += 1
+                self.leads = time.monotonic() - began > wait
+
+
+def election(kind=Polling, wait=9, **options):
+    options = {"faults": Faults(), "nodes": 2, "timeout": 2, **options}
+    return suites.leader_election(
+        lambda name, peers: program(name, kind(), wait),
+        leads="app.leads",
+        term="app.term",
+        **options,
+    )
+
+
+def scenario_of(suite, name):
+    return next(each.scenario for each in suite if each.name.endswith(f"[{name}]"))
+
+
+def unshrunk(prop):
+    return explore(prop.scenario, prop).verdicts[prop]
+
+
+def world_of(scenario):
+    return scenario.worlds[""]
+
+
+def test_the_healthy_run_lasts_until_the_first_election_and_checks_the_invariants():
+    verdict = unshrunk(election()["single_leader_per_term[2_nodes]"])
+    assert verdict.broken
+    assert "run 0, seed 1: no faults" in verdict.notes
+    assert "polls oversleep" in [e.brief for e in verdict.notes if e.kind is NoteKind.ASSUMPTION]
+
+
+@pytest.mark.parametrize(
+    ("options", "name", "oversleeps"),
+    [
+        ({}, "1_nodes", True),
+        ({}, "random_faults", True),
+        ({}, "transient_faults", False),
+        ({"timing": Timing()}, "1_nodes", False),
+        ({"timed": True}, "random_faults", False),
+        ({"exclusive": True}, "1_nodes", False),
+    ],
+)
+def test_polls_oversleep_only_where_time_does_not_matter(options, name, oversleeps):
+    run = Simulation(world_of(scenario_of(election(nodes=1, **options), name))).run(1.005)
+    polls = run.world["n1"].app.polls
+    assert 5 < polls < 15 if oversleeps else polls == 100
+    # A lock is not a switch point if nothing else can run.
+    assert run.handled < polls + 10
+
+
+def test_a_short_timer_that_sends_stays_exact():
+    class Beating:
+        term, leads, beats = 1, False, 0
+
+        async def run(self, wait):
+            rpc.serve(lambda method: None)
+            while True:
+                await asyncio.sleep(0.05)
+                self.beats += 1
+                rpc.send("n2", "beat")
+
+    run = Simulation(world_of(scenario_of(election(Beating), "2_nodes"))).run(1.02)
+    assert run.world["n1"].app.beats == 20
+
+
+def test_time_passes_for_a_thread_that_spins_on_a_lock():
+    class Spinning:
+        term, leads = 1, False
+
+        def run(self, wait):
+            lock = threading.Lock()
+            threading.Timer(wait, setattr, (self, "leads", True)).start()
+            while not self.leads:
+                with lock:
+                    pass
+            threading.Event().wait()
+
+    run = Simulation(world_of(scenario_of(election(Spinning, 0.02, nodes=1), "1_nodes"))).run(0.1)
+    assert run.world["n1"].app.leads
+
+
+class LateStore:
+    """It refuses writes for its first 20 seconds. Each server has a register of its own."""
+
+    value, is_ready = None, False
+
+    async def run(self):
+        await asyncio.sleep(20)
+        self.is_ready = True
+        await asyncio.Event().wait()
+
+    def submit(self, operation):
+        if operation.kind == "write":
+            if not self.is_ready:
+                raise ConnectionRefusedError
+            self.value = operation.value
+        return self.value
+
+
+def late_store(**options):
+    return suites.linearizable_store(
+        lambda name, peers: program(name, LateStore()),
+        submit="submit",
+        no_effect=ConnectionRefusedError,
+        **options,
+    )
+
+
+def test_clients_outlast_a_slow_start():
+    assert unshrunk(late_store(faults=Faults())["linearizable[3_nodes]"]).broken
+
+
+@pytest.mark.slow
+def test_most_runs_begin_their_calls_and_faults_once_the_cluster_is_up():
+    scenario = scenario_of(late_store(nodes=1), "1_nodes_crashes")
+    started, draws = Probe(scenario).started, Adversarial(1, 25).drawer(scenario)
+    assert 20 * NS < started < 26 * NS
+    firsts, lasts = [], []
+    for number in range(1, 25):
+        steps = run_once(world_of(scenario), [], draws(number), trace=True)[0].schedule
+        times = [each.at for each in steps if each.kind in (Kind.INVOKE, Kind.CRASH)]
+        firsts.append(times[0])
+        lasts.append(times[-1])
+    assert 12 < sum(each >= started for each in firsts) < 24
+    assert sum(each > started + NS for each in lasts) > 12
+
+
+@pytest.mark.slow
+def test_a_power_loss_waits_for_a_slow_start():
+    verdict = unshrunk(late_store(nodes=1)["linearizable[power_losses]"])
+    assert verdict.reason.startswith("not linearizable")
+
+
+@pytest.mark.slow
+def test_random_faults_wait_for_a_slow_start():
+    scenario = scenario_of(late_store(nodes=3), "random_faults")
+    draws = scenario.bounds.by.drawer(scenario)
+    firsts = []
+    for number in range(3):
+        steps = run_once(world_of(scenario), [], draws(number), trace=True)[0].schedule
+        firsts.append(next(each.at for each in steps if each.kind.is_fault))
+    assert firsts[2] < 20 * NS < min(firsts[:2])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_old", [False, True])
+def test_a_trace_of_either_pace_replays(is_old, tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    name = f"polling_{int(is_old)}"
+    (tmp_path / f"{name}.py").write_text(f"from {__name__} import *\nsuite = election(wait=0.05)\n")
+    with monkeypatch.context() as patch:
+        if is_old:
+            patch.setattr(
+                "happysim.programs.schedulers.node.OLD_PACE", ContextVar("old", default=True)
+            )
+        target = f"{name}.py::suite.single_leader_per_term[2_nodes]"
+        assert main(["check", target, "--save", "saved"]) == 1
+    (trace,) = (tmp_path / "saved").rglob("*.trace")
+    assert ("goes on" in trace.read_text()) == is_old
+    capsys.readouterr()
+    assert main(["replay", str(trace)]) == 1
+    assert "as recorded" in capsys.readouterr().out
