@@ -4,7 +4,7 @@ from typing import NamedTuple
 
 import pytest
 
-from happysim import check
+from happysim import check, explore
 from happysim.model.note import NoteKind
 from happysim.suites import Suite
 from tests.support.redis import needs_redis
@@ -33,7 +33,7 @@ CANARIES = [
     Canary("mutual_exclusion", "contention", locks.NeverRenews, WORKERS),
     Canary("fencing_monotonic", "contention", locks.DrawsTokenFirst, LOCKS),
     Canary("never_stuck", "contention", locks.NeverGranted, ALL),
-    Canary("never_stuck", "contention", locks.WakesOnlyOnce, LOCKS, locks.Waking),
+    Canary("never_stuck", "contention", locks.WakesOnlyOnce, LOCKS),
     Canary("mutual_exclusion", "overlapping_requests", locks.StaggersItsRace, ALL),
     Canary("never_stuck", "overlapping_requests", locks.TidiesWakeUp, LOCKS, locks.Waking),
     Canary("mutual_exclusion", "late_release", locks.FreesAnyLock, LOCKS),
@@ -95,3 +95,12 @@ def test_a_search_of_two_clients_that_does_not_end_says_so_and_does_not_warn() -
     verdict = check(members_in("two_clients", locks.suite(locks.Lease, "sync")), max_worlds=3)
     assert "the state budget ran out" in verdict.reason
     assert not [note for note in verdict.notes if note.kind is NoteKind.VACUOUS]
+
+
+@pytest.mark.parametrize(
+    ("kind", "has_handovers"), [(locks.Lease, True), (locks.NeverGranted, False)]
+)
+def test_runs_count_their_handovers(kind, has_handovers) -> None:
+    member = locks.suite(kind, "sync")["mutual_exclusion[late_release]"]
+    evidence = explore(member.scenario, member, max_worlds=50).evidence
+    assert (evidence.counts["handovers"] > 0) == has_handovers

@@ -7,6 +7,7 @@ from typing import Any, NamedTuple
 from happysim.errors import ScenarioError
 from happysim.invariants.accessors import Accessor, make_property, shown
 from happysim.invariants.subjects import Subjects
+from happysim.spec.evidence import SOMETIMES, Sometimes
 from happysim.spec.scenario import Scenario
 from happysim.spec.witness import Witness
 from happysim.worlds.past import Past
@@ -38,10 +39,12 @@ class Rules:
         # whether it held the lock when it last ran.
         self._past = Past[Any](((), False), self._updated, name=TITLE, programs=True)
         self.has_token = bool(token)
-        held = Witness(self._was_held, "no contender ever held the lock")
-        replaced = Witness(self._was_replaced, "no dead holder was ever replaced")
-        handed_over = Witness(self._was_handed_over, "the lock was never handed over")
-        elected = Witness(self._has_outcome, held.lack)
+        held = Witness(self._was_held, "no contender ever held the lock", name="grants")
+        replaced = Witness(self._was_replaced, "no dead holder was ever replaced", name="takeovers")
+        handed_over = Witness(
+            self._was_handed_over, "the lock was never handed over", name="handovers"
+        )
+        elected = Witness(self._has_outcome, held.lack, name=held.name)
         self.exclusive = Rule("mutual_exclusion", self.mutual_exclusion, held)
         self.unique = Rule("fencing_unique", self.fencing_unique, held)
         self.monotonic = Rule("fencing_monotonic", self.fencing_monotonic, held)
@@ -51,8 +54,8 @@ class Rules:
         self.elects = Rule("never_stuck", self._elects, elected)
 
     def stated(self, rule: Rule, scenario: Scenario) -> Any:
-        """Return `rule` as a property over `scenario`."""
-
+        """Return `rule` as a property over `scenario`, whose runs then count their handovers."""
+        vars(scenario.function).setdefault(SOMETIMES, [Sometimes("handovers", self._has_held, 2)])
         function = lambda world: rule.holds(world)  # noqa: E731, PLW0108 - methods take no attributes
         function.__name__, function.__doc__ = rule.name, rule.holds.__doc__
         return make_property(function, scenario, {}, rule.witness, self._past)
@@ -77,8 +80,11 @@ class Rules:
     def _tokens(self, world: World, name: str) -> list[Any]:
         return [each for each in self._past.of(world, name)[0] if each is not None]
 
+    def _has_held(self, world: World, each: Any) -> bool:
+        return each.name in NAMES and bool(self._past.of(world, each.name)[0])
+
     def _was_held(self, world: World, first: int = 0) -> bool:
-        return any(self._past.of(world, each.name)[0] for each in _contenders(world)[first:])
+        return any(self._has_held(world, each) for each in _contenders(world)[first:])
 
     def _was_replaced(self, world: World) -> bool:
         first, *others = _contenders(world)
