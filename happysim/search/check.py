@@ -40,7 +40,7 @@ from happysim.spec.property import Property, PropertyError, Sort, check_property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario, scenario_of
 from happysim.spec.stop_reason import INTERRUPTED, stop_in
-from happysim.spec.suite import PREFLIGHT, Suite
+from happysim.spec.suite import PREFLIGHT, Suite, with_own_seed
 from happysim.spec.verdict import Holds, Unknown, Verdict
 from happysim.spec.witness import NO_EVIDENCE
 from happysim.worlds.world import World
@@ -253,7 +253,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
         seconds if seconds is not None else declared.seconds,
         memory_mib if memory_mib is not None else declared.memory_mib,
         within if within is not None else declared.within,
-        policy,
+        with_own_seed(policy, subject),
         history=history,
         symmetry=symmetry,
         coverage=coverage,

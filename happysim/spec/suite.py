@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import replace
+from dataclasses import is_dataclass, replace
 from typing import Any, NamedTuple
 
 from happysim.spec.declarations.call_sites import guarded_truth
@@ -20,6 +20,8 @@ LEFT_OUT = "happysim_left_out"
 PREFLIGHT = "happysim_preflight"
 # Likewise `Case.duration`.
 DURATION = "happysim_duration"
+# Likewise `Case.seed`.
+SEED = "happysim_seed"
 # Likewise `Case.startup`.
 STARTUP = "happysim_startup"
 # The argument of a suite's scenario that silences clients; see `suites/idle_clients.py`.
@@ -69,7 +71,7 @@ class Suite:
 
     @property
     def left_out(self) -> dict[str, str]:
-        """The invariants that the suite does not check, each with the arguments that it needs."""
+        """The invariants, scenarios and keywords that the suite lacks, each with what it needs."""
         return {name: needs for each in self for name, needs in left_out_of(each.scenario).items()}
 
     def __iter__(self) -> Iterator[Property]:
@@ -195,6 +197,13 @@ def with_idle(scenario: Scenario, names: tuple[str, ...]) -> Scenario:
 def left_out_of(scenario: Scenario) -> Mapping[str, str]:
     """Return `Suite.left_out` for the suite that has created `scenario`, if any."""
     return getattr(scenario.function, LEFT_OUT, {})
+
+
+def with_own_seed(policy: Any, scenario: Scenario) -> Any:
+    """Return `policy` with the `Case.seed` of `scenario` added to its seed, if both have one."""
+    own, seed = getattr(scenario.function, SEED, 0), getattr(policy, "seed", None)
+    can_change = seed is not None and is_dataclass(policy)
+    return replace(policy, seed=seed + own) if own and can_change else policy
 
 
 def advice(scenario: Scenario, text: str, in_suite: str = "") -> str:

@@ -11,7 +11,7 @@ from happysim.errors import ScenarioError
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario, bounded
-from happysim.spec.suite import DURATION, LEFT_OUT, PREFLIGHT, STARTUP, Startup, Suite
+from happysim.spec.suite import DURATION, LEFT_OUT, PREFLIGHT, SEED, STARTUP, Startup, Suite
 from happysim.worlds.world import World
 
 __all__ = ["Case", "Check", "Effort", "Suite", "check_effort"]
@@ -45,6 +45,7 @@ class Case:
         preflight: Called before a check, but not before a replay, to raise for a bad setup. If it
             is given, an exception of a handler in the first two steps also ends the check at once.
         duration: The longest lease or timeout of the nodes, in seconds. A stuck run outlasts it.
+        seed: Added to the seed of any strategy, so that the runs differ from those of other cases.
         startup: Lets timed runs of programs wait until their cluster is up.
     """
 
@@ -60,6 +61,7 @@ class Case:
     left_out: Mapping[str, str] = field(default_factory=dict)
     preflight: Callable[[], None] | None = None
     duration: float = 0.0
+    seed: int = 0
     startup: Startup | None = None
 
     def __post_init__(self) -> None:
@@ -94,6 +96,7 @@ class Case:
         vars(scenario)[LEFT_OUT] = self.left_out
         vars(scenario)[PREFLIGHT] = self.preflight
         vars(scenario)[DURATION] = self.duration
+        vars(scenario)[SEED] = self.seed
         vars(scenario)[STARTUP] = self.startup
         scenario.__wrapped__ = make  # type: ignore[attr-defined]
         return Scenario(scenario)

@@ -1,6 +1,7 @@
 """The runs of a suite of programs wait until their cluster is up, and its idle polls are cheap."""
 
 import asyncio
+import re
 import threading
 import time
 from contextvars import ContextVar
@@ -58,7 +59,7 @@ def world_of(scenario):
 def test_the_healthy_run_lasts_until_the_first_election_and_checks_the_invariants():
     verdict = unshrunk(election()["single_leader_per_term[2_nodes]"])
     assert verdict.broken
-    assert "run 0, seed 1: no faults" in verdict.notes
+    assert any(re.fullmatch(r"run 0, seed \d+: no faults", each) for each in verdict.notes)
     assert "polls oversleep" in [e.brief for e in verdict.notes if e.kind is NoteKind.ASSUMPTION]
 
 

@@ -126,7 +126,7 @@ def test_the_scenarios_follow_the_faults_and_the_timing():
 
     assert {"3_nodes_crashes", "power_losses", "permanent_crashes"} <= scenarios().keys()
     assert "power_losses" not in scenarios(faults=Faults(crashes=2))
-    assert "never_stuck" in election(faults=Faults(crashes=1, restarts=0)).left_out
+    assert "permanent_crashes" in scenarios(faults=Faults(crashes=1, restarts=0))
     assert "processes" in scenarios(allows=["processes"])["3_nodes"].tables.allows
     assert scenarios()["3_nodes"].tables.declared.timing == Timing()
     timing = Timing(latency=(0, 0.05))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import KW_ONLY, dataclass, replace
 from functools import partial
+from zlib import crc32
 
 from happysim.suites.implementations import searches, simulations
 from happysim.suites.implementations.implementation import Implementation
@@ -43,13 +44,27 @@ class Row:
     group: str = ""
     is_borrowed: bool = False
 
+    @property
+    def seed(self) -> int:
+        """Its `Case.seed`. They are far apart, because a simulation counts its seeds up."""
+        return crc32(self.name.encode()) >> 2
+
 
 _UNTIMED = (Style.NODES, Style.CAUSAL_NODES)
 _SEARCHED = (*_UNTIMED, Style.NODES_WITH_TIMING, Style.PROGRAMS)
 _SEARCHED_FOR_PROGRESS = (Style.NODES, Style.NODES_WITH_TIMING)
 _PROGRAMS = (Style.PROGRAMS, Style.TIMED_PROGRAMS)
+_ONLY_SIMULATED = (Style.TIMED_NODES, *_PROGRAMS)
 _SIMULATED_NODES = (*_SEARCHED_FOR_PROGRESS, Style.TIMED_NODES)
 _SIMULATED = (*_SIMULATED_NODES, *_PROGRAMS)
+# What a scenario needs if it does not apply to a style.
+_OTHER_STYLE = {
+    Style.CAUSAL_NODES: "a network= other than causal()",
+    Style.NODES_WITH_TIMING: "no timing=",
+    Style.TIMED_NODES: "timed=False",
+    Style.PROGRAMS: "nodes or connected objects",
+    Style.TIMED_PROGRAMS: "timed=False",
+}
 
 
 def _for(styles: tuple[Style, ...], build: Build) -> dict[Style, Build]:
@@ -72,18 +87,53 @@ def _elects_for_clients(subject: Subject) -> bool:
     return _has_terms(subject) and bool(subject.spec.racing(subject.size, True))
 
 
-def _may_all_crash(subject: Subject) -> bool:
+def _searches_progress(subject: Subject) -> bool:
+    return subject.style not in _ONLY_SIMULATED
+
+
+def _searches_given_faults(subject: Subject) -> bool:
+    """Return whether `given_faults` replaces the scenarios of faults that last."""
+    return subject.tested.options.get("faults") is not None and _searches_progress(subject)
+
+
+def _crashes_under_timing(subject: Subject, name: str) -> Case:
+    """Return a search, or cheaper simulations if the timing loses no messages."""
+    build = searches if _chooses_faults(subject) else simulations
+    case: Case = build.permanent_crashes(subject, name)
+    return case
+
+
+def _needs_power_loss(subject: Subject) -> str:
     faults = subject.env.faults
-    return faults is None or min(faults.crashes, faults.down_max) >= subject.size
+    is_allowed = faults is None or min(faults.crashes, faults.down_max) >= subject.size
+    return "" if is_allowed else "faults= with a crash for each server"
 
 
-def _asks_for_cuts(subject: Subject) -> bool:
-    return subject.tested.options.get("progress_under_cuts", False) and subject.size > 2
+def _needs_healing(subject: Subject) -> str:
+    return "" if simulations.can_heal(subject) else "faults= whose partitions and cuts can end"
 
 
-def _tolerates_faults(subject: Subject) -> bool:
-    faults, cuts = subject.env.faults, 2 if _asks_for_cuts(subject) else 0
-    return faults is None or is_tolerated(faults, subject.minority, cuts)
+def _needs_tolerance(subject: Subject) -> str:
+    faults = subject.env.faults
+    if faults is None or is_tolerated(faults, subject.minority, subject.lasting_cuts):
+        return ""
+    return "faults= after which a majority is up and connected"
+
+
+def _needs_lasting_crashes(subject: Subject) -> str:
+    return "" if subject.lasting_crashes else "faults= with more crashes than restarts"
+
+
+def _needs_lasting_cuts(subject: Subject) -> str:
+    if not subject.minority:
+        return "nodes=3 or more"
+    return "" if subject.lasting_cuts else "faults= with more cuts than mends"
+
+
+def _needs_depositions(subject: Subject) -> str:
+    if subject.style is Style.NODES:
+        return _needs_tolerance(subject)
+    return "" if simulations.depositions(subject) else "faults= with partitions or crashes that end"
 
 
 def _needs_effort(subject: Subject) -> str:
@@ -124,32 +174,47 @@ ROWS = (
         _for(_SIMULATED_NODES, simulations.random_faults)
         | _for(_PROGRAMS, simulations.short_random_faults),
     ),
-    Row("power_losses", _for(_PROGRAMS, simulations.power_losses), _may_all_crash),
+    Row(
+        "power_losses",
+        _for(_PROGRAMS, simulations.power_losses),
+        lambda it: it.tested.has_programs,
+        needs=_needs_power_loss,
+    ),
+    # For timed nodes, `random_faults` checks the same.
     Row(
         "transient_faults",
         _for(_SEARCHED_FOR_PROGRESS, searches.recovery) | _for(_PROGRAMS, simulations.recovery),
-        lambda it: _chooses_faults(it) or it.tested.has_programs,
+        lambda it: it.tested.has_programs or (_searches_progress(it) and _chooses_faults(it)),
+        needs=_needs_healing,
     ),
     Row(
         "given_faults",
         _for(_SEARCHED_FOR_PROGRESS, searches.recovery),
-        lambda it: not _chooses_faults(it) and _tolerates_faults(it),
+        lambda it: _searches_progress(it) and not _chooses_faults(it),
+        needs=_needs_tolerance,
     ),
     Row(
         "permanent_crashes",
-        _for(_SEARCHED_FOR_PROGRESS, searches.permanent_crashes)
-        | _for(_PROGRAMS, simulations.permanent_crashes),
-        lambda it: it.minority and _chooses_faults(it),
+        {Style.NODES: searches.permanent_crashes, Style.NODES_WITH_TIMING: _crashes_under_timing}
+        | _for(_ONLY_SIMULATED, simulations.permanent_crashes),
+        lambda it: it.minority and not _searches_given_faults(it),
+        needs=_needs_lasting_crashes,
     ),
     Row(
         "permanent_cuts",
-        _for(_SEARCHED_FOR_PROGRESS, searches.permanent_cuts),
-        lambda it: _asks_for_cuts(it) and _chooses_faults(it),
+        _for(_SEARCHED_FOR_PROGRESS, searches.permanent_cuts)
+        | _for(_ONLY_SIMULATED, simulations.permanent_cuts),
+        lambda it: (
+            it.tested.options.get("progress_under_cuts")
+            and not (it.lasting_cuts and _searches_given_faults(it))
+        ),
+        needs=_needs_lasting_cuts,
     ),
     Row(
         "leader_changes",
-        {Style.NODES: searches.leader_changes},
-        lambda it: it.minority and _tolerates_faults(it),
+        _for(_SIMULATED, simulations.leader_changes) | {Style.NODES: searches.leader_changes},
+        lambda it: it.minority,
+        needs=_needs_depositions,
         is_borrowed=True,
     ),
     Row("dead_holder", _for(_SIMULATED, simulations.dead_holder), lambda it: it.spec.deaths),
@@ -188,11 +253,18 @@ def suite_for(tested: Implementation, spec: Specification) -> Suite:
 
 def _build(subject: Subject) -> Iterator[Case]:
     """Yield the cases of the rows that apply to `subject`. Name the others as left out."""
-    for row in ROWS:
+    style, left_out, unchecked = subject.style, subject.left_out, dict(subject.goals)
+    if style is Style.NODES_WITH_TIMING and subject.tested.options.get("timed"):
+        left_out["timed=True"] = _OTHER_STYLE[style]
+    for row in (each for each in ROWS if each.when(subject)):
         name = row.name.format(size=subject.size)
-        if not row.when(subject) or subject.style not in row.builds:
-            continue
-        if needs := row.needs(subject):
-            subject.left_out[row.group or name] = needs
-        elif (case := row.builds[subject.style](subject, name)).checks:
-            yield case
+        if style not in row.builds:
+            lacks_programs = subject.tested.has_programs and Style.PROGRAMS not in row.builds
+            left_out[row.group or name] = _OTHER_STYLE[Style.PROGRAMS if lacks_programs else style]
+        elif needs := row.needs(subject):
+            left_out[row.group or name] = needs
+        elif (case := row.builds[style](subject, name)).checks:
+            unchecked = {key: each for key, each in unchecked.items() if key not in case.checks}
+            yield replace(case, seed=row.seed)
+    needs = _OTHER_STYLE[style] if style is Style.CAUSAL_NODES else "faults= that can all end"
+    left_out |= dict.fromkeys(unchecked, needs)

@@ -59,7 +59,7 @@ def leader_completeness(read: Accessors) -> Goal:
 
     def leader_completeness(world: World) -> bool | str:
         """A leader has every entry that was committed in its term or before."""
-        for leader in map(world.__getitem__, _leaders(read, world)):
+        for leader in map(world.__getitem__, leaders(read, world)):
             log, term = commands_in(read, "log", leader), read.read("term", leader)
             # A log that is given by index may have been compacted, even to nothing.
             is_whole = not isinstance(read.read("log", leader), Mapping)
@@ -170,13 +170,14 @@ def consensus_rules(read: Accessors) -> tuple[Goal, Goal]:
     return validity, never_stuck
 
 
-def _leaders(read: Accessors, world: World) -> list[str]:
+def leaders(read: Accessors, world: World) -> list[str]:
+    """Return the names of the servers that lead."""
     return [e.name for e in world.nodes() if read.has("leads", e) and read.read("leads", e)]
 
 
 def has_leader(read: Accessors, world: World) -> bool:
     """Return whether a server leads."""
-    return bool(_leaders(read, world))
+    return bool(leaders(read, world))
 
 
 def has_commit(read: Accessors, world: World) -> bool:
@@ -195,7 +196,7 @@ def single_leader(read: Accessors) -> Goal:
 
     def single_leader(world: World) -> bool | str:
         """At most one server leads at any time."""
-        leading = _leaders(read, world)
+        leading = leaders(read, world)
         return len(leading) < 2 or f"{' and '.join(leading)} lead at the same time"
 
     return single_leader
@@ -206,11 +207,11 @@ def election_goals(read: Accessors) -> tuple[Goal, Goal]:
 
     def never_stuck(world: World) -> bool | str:
         """Once faults stop and messages are timely, a server leads."""
-        return bool(_leaders(read, world)) or "there is no leader"
+        return bool(leaders(read, world)) or "there is no leader"
 
     def followers_agree(world: World) -> bool | str:
         """Once all faults have ended, one server leads, and the others follow it."""
-        leading = _leaders(read, world)
+        leading = leaders(read, world)
         if len(leading) != 1:
             return f"{' and '.join(leading)} all lead" if leading else "there is no leader"
         for each in (e for e in world.nodes() if e.is_up and e.name not in leading):

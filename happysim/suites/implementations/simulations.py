@@ -14,6 +14,7 @@ from typing import Any
 from happysim.model.choice import Faults, unlimited
 from happysim.model.latency import exponential
 from happysim.model.link import Link
+from happysim.sim.faults import Fault
 from happysim.sim.faults.disk import LoseUnsynced
 from happysim.sim.faults.network import Degrade, Echo, Partition
 from happysim.sim.faults.node import Crash
@@ -21,6 +22,7 @@ from happysim.sim.nemesis import Randomly, at, randomly
 from happysim.sim.overtime import DefaultCalm
 from happysim.sim.simulated_strategy import Simulated
 from happysim.spec.property_decorators import eventually
+from happysim.suites.implementations.leader_faults import AtLeader
 from happysim.suites.implementations.long_runs import Load
 from happysim.suites.implementations.options import Style
 from happysim.suites.implementations.subject import Subject
@@ -41,6 +43,8 @@ _LONG_CALM = 8
 # The periods for programs, whose steps cost more, and the most runs and steps of a scenario. A goal
 # that is missed gets overtime, so it needs no long fault-free period.
 _SHORT_FAULTY, _SHORT_CALM, _SHORT_RUNS, _SHORT_STEPS = 8, 32, 20, 2_000
+# The steps of a scenario whose faults last. Its runs vary more, and must wait for new leaders.
+_LASTING_STEPS = 4_000
 
 
 class _LongRuns(Simulated):
@@ -52,13 +56,13 @@ def _environment(subject: Subject) -> Environment:
     return replace(subject.env, faults=subject.faults(_ALL_KINDS))
 
 
-def _progress(subject: Subject) -> dict[str, Check]:
-    """Return the checks of all goals, if all faults can end."""
-    if subject.faults(_ALL_KINDS).all_can_end:
-        return checks_of(eventually, **subject.goals)
-    if subject.style is not Style.NODES_WITH_TIMING:
-        subject.left_out |= dict.fromkeys(subject.goals, "faults= that can all end")
-    return {}
+def can_heal(subject: Subject) -> bool:
+    """Return whether the user's faults let partitions and cuts end, as a simulation's do.
+
+    Crashes do not matter, because it injects none that could not be followed by a restart.
+    """
+    faults = subject.faults(_ALL_KINDS)
+    return bool((faults.heals or not faults.partitions) and (faults.mends or not faults.cuts))
 
 
 def random_faults(subject: Subject, name: str) -> Case:
@@ -75,7 +79,8 @@ def random_faults(subject: Subject, name: str) -> Case:
     is_timed = subject.style is not Style.NODES
     runs, calm = (10 * _RUNS, DefaultCalm(scale.calm)) if is_timed else (_RUNS, None)
     by = _environment(subject).simulated(runs, scale.until, plans, calm, {"size": sizes})
-    return Case(name, make, subject.safety | (_progress(subject) if is_timed else {}), by)
+    progress = checks_of(eventually, **subject.goals) if is_timed and can_heal(subject) else {}
+    return Case(name, make, subject.safety | progress, by)
 
 
 # -- short runs ----------------------------------------------------------------------------------
@@ -98,15 +103,7 @@ def power_losses(subject: Subject, name: str) -> Case:
 
 def recovery(subject: Subject, name: str) -> Case:
     """Return runs whose faults all end, after which every goal must be reached."""
-    return _short(subject, name, _progress(subject), _churn(subject), "all")
-
-
-def permanent_crashes(subject: Subject, name: str) -> Case:
-    """Return runs in which a minority stays down."""
-    stuck, timeout = {"never_stuck": _progress(subject)["never_stuck"]}, subject.timeout
-    crash = Crash(down_max=subject.minority)
-    plan = randomly(crash, every=timeout, lasting=_SHORT_FAULTY * timeout)
-    return _short(subject, name, stuck, [plan], "quorum")
+    return _short(subject, name, checks_of(eventually, **subject.goals), _churn(subject), "all")
 
 
 def _churn(subject: Subject) -> list[Plan]:
@@ -117,13 +114,18 @@ def _churn(subject: Subject) -> list[Plan]:
 
 
 def _short(
-    subject: Subject, name: str, checks: Mapping[str, Check], plans: list[Plan], core: str = ""
+    subject: Subject,
+    name: str,
+    checks: Mapping[str, Check],
+    plans: list[Plan],
+    core: str = "",
+    faulty: int = _SHORT_FAULTY,
 ) -> Case:
-    """Return simulations. With a `core` to heal, they end in a fault-free period."""
+    """Return simulations. With a `core` to heal, a fault-free period follows `faulty` timeouts."""
     env, faults = _environment(subject), subject.faults(_ALL_KINDS)
-    until, calm = _SHORT_FAULTY * subject.timeout, DefaultCalm(_SHORT_CALM * subject.timeout)
+    until, calm = faulty * subject.timeout, DefaultCalm(_SHORT_CALM * subject.timeout)
     busy = subject.spec.retrying(subject.size)
-    clients = [replace(each, faulty_timeouts=_SHORT_FAULTY) for each in busy] if core else busy
+    clients = [replace(each, faulty_timeouts=faulty) for each in busy] if core else busy
     by: Any = env.simulated(_SHORT_RUNS, until * (1 if core else 2), plans)
     by = replace(by, calm=calm, core=core) if core else by
     by = replace(by, steps_max=env.runs(_SHORT_STEPS))
@@ -133,6 +135,61 @@ def _short(
     return Case(
         name, lambda: subject.tested.lan_world(clients, faults, polls), checks, by, startup=startup
     )
+
+
+# -- faults that last ----------------------------------------------------------------------------
+
+
+def permanent_crashes(subject: Subject, name: str) -> Case:
+    """Return runs in which a minority stays down.
+
+    It is usually the leader that crashes. In some runs a server does before there is one.
+    """
+    crash, down = Crash(down_max=subject.lasting_crashes), range(subject.lasting_crashes)
+    plans = [_at_leader(subject, 0.5, crash, rank=n, probability=0.2 / (n + 1)) for n in (0, 1)]
+    plans += [_at_leader(subject, 5 + 2 * (n > 0), crash) for n in down]
+    return _lasting(subject, name, plans)
+
+
+def permanent_cuts(subject: Subject, name: str) -> Case:
+    """Return runs in which the leader cannot hear, or cannot reach, up to two others for good."""
+    cut = _at_leader(subject, 5, Partition(one_way=True), links=subject.lasting_cuts)
+    return _lasting(subject, name, [cut])
+
+
+def depositions(subject: Subject) -> list[Fault]:
+    """Return up to two faults that depose a leader and then end, within the user's budgets."""
+    if can_heal(subject) and _environment(subject).allows(Partition()):
+        return [Partition()] * 2
+    given = subject.tested.options.get("faults") or Faults(crashes=2)
+    return [Crash()] * int(min(2, given.crashes, given.restarts or 0)) if given.down_max else []
+
+
+def leader_changes(subject: Subject, name: str) -> Case:
+    """Return runs in which leaders are deposed in turn. The last crashes for good, if it may."""
+    faults = depositions(subject)
+    plans = [_at_leader(subject, 3 + 4 * n, each, 3, rank=n) for n, each in enumerate(faults)]
+    end = 3 + 4 * len(faults)
+    plans += [_at_leader(subject, end, Crash(), rank=2)] if subject.lasting_crashes else []
+    case = _lasting(subject, name, plans, end + 1)
+    return replace(case, checks={**subject.safety, **case.checks})
+
+
+def _at_leader(subject: Subject, start: float, fault: Fault, length: float = 0, **how: Any) -> Plan:
+    """Return the plan of an `AtLeader`. Its `start` and `length` are in timeouts; 0 is for good."""
+    crashable = subject.faults(_ALL_KINDS).crashable if isinstance(fault, Crash) else ()
+    servers = tuple(crashable or server_names(subject.size))
+    aimed = AtLeader(fault, servers, subject.spec.leaders, **how)
+    return at(start * subject.timeout, aimed, length * subject.timeout or None)
+
+
+def _lasting(subject: Subject, name: str, plans: list[Plan], faulty: int = _SHORT_FAULTY) -> Case:
+    """Return runs that must make progress after `faulty` timeouts, though nothing is healed."""
+    checks = checks_of(eventually, never_stuck=subject.goals["never_stuck"])
+    case = _short(subject, name, checks, [], "all", faulty)
+    by: Any = case.by
+    steps = subject.env.runs(_LASTING_STEPS)
+    return replace(case, by=replace(by, faults=tuple(plans), core="", steps_max=steps))
 
 
 # -- runs with many requests ---------------------------------------------------------------------

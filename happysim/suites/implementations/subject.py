@@ -12,8 +12,9 @@ from happysim.suites.implementations.first_steps import Read
 from happysim.suites.implementations.implementation import Implementation
 from happysim.suites.implementations.long_runs import Load
 from happysim.suites.implementations.options import Style
-from happysim.suites.protocols.stuck import Goal
+from happysim.suites.protocols.stuck import Goal, lasting
 from happysim.suites.suite import Check
+from happysim.worlds.world import World
 
 
 @dataclass(frozen=True)
@@ -34,6 +35,7 @@ class Specification:
         load: Returns the clients and the checks of a long run, given whether it has faults.
         deaths: Clients that die at a bad moment, and the goals that must still be reached.
         lease: The seconds after which a hold expires, if the user has given them.
+        leaders: Returns the servers that lead, if the user has given an accessor for that.
         is_up: Whether the cluster has worked, as by a commit.
         has_leader: Likewise for a scenario without clients.
     """
@@ -48,6 +50,7 @@ class Specification:
     load: Callable[[bool], Load] | None = None
     deaths: Load | None = None
     lease: float = 0.0
+    leaders: Callable[[World], Sequence[str]] = lambda world: ()
     _: KW_ONLY
     is_up: Goal
     has_leader: Goal | None = None
@@ -60,13 +63,21 @@ class Subject:
         safety: The invariants of `spec` for which the user has given the arguments.
         goals: Likewise its goals.
         left_out: For `Suite.left_out`. It grows while the scenarios are built.
-        minority: How many servers may stay down.
+        minority: How many servers a majority can do without.
+        lasting_crashes: How many of them the user's faults let stay down.
+        lasting_cuts: How many one-way cuts they let last, if progress is required under those.
     """
 
     def __init__(self, tested: Implementation, spec: Specification) -> None:
         self.tested, self.spec, self.env = tested, spec, tested.env
         self.size, self.timeout, self.style = tested.env.size, tested.timeout, tested.style
-        self.minority = (self.size - 1) // 2
+        self.minority = self.lasting_crashes = (self.size - 1) // 2
+        if (given := tested.options.get("faults")) is not None:
+            most = min(self.minority, given.down_max, lasting(given.crashes, given.restarts))
+            self.lasting_crashes = int(most)
+        self.lasting_cuts = 2 if tested.options.get("progress_under_cuts") and self.minority else 0
+        if (faults := self.env.faults) is not None:
+            self.lasting_cuts = int(min(self.lasting_cuts, lasting(faults.cuts, faults.mends)))
         self.safety = {name: e for name, e in spec.safety.items() if not isinstance(e, str)}
         self.goals = {name: e for name, e in spec.goals.items() if not isinstance(e, str)}
         both = {**spec.safety, **spec.goals}

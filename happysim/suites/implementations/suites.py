@@ -113,6 +113,7 @@ def replicated_log(
     everyone = _at_every_server(clients.commands)
     is_up = partial(server_rules.has_commit, read)
     spec = Specification(safety, goals, *everyone, reads=reads, load=load, is_up=is_up)
+    spec = replace(spec, leaders=partial(server_rules.leaders, read)) if leads else spec
     return suite_for(tested, replace(spec, has_leader=partial(server_rules.has_leader, read)))
 
 
@@ -186,8 +187,9 @@ def leader_election(
         safety["single_leader"] = only_one if exclusive else "exclusive=True"
     goals = {"never_stuck": never_stuck, "followers_agree": _needs(leader=leader) or agree}
     reads = _reads(read, leads=leads, term=term, leader=leader)
-    is_up = partial(server_rules.has_leader, read)
-    return suite_for(tested, Specification(safety, goals, reads=reads, is_up=is_up))
+    is_up, leaders = partial(server_rules.has_leader, read), partial(server_rules.leaders, read)
+    spec = Specification(safety, goals, reads=reads, leaders=leaders, is_up=is_up)
+    return suite_for(tested, spec)
 
 
 def linearizable_store(  # noqa: PLR0913 - each is a keyword that a user sets alone

@@ -123,16 +123,17 @@ def recovery_case(
     return Case(name, lambda: make(faults), checks, max_worlds=states, unknown_passes=True)
 
 
+def lasting(begun: float, ended: float | None) -> float:
+    """Return how many faults can last, if their budget is `begun` and that of repairs `ended`."""
+    return 0 if ended is None or ended == unlimited else max(0, begun - ended)
+
+
 def is_tolerated(faults: Faults, down: int, cuts: int) -> bool:
     """Return whether `faults` leave at most `down` nodes down, or at most `cuts` links cut."""
-
-    def left(begun: float, ended: float | None) -> float:
-        return 0 if ended is None or ended == unlimited else max(0, begun - ended)
-
-    if left(faults.partitions, faults.heals) or left(faults.fills, faults.frees):
+    if lasting(faults.partitions, faults.heals) or lasting(faults.fills, faults.frees):
         return False
-    crashed = left(faults.crashes + faults.fills, faults.restarts)
-    cut = left(faults.cuts, faults.mends)
+    crashed = lasting(faults.crashes + faults.fills, faults.restarts)
+    cut = lasting(faults.cuts, faults.mends)
     return crashed <= down if not cut else cut <= cuts and not crashed
 
 
