@@ -17,7 +17,7 @@ from happysim.worlds.world import World
 
 def is_observed(number: int) -> bool:
     """Return whether to observe the guided run `number`. Most take only a few new steps."""
-    return number < 64 or not number % 8
+    return number < 32 or not number % 16
 
 
 class ObservedRuns:

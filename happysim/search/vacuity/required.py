@@ -107,7 +107,7 @@ def with_inconclusive(reports: Sequence[Report]) -> list[Report]:
                 lacking[id(peers_of(prop))][prop.scenario.function.__name__] = at, prop
     changed = [*reports]
     for members in lacking.values():
-        if any(members.keys() != peers_of(prop) for _, prop in members.values()):
+        if any(not members.keys() >= (peers_of(prop) or set()) for _, prop in members.values()):
             continue
         cause = _likely_cause([reports[at] for at, _ in members.values()])
         for at, prop in members.values():

@@ -6,11 +6,12 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import combinations, groupby, pairwise
+from math import inf
 from typing import Any
 
 from happysim.errors import ScenarioError
 from happysim.invariants.accessors import Accessor, shown
-from happysim.invariants.tokens import Grant, lacks_field, token_violation
+from happysim.invariants.tokens import Grant, field_hint, lacks_field, token_violation
 from happysim.spec.linearizability import Outcome, linearize
 from happysim.spec.objects import Read, Register, Write
 from happysim.spec.property_decorators import monitor
@@ -25,14 +26,14 @@ _IF_FAILED = "If a response says that its write has failed, name it in no_effect
 Times = dict[str, list[int]]
 
 
-def witnessed(holds: Callable[[World], bool], lack: str, invariant: Any) -> Any:
-    """Return `invariant` as a function whose pass warns with `lack` unless some state `holds`."""
+def witnessed(witness: Witness, invariant: Any) -> Any:
+    """Return `invariant` as a function whose pass requires a state that satisfies `witness`."""
 
     def checked(world: World) -> Any:
         return invariant(world)
 
     checked.__name__, checked.__doc__ = invariant.__name__, invariant.__doc__
-    vars(checked)["happysim_witnesses"] = (Witness(holds, lack),)
+    vars(checked)["happysim_witnesses"] = (witness,)
     return checked
 
 
@@ -76,7 +77,7 @@ class _Observer:
                 return f"{client.name} never gets past its {last.kind} {last.id}"
         return True
 
-    def on_results(self, invariant: Any, *arguments: Any) -> Check:
+    def on_results(self, witness: Witness, invariant: Any, *arguments: Any) -> Check:
         """Return the check of `invariant` for a long run, which skips the steps without news.
 
         Those are all but the results of calls, and the same result for a third time, as in polling.
@@ -85,7 +86,7 @@ class _Observer:
         outcome = self.interface.outcome
 
         class OnResults:
-            __doc__ = invariant.__doc__
+            __doc__, happysim_witnesses = invariant.__doc__, (witness,)
 
             def __init__(self) -> None:
                 self.sent: Times = {}
@@ -146,10 +147,20 @@ class StoreRules(_Observer):
         results = (each for client in self.clients for each in self.results(world.history, client))
         return any(each.operation.kind == "write" for each in results)
 
-    def has_read(self, world: World) -> bool:
-        """Return whether a read has succeeded."""
-        results = (each for client in self.clients for each in self.results(world.history, client))
-        return any(each.operation.kind == "read" for each in results)
+    @property
+    def witness(self) -> Witness:
+        """The evidence that `linearizable` needs."""
+        lack = "no read ever succeeded after a successful write"
+        return Witness(self._has_read_after_write, lack, name="reads after a write")
+
+    def _has_read_after_write(self, world: World) -> bool:
+        done = [(e, span) for e, span in self.operations(world.history) if e.succeeded]
+        written = [span.returned or 0 for each, span in done if each.operation.kind == "write"]
+        return any(
+            self._value(each) is not None or span.invoked >= min(written, default=inf)
+            for each, span in done
+            if each.operation.kind == "read"
+        )
 
     def never_stuck(self, world: World) -> bool | str:
         """Once faults stop and messages are timely, the operations of two clients succeed."""
@@ -215,9 +226,11 @@ class LockRules(_Observer):
         """Return whether the lock was granted."""
         return bool(self._grants(world.history))
 
-    def is_granted_twice(self, world: World) -> bool:
-        """Return whether the lock was granted twice."""
-        return len(self._grants(world.history)) > 1
+    @property
+    def witness(self) -> Witness:
+        """The evidence that the invariants need."""
+        lack = "the lock was never granted twice" + field_hint(self.token)
+        return Witness(lambda e: len(self._grants(e.history)) > 1, lack, name="second grants")
 
     def never_stuck(self, world: World) -> bool | str:
         """Once faults stop and messages are timely, each of two clients gets the lock."""

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, NamedTuple
 
 from happysim.errors import ScenarioError
 from happysim.invariants.accessors import Accessor, Accessors, shown
+from happysim.spec.witness import Witness
 from happysim.suites.implementations.commit_counters import commit_counter
 from happysim.suites.protocols.stuck import Goal
 from happysim.worlds.past import Past
@@ -123,9 +124,21 @@ def log_goals(
     def replicas_catch_up(world: World) -> bool | str:
         """Once all faults have ended, every server commits new commands."""
         behind = [e.name for e in world.nodes() if e.is_up and not late.of(world, e).has_late]
-        return not behind or f"no new command is committed on {', '.join(behind)}"
+        # Before the servers have started, none is up, and so none is behind.
+        return (
+            f"no new command is committed on {', '.join(behind)}" if behind else never_stuck(world)
+        )
 
     return {"never_stuck": never_stuck, "replicas_catch_up": replicas_catch_up}
+
+
+def some_server(name: str, lack: str, *tests: Callable[[World, Any], Any]) -> Witness:
+    """Return the evidence `name`: a state in which each of `tests` is true of some server."""
+    return Witness(
+        lambda world: all(any(test(world, each) for each in world.nodes()) for test in tests),
+        lack,
+        name=name,
+    )
 
 
 def decision(read: Accessors, node: Any) -> str | None:

@@ -11,11 +11,13 @@ from typing import Any, Unpack
 from happysim.errors import ScenarioError
 from happysim.invariants import agreement, logs_agree, single_leader_per_term
 from happysim.invariants.accessors import Accessor, Accessors, check_accessor, shown
-from happysim.invariants.tokens import field_hint, read_result
+from happysim.invariants.tokens import read_result
 from happysim.model.connection import Member
 from happysim.model.latency import NS_PER_S
 from happysim.model.node import Node
+from happysim.spec.evidence import Sometimes
 from happysim.spec.property_decorators import always
+from happysim.suites.evidence import counting, elections, having
 from happysim.suites.implementations import clients, long_runs, server_rules
 from happysim.suites.implementations.client_rules import LockRules, StoreRules, witnessed
 from happysim.suites.implementations.clients import Client, Responses, Workload
@@ -94,7 +96,10 @@ def replicated_log(
     tested.serve(request, submit)
     read = tested.reader(committed=committed, term=term, leads=leads, log=log)
     commands = partial(server_rules.commands_in, read, "committed")
-    complete = _always(server_rules.leader_completeness(read))
+    is_leader, has_commit = having(read, "leads"), having(read, "committed")
+    lack = "no server ever led while an entry was committed"
+    witness = server_rules.some_server("commits", lack, is_leader, has_commit)
+    complete = _always(witnessed(witness, server_rules.leader_completeness(read)))
     safety: dict[str, Check | str] = {
         "logs_agree": partial(logs_agree, committed=commands),
         "single_leader_per_term": _single_leader(term, leads),
@@ -114,7 +119,10 @@ def replicated_log(
     is_up = partial(server_rules.has_commit, read)
     spec = Specification(safety, goals, *everyone, reads=reads, load=load, is_up=is_up)
     spec = replace(spec, leaders=partial(server_rules.leaders, read)) if leads else spec
-    return suite_for(tested, replace(spec, has_leader=partial(server_rules.has_leader, read)))
+    suite = suite_for(tested, replace(spec, has_leader=partial(server_rules.has_leader, read)))
+    return counting(
+        suite, [*(elections(is_leader) if leads else ()), Sometimes("commits", has_commit)]
+    )
 
 
 def consensus(
@@ -146,11 +154,18 @@ def consensus(
     validity, never_stuck = server_rules.consensus_rules(read)
     decision = partial(server_rules.decision, read)
     agrees = partial(agreement, decided=decision)
+    has_decided = having(read, "decided")
+    validity = witnessed(
+        server_rules.some_server("decisions", "no node ever decided", has_decided), validity
+    )
     safety: dict[str, Check] = {"agreement": agrees, "validity": _always(validity)}
     goals = {"never_stuck": never_stuck}
     everyone = _at_every_server(clients.proposals)
     is_up = partial(server_rules.has_decision, read)
-    return suite_for(tested, Specification(safety, goals, *everyone, reads=[decision], is_up=is_up))
+    suite = suite_for(
+        tested, Specification(safety, goals, *everyone, reads=[decision], is_up=is_up)
+    )
+    return counting(suite, [Sometimes("decisions", has_decided)])
 
 
 def leader_election(
@@ -181,15 +196,17 @@ def leader_election(
     tested = Implementation("leader_election", factory, options)
     read = tested.reader(leads=leads, term=term, leader=leader)
     never_stuck, agree = server_rules.election_goals(read)
+    is_leader = having(read, "leads")
     safety = {"single_leader_per_term": _single_leader(term, leads)}
     if exclusive or options.get("timing"):
-        only_one = _always(server_rules.single_leader(read))
+        witness = server_rules.some_server("elections", "no leader was ever elected", is_leader)
+        only_one = _always(witnessed(witness, server_rules.single_leader(read)))
         safety["single_leader"] = only_one if exclusive else "exclusive=True"
     goals = {"never_stuck": never_stuck, "followers_agree": _needs(leader=leader) or agree}
     reads = _reads(read, leads=leads, term=term, leader=leader)
     is_up, leaders = partial(server_rules.has_leader, read), partial(server_rules.leaders, read)
     spec = Specification(safety, goals, reads=reads, leaders=leaders, is_up=is_up)
-    return suite_for(tested, spec)
+    return counting(suite_for(tested, spec), elections(is_leader))
 
 
 def linearizable_store(  # noqa: PLR0913 - each is a keyword that a user sets alone
@@ -240,12 +257,12 @@ def linearizable_store(  # noqa: PLR0913 - each is a keyword that a user sets al
     plans = ("write", "read") * 4, ("write", "read") * 4, ("read",) * 8
     everyone = _three(*(partial(clients.reads_and_writes, each, exactly_once) for each in plans))
     rules = StoreRules(interface, everyone, exactly_once, value)
-    linearizable = witnessed(rules.has_read, "no read ever succeeded", rules.linearizable)
+    linearizable = witnessed(rules.witness, rules.linearizable)
     safety, goals = {"linearizable": _always(linearizable)}, {"never_stuck": rules.never_stuck}
 
     def load(is_faulty: bool) -> Load:
         busy = replace(rules, clients=long_runs.readers_and_writers(exactly_once, keys, is_faulty))
-        checks = {"linearizable": busy.on_results(busy.linearizable)}
+        checks = {"linearizable": busy.on_results(busy.witness, busy.linearizable)}
         return Load(busy.clients, checks, {"never_stuck": busy.all_finish}, 18)
 
     spec = Specification(safety, goals, *_racing(everyone, 3), load=load, is_up=rules.has_written)
@@ -309,9 +326,8 @@ def fenced_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
 
     everyone = _three(*[partial(clients.holds, token_of)] * 3)
     rules = LockRules(interface, everyone, True, token_of, token)
-    lack = "the lock was never granted twice" + field_hint(token)
     safety: dict[str, Check | str] = {
-        each.__name__: _always(witnessed(rules.is_granted_twice, lack, each))
+        each.__name__: _always(witnessed(rules.witness, each))
         for each in (rules.fencing_monotonic, rules.mutual_exclusion)
     }
     if expires:
@@ -321,11 +337,15 @@ def fenced_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
     def load(is_faulty: bool) -> Load:
         idle = lease / tested.timeout if lease else 2
         busy = replace(rules, clients=long_runs.holders(token_of, expires, idle, is_faulty))
-        checks = {e: busy.on_results(getattr(busy, e)) for e in safety if callable(safety[e])}
+        checks = {
+            e: busy.on_results(busy.witness, getattr(busy, e))
+            for e in safety
+            if callable(safety[e])
+        }
         if lease:
             # Only half, because a lease may be counted in ticks, which jitter.
             least = NS_PER_S * lease / 2 / (1 + tested.env.drift)
-            checks["mutual_exclusion"] = busy.on_results(busy.keeps_leases, least)
+            checks["mutual_exclusion"] = busy.on_results(busy.witness, busy.keeps_leases, least)
         return Load(busy.clients, checks, {"never_stuck": busy.all_finish}, max(12, 6 * idle))
 
     goals = {"never_stuck": rules.never_stuck}

@@ -37,6 +37,7 @@ from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
 from happysim.suites.counters import faults_and_clocks
+from happysim.suites.evidence import requiring_evidence
 from happysim.suites.protocols.under_timing import timed_cases
 from happysim.suites.suite import Case, Effort, Suite, check_effort
 from happysim.worlds.world import World
@@ -168,7 +169,8 @@ class Environment:
             cases = timed_cases(self.suite, [*cases], self.timing, steps, self.nodes or 5, runs)
         groups: list[tuple[int, Any]] = [(_cost(e.by), self._seeded(e)) for e in (*cases, *untimed)]
         groups += [(_cost(each.scenario.bounds.by), each) for each in general]
-        return Suite(self.suite, [group for _, group in sorted(groups, key=lambda each: each[0])])
+        members = [group for _, group in sorted(groups, key=lambda each: each[0])]
+        return requiring_evidence(Suite(self.suite, members))
 
     def _seeded(self, case: Case) -> Case:
         by: Any = case.by or portfolio()

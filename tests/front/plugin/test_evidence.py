@@ -1,0 +1,62 @@
+"""Evidence under the command and under pytest: its lines, its JSON, and the exit code."""
+
+from itertools import product
+
+import pytest
+
+from tests.support.json_output import document_of
+from tests.support.useless_servers import FLAWS, STYLES
+
+SUITES = "replicated_log", "consensus", "leader_election", "linearizable_store", "fenced_lock"
+SMALL = "--runs", "3", "--max-worlds", "600", "--workers", "1"
+SAMPLE = {
+    ("consensus", "tick", "does nothing"),
+    ("consensus", "timing", "never elects"),
+    ("replicated_log", "timeouts", "refuses writes"),
+    ("consensus", "nodes", ""),
+    ("leader_election", "threads", "threads die"),
+}
+
+
+def write(project, *arguments):
+    source = f"from tests.support.useless_servers import safety\nmine = safety{arguments!r}\n"
+    project.write("test_mine.py", source)
+
+
+def useless_servers():
+    for name, style, flaw in product(SUITES, STYLES, ("", *FLAWS)):
+        has_threads = style in ("asyncio", "threads")
+        if (flaw != "threads die" or has_threads) and (name, flaw) != (SUITES[2], FLAWS[2]):
+            marks = () if (name, style, flaw) in SAMPLE else pytest.mark.slow
+            yield pytest.param(name, style, flaw, marks=marks)
+
+
+@pytest.mark.parametrize(("name", "style", "flaw"), [*useless_servers()])
+def test_a_useless_server_never_passes_even_without_the_goals(project, name, style, flaw):
+    write(project, name, style, flaw)
+    said = project.run("check", "test_mine.py", *SMALL)
+    assert said.code == (3 if flaw else 0), said
+    if flaw == "threads die":
+        assert "likely cause: KeyError" in " ".join(said.out.split())
+
+
+def test_the_command_shows_an_exception_once_and_has_the_evidence_in_json(project):
+    write(project, "leader_election", "asyncio", "threads die")
+    said = project.run("check", "test_mine.py", "--json", *SMALL)
+    assert said.err.count('raise KeyError("lost setting")') == 1
+    assert "random_faults: elections 0, changes of leader 0" in said.err
+    for result in document_of(said.out)["results"]:
+        evidence = result["details"]["evidence"]
+        assert (result["status"], evidence["missing"]) == ("inconclusive", ["elections"])
+        assert [(e["name"], e["ended"]) for e in evidence["exceptions"]] == [("KeyError", "held")]
+
+
+def test_an_invariant_is_inconclusive_only_if_all_its_members_were_checked(project, run):
+    write(project, "leader_election", "nodes", "never elects")
+    whole = run("-k", "per_term")
+    assert whole.ret == 1
+    assert "passed" not in whole.parseoutcomes()
+    whole.stdout.fnmatch_lines(["*no leader was ever elected, in any scenario*"])
+    one = run("-v", "-k", "per_term and random_faults")
+    assert one.ret == 0
+    one.stdout.fnmatch_lines(["*warning:*vacuous*", "evidence in*random_faults*elections 0*"])
