@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 import os
+import select
 from builtins import id
 from collections.abc import Callable
 from functools import partial, update_wrapper
@@ -56,7 +57,8 @@ def _shim(owner: Any, name: str, instead: Callable[..., Any], real: Any) -> Any:
             PATCHES.add((id(able), made), _membership(able, made))
     if not isinstance(owner, type):
         made.__module__ = owner.__name__
-        if not isinstance(real, type):
+        # Code may need a class as a base or in `isinstance`, but only calls those of `select`.
+        if not isinstance(real, type) or owner is select:
             register(real, made)
     elif inspect.isfunction(real):
         METHOD_SHIMS[id(real)] = made

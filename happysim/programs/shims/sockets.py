@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import select
 import selectors
 import socket
 import tempfile
@@ -180,12 +179,6 @@ def _without_buffer(protocol: Any) -> dict[str, Any]:
     return {name: each for name, each in vars(protocol).items() if "_ssl_buffer" not in name}
 
 
-def _select_shim(real: Any) -> Any:
-    """Return the shim of `real`, if that is a function or class of the module `select`."""
-    shim = getattr(select, getattr(real, "__name__", ""), None)
-    return shim if getattr(shim, "__wrapped__", None) is real else intercepted(real)
-
-
 def install() -> None:
     """Patch asyncio and `selectors` for emulated sockets. Call once, after installing `SHIMS`."""
     replace_identity_hash(asyncio.StreamWriter, _hash_of_writer)
@@ -197,7 +190,7 @@ def install() -> None:
         ("EpollSelector", "_selector_cls"),
     ):
         if kind := getattr(selectors, name, None):
-            PATCHES.replace(kind, attribute, _select_shim)
+            PATCHES.replace(kind, attribute, intercepted)
     # Permanent, because a discarded run may be collected after its check.
     transport: Any = sslproto._SSLProtocolTransport
     warn = transport.__del__
