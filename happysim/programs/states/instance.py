@@ -20,7 +20,6 @@ from weakref import WeakValueDictionary
 from happysim.content.garbage_collection import collections, is_collection_rare
 from happysim.model.note import Note, NoteKind, assumption
 from happysim.model.uncaught import Fate
-from happysim.programs.clock import CLOCK_WORDS
 from happysim.programs.compiled_code_guard import GUARD
 from happysim.programs.errors import Discarded, ProgramError, is_assertion
 from happysim.programs.frames import name_of, own_frame, place
@@ -276,8 +275,7 @@ class Instance:
         server_link.prepare(self.sandbox)
         for fixture in reachable.captures:
             isolate_fixture(self.sandbox, fixture)
-        has_real_clock = config.real_clocks and not CLOCK_WORDS.isdisjoint(reachable.words)
-        if has_real_clock or self.isolation.holds_times:
+        if self.isolation.holds_times:
             loop.scheduler.clock(False)  # The time counts from now, not from the first reading.
         boots = loop.scheduler.boots() if self.isolation.holds_ids else 0
         sandboxed(

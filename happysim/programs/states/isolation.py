@@ -115,7 +115,10 @@ class Isolation:
         self._refilled: set[int] = set()
         self._iterated: set[int] = set()
         self._marks: dict[int, tuple[Any, Any]] = {}
-        # Whether the program begins with times that were converted to its clock.
+        # Whether a run has recorded scheduler calls. They must replay alike, so from then on
+        # `holds_times` and `holds_ids`, which add calls at the start, do not change.
+        self.has_recorded = False
+        # Whether the program's time counts from its start, as if it holds converted times.
         self.holds_times, self._classes_seen = False, 0
         # Whether it begins with ids of libraries, which differ after a restart.
         self.holds_ids = False
@@ -135,7 +138,7 @@ class Isolation:
         found = self.reachable
         real = self._convert_real_times()
         self.drawn = DrawnValues(self.config, found)
-        self.holds_ids |= bool(self.drawn.own) and not self._has_stepped  # Steps must replay alike.
+        self.holds_ids |= bool(self.drawn.own) and not self.has_recorded
         self._scanner = Scanner(found.places)
         for place, held in real.items():
             place.write(held)
@@ -208,12 +211,14 @@ class Isolation:
         Return the original contents of the locations that held such times.
         """
         config, found = self.config, self.reachable
+        if config.real_clocks and not self.has_recorded:
+            self.holds_times = not CLOCK_WORDS.isdisjoint(found.words)
         has_clock = config.servers or not _OF_TIME.isdisjoint(found.all_words)
         if config.real_clocks is not None or not has_clock:
             return {}
         times = RealTimes(found.all_words, monotonic_start_ns(config))
         real = times.convert(found.places)
-        self.holds_times |= bool(times.names) and not self._has_stepped  # Steps must replay alike.
+        self.holds_times |= bool(times.names) and not self.has_recorded
         config.notes.assumptions.update(times.notes(found.classes[self._classes_seen :]))
         self._classes_seen = len(found.classes)
         return real
@@ -379,7 +384,7 @@ class Isolation:
         if self.rejection is not None:
             raise self.rejection
         self.check_version()
-        self._has_stepped = True
+        self._has_stepped = self.has_recorded = True
         if not is_thorough:
             return
         for cache, first in self._caches:

@@ -25,6 +25,7 @@ from happysim.programs.heap.reachable import Reachable
 from happysim.programs.shims import repeatable
 from happysim.programs.shims.table import install_shims
 from happysim.programs.shims.time_and_random import ProgramSandbox
+from happysim.programs.states.recording_scheduler import RecordingScheduler
 from happysim.sandbox.cpython import dict_of
 from happysim.sandbox.intercept import here, sandboxed
 
@@ -42,6 +43,7 @@ class Importer(Protocol):
     # The names of the modules that it has loaded.
     loaded: set[str]
     reachable: Reachable
+    has_recorded: bool
 
     @property
     def reads_sys_modules(self) -> bool:
@@ -192,6 +194,8 @@ def _outside(load: Callable[[], Any], module: ModuleType | None = None) -> Any:
     loop = events._get_running_loop()
     # It is not raised here, because a library could cache the failure of its import.
     sandbox.loop.aborted_by = sandbox.loop.aborted_by or StartAgain()
+    if isinstance(scheduler := sandbox.loop.scheduler, RecordingScheduler) and scheduler.answers:
+        _entered[-1].has_recorded = True
     events._set_running_loop(None)
     _BOOTSTRAP.update(_REAL)
     kind, sys.__class__ = type(sys), ModuleType

@@ -6,13 +6,16 @@ import asyncio
 import importlib
 import pickle
 import pkgutil
+import random
+import select
+import socket
 import sys
 from importlib.metadata import EntryPoint
 from sys import modules
 
 import pytest
 
-from happysim import program, run_programs
+from happysim import World, check, no_deadlock, program, run_programs
 from properties.support.sizes import sized
 from tests.support.programs import assert_holds, outcomes_of, verdict_on
 
@@ -34,6 +37,8 @@ FILES = {
         "import io, pickle, sys\ndef install():\n    pickle.DEFAULT_PROTOCOL = 2\n"
         "    for name in ('stdout', 'excepthook'):\n        setattr(sys, name, io.StringIO())\n"
     ),
+    "polls": "from select import epoll\n",
+    "stamped": "import time\nat = time.time()\ndef age():\n    return time.time() - at\n",
     "quiet": "import io, sys\nsys.stdout = io.StringIO()\n",
     "broken": "raise ImportError('needs more')\n",
 }
@@ -206,3 +211,30 @@ def test_the_target_of_a_lazy_proxy_is_not_created_outside_a_run() -> None:
 
     assert outcomes_of(main) == {(1,)}
     assert (created, proxy.uses) == ([], 0)
+
+
+@pytest.mark.parametrize("real_clocks", [None, True])
+def test_a_first_step_keeps_its_choices_if_it_imports_a_clock_reading(shop, real_clocks) -> None:
+    def main(package="late_shop"):
+        random.choice("ab")
+        importlib.import_module(f"{package}.stamped").age()
+
+    def world():
+        return World.of(program("main", main, real_clocks=real_clocks))
+
+    assert check(no_deadlock(world)).holds
+
+
+@pytest.mark.skipif(not hasattr(select, "epoll"), reason="needs epoll")
+def test_an_epoll_that_was_bound_at_import_is_emulated(shop) -> None:
+    polls = importlib.import_module("late_shop.polls")
+    polls.epoll = getattr(select.epoll, "__wrapped__", select.epoll)
+
+    def main():
+        one, other = socket.socketpair()
+        with one, other, polls.epoll() as poller:
+            poller.register(one, select.EPOLLIN)
+            other.send(b"x")
+            return poller.poll() == [(one.fileno(), select.EPOLLIN)]
+
+    assert outcomes_of(main) == {True}
