@@ -22,13 +22,13 @@ import sys
 import threading
 import types
 import weakref
-from collections import defaultdict, deque
+from collections import defaultdict, deque, namedtuple
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from contextvars import ContextVar
 from functools import partial
 from importlib.util import resolve_name
-from operator import is_
+from operator import attrgetter, is_, itemgetter
 from typing import Any
 
 from happysim.programs.heap import orm
@@ -91,6 +91,8 @@ _PLAIN: tuple[type, ...] = (
 )
 # Written in C, but all their state is in `__dict__`.
 _PLAIN += (ast.AST,)
+# Written in C and hashed by address, but immutable. The last is a field of a named tuple.
+_PLAIN += (attrgetter, itemgetter, type(vars(namedtuple("Pair", "first"))["first"]))
 # Defaults of these types are never replaced for a run, unless they are large enough to be a time.
 _PLAIN_DEFAULTS = ATOMS - {float}
 _CAPTURES = ("LogCaptureFixture", "CaptureFixture", "WarningsRecorder")
@@ -402,6 +404,7 @@ def _hides(kind: type) -> bool:
     """
     made_by: Any = next(each for each in kind.__mro__ if is_in_c(each))
     is_plain = made_by in _PLAIN or issubclass(kind, BaseException)
+    is_plain |= made_by.__name__ == "cython_function_or_method"
     # An enum of a library in Rust has its members as attributes of their class.
     is_plain |= sum(type(each) is kind for each in vars(kind).values()) > 1
     return not is_plain and made_by.__hash__ in (None, object.__hash__)

@@ -7,6 +7,7 @@ import collections
 import dataclasses
 import functools
 import itertools
+import operator
 import random
 import sqlite3
 import types
@@ -15,6 +16,7 @@ import pytest
 
 from happysim import World, check, program, quiescent
 from happysim.programs.errors import ProgramError
+from happysim.programs.states import isolation
 from properties.support.sizes import sized
 from tests.support.programs import assert_holds, outcomes_of, verdict_on
 
@@ -222,3 +224,15 @@ def test_a_cache_under_a_property_is_part_of_the_state() -> None:
         return "".join(parcel.notes)
 
     assert outcomes_of(main, Parcel()) == {"ab", "ba"}
+
+
+def test_immutable_objects_in_c_are_not_hashed_after_each_step(monkeypatch) -> None:
+    pair = collections.namedtuple("pair", "left right")
+    getters, hashed = (operator.attrgetter("left"), operator.itemgetter(0)), []
+    monkeypatch.setattr(isolation, "_mark", lambda value, names: hashed.append(value))
+
+    def main():
+        return tuple(get(pair(1, 2)) for get in getters)
+
+    assert outcomes_of(main) == {(1, 1)}
+    assert hashed == []
