@@ -39,6 +39,8 @@ class Library(NamedTuple):
     # Its objects are state, but its globals are only caches, which all programs share. Only for
     # this field, `name` may be a package in a namespace, such as "google.protobuf".
     is_framework: bool = False
+    # It takes a lock for most lookups in its caches. As in a framework, these are no switch points.
+    locks_its_caches: bool = False
     # Whether this framework's globals are searched for `random.Random` objects, to seed them.
     may_hold_generators: bool = True
     # By `module.Class`: the rule for objects that cannot be hashed by their attributes.

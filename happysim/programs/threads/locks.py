@@ -4,7 +4,8 @@ While a program runs, the methods of these C classes are replaced, and keep thei
 the run. So a lock that was created at import time, in any library, is private to each run.
 
 A thread may be preempted before it takes a lock and after it releases one, if the user's code or an
-isolated library makes that call. The locks inside frameworks only block.
+isolated library makes that call. The locks inside frameworks only block, as do those of a library
+that is declared with `locks_its_caches`.
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ from weakref import WeakKeyDictionary
 
 from happysim.programs.frames import callers
 from happysim.programs.heap.isolated_modules import is_isolated
+from happysim.programs.library import library_of
 from happysim.programs.threads.reductions import is_needless_in_future
 from happysim.programs.threads.switching import ThreadScheduler
 from happysim.programs.threads.thread import Wait
@@ -216,7 +218,8 @@ def is_called_by_user(frame: FrameType | None) -> bool:
         if module in _TRANSPARENT and frame.f_code.co_qualname in _INNER:
             return False
         if module not in _TRANSPARENT and not module.startswith("happysim."):
-            return is_isolated(module)
+            library = library_of(module.partition(".")[0])
+            return is_isolated(module) and not library.locks_its_caches
         frame = frame.f_back
     return False
 

@@ -198,3 +198,25 @@ def test_workers_that_were_wrongly_taken_to_be_alike_rule_out_holds() -> None:
     verdict = check(no_deadlock(lambda: World.of(program("main", names_it_by_an_alias))), by=bfs())
     assert not verdict.holds
     assert "not every worker was tried" in str(verdict)
+
+
+@pytest.mark.parametrize(("module", "is_switch"), [("kombu.utils", False), ("shop", True)])
+def test_the_lock_of_a_declared_cache_is_not_a_switch_point(module, is_switch) -> None:
+    space = {"__name__": module}
+    exec("def look_up(lock):\n    with lock:\n        pass", space)
+
+    def main():
+        log, lock = [], threading.Lock()
+
+        def work(name):
+            log.append(name)
+            space["look_up"](lock)
+            log.append(name)
+
+        other = threading.Thread(target=work, args=["b"])
+        other.start()
+        work("a")
+        other.join()
+        return "".join(log)
+
+    assert ("abab" in outcomes_of(main)) == is_switch
