@@ -1,21 +1,25 @@
-"""Repeats a worker's crash during a job without happysim: real processes, real Redis, `kill -9`.
+"""Repeats a worker's crash without happysim: real processes, real Redis, `kill -9`.
 
-    python benchmarks/queues_on_redis/confirm.py NAME [--no-crash]
+    python benchmarks/queues_on_redis/confirm.py NAME [--crash job|delivery|never]
 
 It starts a private `redis-server` on loopback, submits two jobs, kills the worker while the first
-one runs, and starts another. After the queue's `PATIENCE`, it prints which jobs were done. The
-queues must be on `PYTHONPATH`; `job_queues.py` prints their folder if it finds a violation.
+one runs, and starts another. With `--crash delivery`, the worker is frozen while it waits for a
+job, and so dies before it has read the server's reply. After the queue's `PATIENCE`, it prints
+which jobs were lost.
+
+The queues must be on `PYTHONPATH`; `job_queues.py` prints their folder if it finds a violation.
 """
 
 import argparse
 import importlib
 import os
+import signal
 import socket
 import subprocess
 import sys
 import tempfile
 import time
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 import redis
@@ -31,7 +35,7 @@ def running(*command):
     folder = Path(__file__).parents[1]
     with subprocess.Popen(command, cwd=folder, stdout=subprocess.DEVNULL) as process:
         try:
-            yield
+            yield process
         finally:
             process.kill()
 
@@ -47,14 +51,21 @@ def wait_for(condition, seconds):
     return False
 
 
-def lost_jobs(module, crashes):
+def lost_jobs(module, crash):
     """Return the jobs that the queue in `module` never finishes."""
     queue = importlib.import_module(module)
     store, worker = queue.store, (sys.executable, "-c", f"import {module}; {module}.work()")
     assert wait_for(store.ping, SPARE_SECONDS), "the server did not start"
-    for name in JOBS:
-        queue.submit(name)
-    if crashes:
+    with ExitStack() as stack:
+        if crash == "delivery":
+            first = stack.enter_context(running(*worker))
+            assert wait_for(lambda: store.info()["blocked_clients"], SPARE_SECONDS), (
+                "it never waits"
+            )
+            first.send_signal(signal.SIGSTOP)
+        for name in JOBS:
+            queue.submit(name)
+    if crash == "job":
         with running(*worker):
             assert wait_for(lambda: store.exists("running"), SPARE_SECONDS), "no job began"
 
@@ -69,7 +80,7 @@ def lost_jobs(module, crashes):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("name")
-    parser.add_argument("--no-crash", action="store_true", help="the control")
+    parser.add_argument("--crash", choices=["job", "delivery", "never"], default="job")
     options = parser.parse_args()
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = str(free.getsockname()[1])
@@ -79,7 +90,7 @@ def main():
         tempfile.TemporaryDirectory() as folder,
         running("redis-server", "--bind", "127.0.0.1", "--port", port, "--dir", folder),
     ):
-        lost = lost_jobs(f"queues_on_redis.with_{options.name}", not options.no_crash)
+        lost = lost_jobs(f"queues_on_redis.with_{options.name}", options.crash)
     print(f"{options.name}: lost {', '.join(lost) or 'nothing'}")
 
 

@@ -1,24 +1,21 @@
 """Celery's solo pool, with late acknowledgements. It restores a job after a visibility timeout."""
 
-import importlib
-
 from celery import Celery
 
 from queues_on_redis.job import URL, run, store
 
 __all__ = ["store", "submit", "work"]
-# A worker looks for such jobs when it starts, and then every 100 seconds.
-PATIENCE = 120
-# A run starts again after each module that it is the first to import, which is slow.
-LAZY = """celery.apps.worker celery.app.amqp celery.app.log celery.app.control celery.app.events
-celery.app.builtins celery.backends.base celery.concurrency.solo celery.loaders.app celery.events
-celery.worker.autoscale celery.worker.components celery.worker.consumer celery.worker.strategy
-celery.worker.consumer.delayed_delivery billiard.pool kombu.transport.redis encodings.idna"""
-for module in LAZY.split():
-    importlib.import_module(module)
+PATIENCE = 12
 app = Celery("jobs", broker=URL)
 app.conf.task_acks_late = True
-app.conf.broker_transport_options = {"visibility_timeout": 5, "polling_interval": 30}
+# A worker looks for such jobs every 4 seconds, unless a dead one still holds the mutex for that.
+app.conf.broker_transport_options = {
+    "visibility_timeout": 2,
+    "unacked_restore_interval": 4,
+    "unacked_restore_throttle": 1,
+    "unacked_mutex_expire": 2,
+    "polling_interval": 5,
+}
 submit = app.task(run, name="run").delay
 
 
