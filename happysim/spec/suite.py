@@ -202,8 +202,8 @@ def left_out_of(scenario: Scenario) -> Mapping[str, str]:
 def with_own_seed(policy: Any, scenario: Scenario) -> Any:
     """Return `policy` with the `Case.seed` of `scenario` added to its seed, if both have one."""
     own, seed = getattr(scenario.function, SEED, 0), getattr(policy, "seed", None)
-    can_change = seed is not None and is_dataclass(policy)
-    return replace(policy, seed=seed + own) if own and can_change else policy
+    can_change = own and is_dataclass(policy)
+    return replace(policy, seed=seed + own) if can_change and seed is not None else policy
 
 
 def advice(scenario: Scenario, text: str, in_suite: str = "") -> str:
