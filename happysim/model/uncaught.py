@@ -13,8 +13,9 @@ class Fate(enum.Enum):
 
     THREAD = "ended a thread"
     TASK = "ended a task or callback that was never awaited"
-    # Python would not log it yet, because the program still has the task or the job's future.
-    HELD = "ended a task or job whose result was never read"
+    # Python would not log it yet, because the program still has the task.
+    HELD = "ended a task that was never awaited"
+    JOB = "ended an executor's job whose result was never read"
     AWAITED = "was awaited"
 
 

@@ -277,9 +277,11 @@ class Loop(TimedLoop):
 
     def note_held(self) -> None:
         """Record the failed tasks and jobs that nothing has read, unless the program crashed."""
-        for future in () if self.is_over else (*self.failed, *self.threads.unread):
-            if getattr(future, "_log_traceback", True):
-                self.note_uncaught(future._exception, Fate.HELD)
+        if not self.is_over:
+            for task in (each for each in self.failed if each._log_traceback):
+                self.note_uncaught(task._exception, Fate.HELD)
+            for future in self.threads.unread:
+                self.note_uncaught(future._exception, Fate.JOB)
 
     # -- a loop that a plain function runs -------------------------------------------------------
 

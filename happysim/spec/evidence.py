@@ -83,10 +83,15 @@ class Evidence:
 
     @property
     def uncaught(self) -> list[Uncaught]:
-        """The exceptions of `raised`, the most frequent first, unless a run has awaited them."""
-        awaited = {replace(e, fate=Fate.HELD) for e in self.raised if e.fate is Fate.AWAITED}
-        found = (e for e in self.raised if e.fate is not Fate.AWAITED and e not in awaited)
-        return sorted(found, key=lambda each: -self.raised[each])
+        """The exceptions of `raised`, the most frequent first, that deserve a warning."""
+        return sorted(filter(self._is_uncaught, self.raised), key=lambda each: -self.raised[each])
+
+    def _is_uncaught(self, each: Uncaught) -> bool:
+        if each.fate in (Fate.THREAD, Fate.TASK):
+            return True
+        # Code that waits only for a quorum leaves a job unread if a fault has made it fail.
+        is_rare = each.fate is Fate.JOB and 2 * self.raised[each] <= self.runs
+        return not is_rare and replace(each, fate=Fate.AWAITED) not in self.raised
 
     def warnings(self) -> list[Note]:
         """Return a note with the traceback of each `uncaught` exception. Its `detail` is `self`."""

@@ -11,6 +11,7 @@ import pytest
 
 from happysim import Faults, World, always, check, explore, program, simulated, suites
 from happysim.errors import ScenarioError
+from happysim.model.uncaught import Fate, Uncaught
 from happysim.notes import Evidence, NoteKind
 from happysim.sans_io import connect
 from tests.support.useless_servers import safety, suite
@@ -22,6 +23,11 @@ def report_on(member, **options):
 
 def member_of(made, invariant, scenario):
     return next(e for e in made if e.name.startswith(f"{invariant}[") and scenario in e.name)
+
+
+def test_a_job_that_fails_unread_is_a_warning_only_if_it_does_in_most_runs():
+    job = Uncaught("TimeoutError", "", Fate.JOB)
+    assert [Evidence(4, raised={job: runs}).uncaught for runs in (2, 3)] == [[], [job]]
 
 
 def test_evidence_adds_up():
