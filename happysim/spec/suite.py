@@ -200,7 +200,12 @@ def left_out_of(scenario: Scenario) -> Mapping[str, str]:
 
 
 def with_own_seed(policy: Any, scenario: Scenario) -> Any:
-    """Return `policy` with the `Case.seed` of `scenario` added to its seed, if both have one."""
+    """Return `policy` with the `Case.seed` of `scenario` added to its seed, if both have one.
+
+    A single run that the user asks for keeps its seed, so that it repeats the run that printed it.
+    """
+    if type(runs := getattr(policy, "runs", None)) is int and runs == 1:
+        return policy
     own, seed = getattr(scenario.function, SEED, 0), getattr(policy, "seed", None)
     can_change = own and is_dataclass(policy)
     return replace(policy, seed=seed + own) if can_change and seed is not None else policy

@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from happysim import Faults, Node, Timing, check, guided, program, rpc, suites
+from happysim import Faults, Node, Timing, check, guided, program, rpc, simulated, suites
 from happysim.front.cli import main
 from happysim.model.network import causal
 from happysim.suites.implementations.options import Style
@@ -187,6 +187,14 @@ class Impatient:
         await asyncio.sleep(random.uniform(0.5, 1))
         self.leads = True
         await asyncio.Event().wait()
+
+
+def test_a_single_run_has_the_seed_that_was_given():
+    suite = suites.leader_election(
+        lambda name, peers: program(name, Impatient()), leads="app.leads", term=lambda each: 1
+    )
+    member = suite["single_leader_per_term[random_faults]"]
+    assert "run 0, seed 7" in " ".join(check(member, by=simulated(seed=7, runs=1, until=9)).notes)
 
 
 def test_each_scenario_has_runs_of_its_own_that_change_with_the_seed():

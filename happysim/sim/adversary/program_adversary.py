@@ -156,10 +156,11 @@ class ProgramAdversary(PacedRun):
         """Count `message` on `route` if it is a request to a daemon, or its answer."""
         source, target = route.source, route.target.name
         if getattr(message, "data", None) and {source, target} <= {*self._declared.programs}:
-            from_daemon = self.processes[source].kind.happysim_is_daemon
-            if not from_daemon and self.processes[target].kind.happysim_is_daemon:
+            ends: list[Any] = [self.processes[source], self.processes[target]]
+            from_daemon, to_daemon = (each.kind.happysim_is_daemon for each in ends)
+            if to_daemon and not from_daemon:
                 self._unanswered[target] += 1
-            elif self._unanswered[source] and not self.processes[target].kind.happysim_is_daemon:
+            elif self._unanswered[source] and not to_daemon:
                 self._unanswered[source] -= 1
 
     def run_with_faults(self, seconds: float) -> None:
