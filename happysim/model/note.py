@@ -91,6 +91,8 @@ class Note(str):
 # The `detail` of an assumption that all programs had one random value, and of the assumption that
 # each UUID was unique.
 SHARED_DRAW, UNIQUE_DRAWS = "shared random value", "unique random values"
+# The `detail` of a note that a run ended although a daemon had a timer pending.
+TIMERS_LEFT = "timers left"
 # The `detail` of the assumption that a server's polls may oversleep.
 LATE_POLLS = "late polls"
 

@@ -317,6 +317,11 @@ class ClassPatches:
             _forget_lookups(kind)
 
 
+def deallocator_of(kind: type) -> int:
+    """Return the address of the C function that frees the objects of `kind`."""
+    return int(_slot_of(kind, 52) or 0)  # Py_tp_dealloc
+
+
 def set_special_method(kind: type, name: str, function: Any) -> None:
     """Permanently set the method `name` of `kind`, `__hash__` or `__init__`, to `function`.
 

@@ -27,25 +27,33 @@ def is_real_file(descriptor: int) -> bool:
     return False
 
 
-def mappings() -> list[tuple[range, str, str]]:
-    """Return the addresses, permissions and path of each mapped file. Only Linux shows them."""
+def installed_libraries() -> list[range]:
+    """Return the addresses of the binaries of installed packages. Only Linux shows them."""
     found = []
     with suppress(OSError), io.FileIO("/proc/self/maps") as file:
         for line in os.fsdecode(file.readall()).splitlines():
-            addresses, permissions, *_, path = line.split(maxsplit=5)
-            start, end = (int(each, 16) for each in addresses.split("-"))
-            found.append((range(start, end), permissions, path))
+            if "-packages/" in line:
+                start, end = (int(each, 16) for each in line.split()[0].split("-"))
+                found.append(range(start, end))
     return found
+
+
+def path_of(descriptor: int) -> str:
+    """Return the path of the file behind `descriptor`, or "" if the system does not show it."""
+    with suppress(OSError):
+        return str(_SYSTEM.readlink(f"/dev/fd/{descriptor}"))
+    return ""
 
 
 def real_files() -> dict[int, str]:
-    """Return each descriptor that can change a real file, with its path if the system shows it."""
+    """Return each descriptor that can change a real file, with its `path_of`."""
     found = {}
     with suppress(OSError):
         for descriptor in filter(is_real_file, map(int, _SYSTEM.listdir("/dev/fd"))):
-            path = ""
-            with suppress(OSError):
-                path = _SYSTEM.readlink(f"/dev/fd/{descriptor}")
-            if not path.startswith(tuple(SCRATCH)):
+            if not (path := path_of(descriptor)).startswith(tuple(SCRATCH)):
                 found[descriptor] = path
     return found
+
+
+# The files that the process's output was sent to. pytest keeps bare copies of those descriptors.
+OUTPUT_PATHS = frozenset({path_of(1), path_of(2)})

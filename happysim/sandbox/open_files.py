@@ -19,7 +19,8 @@ from functools import partial
 from types import BuiltinMethodType, FrameType, FunctionType, ModuleType
 from typing import Any
 
-from happysim.sandbox.descriptors import mappings, real_files
+from happysim.sandbox.cpython import base_in_c, deallocator_of
+from happysim.sandbox.descriptors import OUTPUT_PATHS, installed_libraries, path_of, real_files
 from happysim.sandbox.intercept import permit_change, sandboxed
 from happysim.sandbox.patching import CALLS, PATCHES, Patch
 
@@ -29,7 +30,9 @@ _LAYERS = (io.TextIOWrapper, *_BINARY)
 _IN_C = frozenset({"_gdbm.gdbm", "_dbm.dbm", "sqlite3.Blob"})
 _NOT_HOLDERS = (*_LAYERS, type, ModuleType, FunctionType, FrameType)
 _HOLDER_DEPTH = 6
-_NO_DATA = re.compile(r"(-shm|lock[^/]*)$")
+_NO_DATA = re.compile(r"(-shm|-wal|-journal|lock[^/]*|\.sqlite3?|\.coverage[^/]*)$", re.IGNORECASE)
+# The paths of the SQLite databases that were found open.
+_DATABASES: set[str] = set()
 # From sqlite3.h: the actions PRAGMA, and READ, SELECT, TRANSACTION, FUNCTION, SAVEPOINT, RECURSIVE.
 _SQL_PRAGMA, _SQL_READS = 19, (20, 21, 22, 31, 32, 33)
 
@@ -46,7 +49,7 @@ class _OpenFiles:
         now, layers = real_files(), [each() for each in self._layers]
         is_same = now.items() <= self.descriptors.items() and all(map(_is_guardable, layers))
         self.descriptors = now
-        if not is_same:
+        if not is_same or self.without_objects():  # One may have been opened again, as an object.
             sqlite = sys.modules.get("sqlite3")
             kinds = (*_LAYERS, sqlite.Connection) if sqlite else _LAYERS
             found = [
@@ -58,6 +61,15 @@ class _OpenFiles:
                     sandboxed(None, _guard_connection, each)
         if self._is_patched:
             self._cover()
+
+    def without_objects(self) -> list[str]:
+        """Return the paths of the open files that are neither Python's, nor SQLite's, nor locks."""
+        paths = set(self.descriptors.values())
+        known = {self.descriptors.get(_descriptor_of(e()) or 0) for e in self._layers}
+        known |= {path_of(_descriptor_of(each) or 1) for each in (sys.stdout, sys.stderr)}
+        return sorted(
+            e for e in paths - known - _DATABASES - OUTPUT_PATHS if e and not _NO_DATA.search(e)
+        )
 
     def keep(self) -> None:
         """Guard the files that checks find between checks too, when finalizers may run."""
@@ -128,7 +140,8 @@ def _guard_connection(connection: Any) -> None:
     """Make a SQLite `connection` to a file ask before it writes. That cannot be undone."""
     sqlite = sys.modules["sqlite3"]
     with suppress(sqlite.Error):  # It is closed, or another thread's.
-        if sqlite.Cursor(connection).execute("pragma database_list").fetchone()[2]:
+        if path := sqlite.Cursor(connection).execute("pragma database_list").fetchone()[2]:
+            _DATABASES.add(path)
             sqlite.Connection.set_authorizer(connection, authorize)
 
 
@@ -144,16 +157,15 @@ def reject_unguarded(roots: Iterable[tuple[str, Any]], user: str, error: type[Ex
     OPEN_FILES.refresh()
     if not OPEN_FILES.descriptors:
         return
-    maps = sandboxed(None, mappings)
-    # Locks and SQLite's index of its log are mapped too, but hold no data.
-    shared = {path for _, permissions, path in maps if permissions == "rw-s"}
-    mapped = [e for e in OPEN_FILES.descriptors.values() if e in shared and not _NO_DATA.search(e)]
-    libraries = [addresses for addresses, _, path in maps if mapped and "-packages/" in path]
+    # A library in C may write to a file of its own later, on another thread, or through a map.
+    unowned = OPEN_FILES.without_objects()
+    libraries = sandboxed(None, installed_libraries) if unowned else []
     for name, root in roots:
-        what = next(filter(None, map(_unguarded, _held_by(root))), "")
-        # A library in C may have made the map itself. Its classes are part of its binary.
-        if not what and any(id(type(root)) in each for each in libraries):
-            what = f"an object in C that may use the memory map of {mapped[0]}"
+        held = list(_held_by(root))
+        what = next(filter(None, map(_unguarded, held)), "")
+        code = (deallocator_of(base_in_c(kind)) for kind in set(map(type, held)))
+        if not what and libraries and any(at in each for at in code for each in libraries):
+            what = f"an object in C that may have opened {unowned[0]}"
         if what:
             raise error(
                 f"{user} could change a real file through {name}, which holds {what} from before "

@@ -6,7 +6,7 @@ import sys
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
-from happysim.model.note import SHARED_DRAW, UNIQUE_DRAWS, Note, NoteKind, as_notes
+from happysim.model.note import SHARED_DRAW, TIMERS_LEFT, UNIQUE_DRAWS, Note, NoteKind, as_notes
 from happysim.spec.assumptions import assumption
 from happysim.spec.coverage import Coverage
 from happysim.spec.declarations.call_sites import guarded_truth
@@ -16,17 +16,21 @@ from happysim.spec.scenario import Scenario
 from happysim.spec.stop_reason import stop_in
 from happysim.spec.verdict import Unknown, Verdict
 
+# The details of the assumptions that can make correct code violate a property.
+_MAY_ACCUSE = (SHARED_DRAW, TIMERS_LEFT)
 _NOT_VARIED = Note(
     NoteKind.ASSUMPTION, "only one value was tried for each UUID and token", "one value per UUID"
 )
 
 
-def _with_causes(verdict: Verdict, shared: list[Note]) -> Verdict:
-    """Return `verdict`, if it is a violation, with a warning for each `shared` random value."""
-    if not verdict.broken or verdict.schedule is None:
+def _with_causes(verdict: Verdict, assumed: list[Note]) -> Verdict:
+    """Return `verdict` with a warning for each of `assumed` that may be why it is a violation."""
+    if verdict.of.sort is not Sort.QUIESCENT:
+        assumed = [each for each in assumed if each.detail != TIMERS_LEFT]
+    if not verdict.broken or verdict.schedule is None or not assumed:
         return verdict
-    causes = (Note(NoteKind.WARNING, f"possible cause: {e}", detail=SHARED_DRAW) for e in shared)
-    others = (each for each in verdict.notes if each.detail != SHARED_DRAW)
+    causes = (Note(NoteKind.WARNING, f"possible cause: {e}", detail=e.detail) for e in assumed)
+    others = (each for each in verdict.notes if each.detail not in _MAY_ACCUSE)
     return replace(verdict, notes=(*others, *causes))
 
 
@@ -96,9 +100,10 @@ class Report:
         assumed = [each for each in notes if each.kind is NoteKind.ASSUMPTION]
         held_fixed = as_notes([*self.held_fixed, *assumed], NoteKind.ASSUMPTION)
         object.__setattr__(self, "warnings", tuple(e for e in notes if e not in assumed))
-        if shared := [each for each in held_fixed if each.detail == SHARED_DRAW]:
+        if any(each.detail == SHARED_DRAW for each in held_fixed):
             held_fixed = tuple(_NOT_VARIED if e.detail == UNIQUE_DRAWS else e for e in held_fixed)
-            verdicts = {prop: _with_causes(each, shared) for prop, each in self.verdicts.items()}
+        if causes := [each for each in held_fixed if each.detail in _MAY_ACCUSE]:
+            verdicts = {prop: _with_causes(each, causes) for prop, each in self.verdicts.items()}
             object.__setattr__(self, "verdicts", verdicts)
         object.__setattr__(self, "held_fixed", held_fixed)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import csv
 import ctypes
 import mmap
+import os
 import re
 import shutil
 import subprocess
@@ -323,3 +324,17 @@ def test_a_compiled_library_may_read_a_real_file_but_not_change_it(tmp_path) -> 
         assert not path.read_text()
     finally:
         del sys.modules["libstore"]
+
+
+def test_an_object_in_c_is_rejected_while_a_file_is_open_that_no_python_object_has(tmp_path):
+    table = pytest.importorskip("multidict._multidict").MultiDict()
+    descriptor = os.open(tmp_path / "table.log", os.O_CREAT | os.O_WRONLY)
+    try:
+        with pytest.raises(
+            ProgramError, match=r"`table`, .* in C that may have opened .*table.log"
+        ):
+            verdict_on(program("p", lambda: len(table)))
+    finally:
+        os.close(descriptor)
+    with (tmp_path / "table.log").open("w"):
+        assert verdict_on(program("p", lambda: len(table))).holds

@@ -16,8 +16,8 @@ from happysim.programs.packets import Packet
 
 # The most timers, and the most events of any kind, that happen after the other programs have ended.
 _TIMERS_MAX, _EVENTS_MAX = 32, 512
-# A timer of at least this length is taken for an expiry or an idle timeout, and is not waited for.
-_LONG_US = 10 * US_PER_S
+# A longer timer is taken for an expiry or an idle timeout, and is not waited for.
+LONG_US = 10 * US_PER_S
 _PAYLOADS = packets.DATA, packets.DATAGRAM
 
 
@@ -68,4 +68,4 @@ class Drain(NamedTuple):
     def waits_for(self, name: str, delay_us: float = 0) -> bool:
         """Return whether the run goes on for a step of the program `name` that takes `delay_us`."""
         has_room = self.timers < _TIMERS_MAX and self.events < _EVENTS_MAX
-        return has_room and name in self.working and delay_us < _LONG_US
+        return has_room and name in self.working and delay_us <= LONG_US

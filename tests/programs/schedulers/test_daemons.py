@@ -27,6 +27,7 @@ from happysim import (
     simulated,
     uniform,
 )
+from happysim.notes import NoteKind
 from tests.support.commands import commands
 from tests.support.redis import connect, needs_redis
 
@@ -248,3 +249,27 @@ def test_a_trace_in_which_a_daemon_goes_on_fails_until_the_fix(bug, tmp_path) ->
         assert run(tmp_path, ["replay", str(trace)])[0] == 1
         (tmp_path / "late.py").write_text(LATE.format(then="return  # the fix"))
         assert run(tmp_path, ["replay", str(trace)])[0] == 0
+
+
+def test_a_job_that_is_too_long_to_wait_for_is_named_in_the_verdict() -> None:
+    class Worker:
+        is_done = False
+
+        async def run(self):
+            rpc.serve(self)
+            await asyncio.Event().wait()
+
+        async def work(self):
+            await asyncio.sleep(30)
+            self.is_done = True
+
+    async def client():
+        rpc.send("worker", "work")
+
+    def world():
+        return World.of(program("worker", Worker(), daemon=True), program("client", client))
+
+    passed = check(always(world)(lambda world: not world["worker"].app.is_done))
+    assert any(e.kind is NoteKind.APPROXIMATION and "a long timer" in e for e in passed.notes)
+    accused = check(quiescent(world)(lambda world: world["worker"].app.is_done))
+    assert any("possible cause" in each and "daemon worker" in each for each in accused.notes)

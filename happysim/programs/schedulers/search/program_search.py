@@ -137,6 +137,7 @@ class ProgramSearch(Control):
 
     def _visit(self, transition: Transition) -> Visited:
         if transition.has_only_daemons and not transition.is_draining:
+            transition.note_timers_left()
             transition.end()
         name, state = transition.outcome()
         found = self.known.get(name)

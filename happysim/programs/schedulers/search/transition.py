@@ -10,13 +10,14 @@ from hashlib import blake2b
 from operator import attrgetter
 from typing import Any, Self
 
+from happysim.model.note import TIMERS_LEFT, Note, NoteKind
 from happysim.model.program_runs import PickKind
 from happysim.programs import packets
 from happysim.programs.net import os_rules
 from happysim.programs.net.connection_numbers import Numbering, renumbered
 from happysim.programs.packets import End, Packet
 from happysim.programs.scheduler import PACES, STEPWISE
-from happysim.programs.schedulers.drain import Drain
+from happysim.programs.schedulers.drain import LONG_US, Drain
 from happysim.programs.schedulers.search.branches import Branch
 from happysim.programs.schedulers.search.global_state import Burst, GlobalState
 from happysim.programs.schedulers.search.picks import Mode, Picks
@@ -221,6 +222,23 @@ class Transition(SearchScheduler):
             or any(drain.waits_for(each.owner, each.least) for each in events if not each.packet)
             or any(map(drain.waits_for, ready))
         )
+
+    def note_timers_left(self) -> None:
+        """Note in the verdict that the run ends although daemons have timers pending."""
+        config = self._config
+        for each in self.timeline.events if config.daemons else ():
+            if each.owner not in config.daemons or each.packet or not each.least:
+                continue
+            # It may be in the middle of a long job, of which nothing more is explored.
+            is_cut = each.owner in self.drain.working and each.least > LONG_US
+            timer = "a long timer" if is_cut else "a timer"
+            text = (
+                f"a run ended while the daemon {each.owner} had {timer} pending; to check what "
+                "it does later, use `eventually` or a client that waits"
+            )
+            brief = f"{timer} of {each.owner} was not waited for"
+            kind = NoteKind.APPROXIMATION if is_cut else NoteKind.ASSUMPTION
+            config.notes.assumptions.add(Note(kind, text, brief, detail=TIMERS_LEFT))
 
     def _count(self, is_timer: bool) -> None:
         if self._config.daemons and self.has_only_daemons:
