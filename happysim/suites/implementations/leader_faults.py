@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from happysim.content.prng import Random
-from happysim.sim.faults import Fault, aimed
+from happysim.sim.faults import End, Fault, aimed
 from happysim.sim.faults.network import Partition
 from happysim.worlds.world import World
 
@@ -27,6 +27,14 @@ class AtLeader(Fault):
     rank: int = 0
     probability: float = 1.0
     links: int = 0
+
+    def check(self, simulation: Any) -> None:
+        """See `Fault`."""
+        self.fault.check(simulation)
+
+    def begin(self, simulation: Any) -> End:
+        """See `Fault`. A plan begins the fault that `drawn` returns instead."""
+        return self.fault.begin(simulation)
 
     def drawn(self, simulation: Any, random: Random) -> Fault | None:
         """See `Fault`."""
