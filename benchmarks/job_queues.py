@@ -1,6 +1,6 @@
 """Checks published job queues with the manual's recipe "every job is done, also after a crash".
 
-    python benchmarks/job_queues.py [NAME ...] [--runs 20] [--states 100]
+    python benchmarks/job_queues.py [NAME ...] [--runs 20] [--states N]
 
 For each queue it prints the verdict of the default strategy, and then counts that strategy's random
 runs until `--runs` are complete, and a tenth as many have crashed during a job. The CPU time covers
@@ -19,7 +19,7 @@ from pathlib import Path
 
 from servers import cpu_seconds
 
-from happysim import check, portfolio, reachable
+from happysim import always, check, portfolio, reachable
 from happysim.programs.servers.machine import missing
 from happysim.programs.servers.redis.engine import Redis
 from happysim.search.checked_search import CheckedSearch
@@ -30,7 +30,7 @@ PINS = "huey==3.5.6", "rq==3.1.0", "dramatiq==2.2.1", "celery==5.7.0", "redis==8
 QUEUES = "huey", "rq", "dramatiq", "celery"
 MANUAL = Path(__file__).parents[1] / "docs" / "servers.md"
 RECIPE = re.compile(r"<!-- file: no_lost_job.py -->\n```python\n(.*?)```", re.DOTALL)
-SECONDS_MAX = 120
+SECONDS_MAX, STATES = 120, 100
 
 
 def installed() -> Path:
@@ -45,9 +45,12 @@ def installed() -> Path:
 
 
 class CountedRuns(CompleteRuns):
-    """Counts the complete runs, and those that reach the first property. No finding ends them."""
+    """Counts the runs that are complete, that reach the first property, and that raise.
 
-    complete = reaching = 0
+    No finding ends them.
+    """
+
+    complete = reaching = raising = 0
 
     def has(self, runs: int) -> bool:
         """Return whether `runs` are complete, and a tenth of that number reach the property."""
@@ -57,7 +60,12 @@ class CountedRuns(CompleteRuns):
         walked = result.walked
         self.complete += walked.has_ended
         self.reaching += bool(walked.has_ended and walked.suspect and 0 in walked.suspect.found)
+        self.raising += bool(walked.suspect and walked.suspect.has_raised)
         super()._take(result._replace(walked=walked._replace(suspect=None)))
+
+
+def goes_on(world):
+    return True
 
 
 def is_down_during_a_job(world):
@@ -67,6 +75,7 @@ def is_down_during_a_job(world):
 def measure(name: str, runs: int, states: int) -> bool:
     """Print the figures of the queue `name`, and return whether they are within the limits."""
     queue = sys.modules["my_queue"] = importlib.import_module(f"queues_on_redis.with_{name}")
+    states = states or getattr(queue, "STATES", STATES)
     with tempfile.TemporaryDirectory() as folder:
         Path(folder, "no_lost_job.py").write_text(RECIPE.findall(MANUAL.read_text())[0])
         sys.path.insert(0, folder)
@@ -74,17 +83,19 @@ def measure(name: str, runs: int, states: int) -> bool:
         recipe.PATIENCE, began = queue.PATIENCE, cpu_seconds()
         verdict = check(recipe.every_job_is_done, by=portfolio(workers=1), max_worlds=states)
         checked = cpu_seconds() - began
-        crash = reachable(recipe.jobs)(is_down_during_a_job)
-        search = CheckedSearch(crash.scenario, [crash], Bounds())
+        crash = reachable(recipe.every_job_is_done.scenario)(is_down_during_a_job)
+        # With `crash` alone, a run would end as soon as it has reached that.
+        search = CheckedSearch(crash.scenario, [crash, always(crash.scenario)(goes_on)], Bounds())
         counted = CountedRuns(search, seed=1, workers=1)
         while not counted.has(runs) and cpu_seconds() - began < SECONDS_MAX:
             list(counted.advance(counted.work + 1))
     spent = cpu_seconds() - began
     print(
         f"{name:9} {spent:5.1f} s, {checked:.1f} of them for the verdict; {counted.complete} of "
-        f"{counted.runs} runs complete, {counted.reaching} with a crash during a job\n  {verdict}"
+        f"{counted.runs} runs complete, {counted.reaching} with a crash during a job, "
+        f"{counted.raising} with a lost job\n  {verdict}"
     )
-    if verdict.broken:
+    if verdict.broken or counted.raising:
         print(f"  PYTHONPATH={installed()} python benchmarks/queues_on_redis/confirm.py {name}")
     return counted.has(runs) and spent <= SECONDS_MAX
 
@@ -93,7 +104,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*", default=QUEUES)
     parser.add_argument("--runs", type=int, default=20)
-    parser.add_argument("--states", type=int, default=100)
+    parser.add_argument("--states", type=int, default=0, help="by default, each queue's own")
     options = parser.parse_args()
     if reason := missing(Redis):
         print(f"skipped: {reason}")

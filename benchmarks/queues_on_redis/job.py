@@ -11,8 +11,8 @@ SECONDS = float(os.environ.get("JOB_SECONDS", "0.1"))
 store = redis.Redis.from_url(URL, decode_responses=True, socket_timeout=None)
 
 
-def run(name):
+def run(name, waits=5):
     store.set("running", name)
-    for _ in range(5):  # A program crashes only while it waits.
-        time.sleep(SECONDS / 5)
+    for _ in range(waits):  # A program crashes only while it waits.
+        time.sleep(SECONDS / waits)
     store.pipeline().delete("running").rpush(f"done:{name}", 1).execute()
