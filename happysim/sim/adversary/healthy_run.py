@@ -49,6 +49,7 @@ class Probe:
     """The measurements of a healthy run of `scenario`. All times are in nanoseconds.
 
     Attributes:
+        has_clients: Whether the scenario has clients.
         timeout: That of the scenario's `Startup`, or 0 if it has none.
         started: When the start was over. With a `Startup`, that is when the cluster was up, and 0
             if it never was.
@@ -66,6 +67,7 @@ class Probe:
         self._delays = {self.timeout}
         run = PacedRun(self.time_of_call if startup else None, start_of(scenario, 0)[1])
         self.declared = run.cluster.declared
+        self.has_clients = any(isinstance(e, LiveClient) for e in run.cluster.processes.values())
         with suppress(HandlerRaised, *noted_errors(run)):  # A real run will report it.
             if startup:
                 self._await_cluster(run, startup)

@@ -4,7 +4,8 @@ A probe without faults shows the scales. Code that polls its clock hides its dea
 of the longest count too. Each run has one scale as its unit and lasts several, and each unit gets
 about as many steps.
 
-A suite says when its cluster is up. Its first run is healthy, and most others stay so until then.
+A suite says when its cluster is up. Its first run is healthy, and most others stay so until then,
+unless they have no clients: those test elections, and the first is the most contested.
 """
 
 from __future__ import annotations
@@ -64,7 +65,7 @@ class Draws:
         end = probe.started + unit * random.choice((2, 3, 4, 6, 10))
         if not probe.timeout:
             return Period(0, end, end if probe.rate else min(end, probe.end), STEPS_MAX)
-        begin = probe.started if random.below(_EARLY_EVERY) else 0
+        begin = probe.started if random.below(_EARLY_EVERY) and probe.has_clients else 0
         burst = random.choice((1, 2, 3, 4, 6, _CALLS))
         steps_max = probe.start_steps + STEPS_MAX
         return Period(begin, end, end, steps_max, burst, _CALLS // burst, probe.started)
