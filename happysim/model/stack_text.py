@@ -24,7 +24,7 @@ def stack_lines(stacks: Sequence[Stack]) -> list[str]:
     counts = Counter(stacks)
     lines: list[str] = []
     for stack, count in list(counts.items())[:_STACKS_MAX]:
-        lines += _stack_lines(stack._replace(title=stack.title + f" ({count} times)" * (count > 1)))
+        lines += _stack_lines(stack._replace(title=stack.title + _times(count)))
     if len(counts) > _STACKS_MAX:
         lines.append(f"and {len(counts) - _STACKS_MAX} more")
     return lines
@@ -54,10 +54,14 @@ def _frame_lines(lines: Sequence[Line], library_max: int) -> Iterator[str]:
         yield from "\n".join(texts).splitlines()
 
 
+def _times(count: int) -> str:
+    return f" ({count} times)" if count > 1 else ""
+
+
 def _frame_text(line: Line, count: int) -> str:
-    times = f" ({count} times)" * (count > 1)
     source = linecache.getline(line.file, line.number).strip() if line.is_own else ""
-    return f"{_short(line.file)}:{line.number}, in {line.function}{times}\n    {source}".rstrip()
+    place = f"{_short(line.file)}:{line.number}, in {line.function}"
+    return f"{place}{_times(count)}\n    {source}".rstrip()
 
 
 def _short(file: str) -> str:
