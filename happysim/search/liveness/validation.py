@@ -59,7 +59,7 @@ def _flaw_of_walk(verdict: Broken, space: ProductSpace, world: World) -> str | N
 
 
 def _starves_a_step(walk: Walk, begin: int) -> bool:
-    """Return whether a fair step, other than a timer, is enabled from `begin` on but never taken."""
+    """Return whether a fair step, other than a timer, waits from `begin` on and is never taken."""
     flags = walk.space.labels.flags
     owed = [
         {e.label for e in offers if flags[e.label] & OWED and e.choice.kind is not Kind.FIRE}
