@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 
 from happysim.content.garbage_collection import rare_collection
 from happysim.errors import ScenarioError
@@ -59,14 +60,14 @@ def search(
     bounds: Bounds,
     properties: Sequence[Property],
     progress: Progress | None = None,
+    *,
+    may_go_on: bool = True,
 ) -> Report:
-    """Check `properties` over `scenario` with the strategy `bounds.by`, and return one report."""
-    return with_more_work(lambda limits: _search(scenario, limits, properties, progress), bounds)
+    """Check `properties` over `scenario` with the strategy `bounds.by`, and return one report.
 
-
-def _search(
-    scenario: Scenario, bounds: Bounds, properties: Sequence[Property], progress: Progress | None
-) -> Report:
+    If it `may_go_on`, a suite's scenario that lacks evidence gets more work.
+    """
+    began, given = time.perf_counter(), bounds
     if capabilities(bounds.by).uses_tables and scenario.tables.declared.programs:
         bounds = adversarial(bounds)
     # Rounds, samples and audits make many objects between the searches, too.
@@ -75,7 +76,9 @@ def _search(
         for job in sharing_time(planned.jobs, reports):
             timed = under_timing(scenario, job, bounds.by)
             reports.append(run_job(scenario, timed, planned.witnesses.hidden_from(progress)))
-        return finish(planned, reports)
+        report = finish(planned, reports)
+    again = partial(search, scenario, properties=properties, progress=progress, may_go_on=False)
+    return with_more_work(report, again, given, began) if may_go_on else report
 
 
 def plan(scenario: Scenario, properties: Sequence[Property], bounds: Bounds) -> JobPlan:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field, fields, replace
 from typing import Any, NamedTuple
 
 from happysim.errors import HappysimError
@@ -128,9 +128,16 @@ class RunsSeen:
         return Evidence(self._runs.total(), {name: totals[name] for name in names}, raised)
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, eq=False)
 class _CountingBounds(Bounds):
-    runs_seen: RunsSeen | None = field(default=None, compare=False, repr=False)
+    """Equals the plain `Bounds` of the same options, because a user's strategy receives it."""
+
+    runs_seen: RunsSeen | None = field(default=None, repr=False)
+
+    def __eq__(self, other: object) -> bool:
+        return other == Bounds(**{each.name: getattr(self, each.name) for each in fields(Bounds)})
+
+    __hash__ = Bounds.__hash__
 
 
 def counted_by(runs_seen: RunsSeen | None, bounds: Bounds) -> Bounds:

@@ -115,12 +115,12 @@ def test_what_does_not_apply_is_named_with_the_reason(make, name, needs):
 
 def test_the_command_names_what_is_left_out_in_one_line_and_in_json(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    suite = "fixed(timed=True, term=lambda node: 1, nodes=1).single_leader_per_term"
+    suite = "fixed(timed=True, term=lambda node: 1, nodes=2).single_leader_per_term"
     (tmp_path / "one_leader.py").write_text(f"from {__name__} import fixed\nsuite = {suite}\n")
     assert main(["check", "one_leader.py", "--runs", "1", "--json"]) == 0
     out, err = capsys.readouterr()
-    assert json.loads(out)["results"][0]["details"]["left_out"]["1_nodes"] == "timed=False"
-    assert "1_nodes, 1_nodes_crashes, " in err
+    assert json.loads(out)["results"][0]["details"]["left_out"]["2_nodes"] == "timed=False"
+    assert "2_nodes, 2_nodes_crashes, " in err
     assert err.count("timed=False") == 1
 
 

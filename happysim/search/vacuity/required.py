@@ -35,12 +35,13 @@ def missing_in(report: Report, prop: Property | None = None) -> list[Note]:
     return [each for each in missing if prop is None or each.concerns(prop.name)]
 
 
-def with_more_work(search: Callable[[Bounds], Report], bounds: Bounds) -> Report:
-    """Return the report of `search`, which is repeated with other seeds while evidence is missing.
+def with_more_work(
+    report: Report, search: Callable[[Bounds], Report], bounds: Bounds, began: float
+) -> Report:
+    """Extend the `report` of `search`, which `began`, with other seeds while evidence is missing.
 
     Only a limit that a suite has set may be exceeded. A search of states starts over, only once.
     """
-    began, report = time.perf_counter(), search(bounds)
     by, most, can = bounds.by, bounds.max_worlds, capabilities(bounds.by)
     if not isinstance(getattr(by, "runs", None) or most, DefaultWork) or not hasattr(by, "seed"):
         return report
