@@ -162,6 +162,17 @@ OFFERED = {
     ("happysim.search.validation", "happysim.sim.validation"),
     ("happysim.worlds.client_history.history", "happysim.histories.files"),
 }
+# The extensions, with their parts in other layers. All else is the core, which imports them only
+# inside a function, once a scenario or a command needs them.
+EXTENSIONS = (
+    *("programs", "rpc", "suites.server_lock", "front.plugin.every_order"),
+    *("front.commands.try_app", "front.commands.doctor"),
+    *("histories", "front.commands.history", "front.web.history_page"),
+    *("conformance", "logs", "front.commands.log"),
+    *("real", "external"),
+)
+# These serve the traces of all pytest tests.
+CORE_IN_EXTENSIONS = ("front.plugin.every_order.replay_host", "front.plugin.every_order.traces")
 # Only `front` may import these: the test runner, command line, terminal and browser.
 FRONT_ONLY = {
     "argparse",
@@ -322,6 +333,22 @@ def against_the_order(name: str, imports: list[Import]) -> list[str]:
     ]
 
 
+def extensions_in_the_core(name: str, imports: list[Import]) -> list[str]:
+    """Return the imports of extensions that run whenever module `name` of the core is loaded."""
+    return [
+        f"{each.line}: {each.module}; rule: the core imports an extension only when it is needed"
+        for each in imports
+        if is_extension(each.module)
+        and not (is_extension(name) or each.in_function or each.typing_only)
+    ]
+
+
+def is_extension(module: str) -> bool:
+    inner = module.removeprefix(f"{PACKAGE}.")
+    is_inside = any(f"{inner}.".startswith(f"{each}.") for each in EXTENSIONS)
+    return inner != module and is_inside and inner not in CORE_IN_EXTENSIONS
+
+
 def is_optional(module: str) -> bool:
     return any(module == name or module.startswith(f"{name}.") for name in OPTIONAL)
 
@@ -363,7 +390,7 @@ _imports_once = cache(imports_of)
 MODULES = modules_of(ROOT)
 
 
-@pytest.mark.parametrize("rule", [broken_rules, against_the_order])
+@pytest.mark.parametrize("rule", [broken_rules, against_the_order, extensions_in_the_core])
 def test_imports_follow_the_arrows(rule) -> None:
     broken = [
         f"{path.relative_to(ROOT).as_posix()}:{line}"
@@ -393,6 +420,21 @@ def test_every_package_has_a_description() -> None:
 def test_the_order_inside_a_layer_is_enforced(name: str, imported: str, is_allowed: bool) -> None:
     imports = imports_of(f"import happysim.{imported}", f"happysim.{name}", (), is_package=False)
     assert (not against_the_order(f"happysim.{name}", imports)) == is_allowed
+
+
+@pytest.mark.parametrize(
+    ("name", "source", "is_allowed"),
+    [
+        ("front.cli", "import happysim.programs.server", False),
+        ("front.cli", "import happysim.front.commands.log", False),
+        ("front.cli", "x = import_module('happysim.histories')", False),
+        ("front.cli", "def f():\n    import_module('happysim.histories')", True),
+        ("front.commands.log", "import happysim.conformance", True),
+    ],
+)
+def test_the_core_may_not_load_an_extension(name: str, source: str, is_allowed: bool) -> None:
+    imports = imports_of(source, f"happysim.{name}", (), is_package=False)
+    assert (not extensions_in_the_core(f"happysim.{name}", imports)) == is_allowed
 
 
 def test_there_are_no_import_cycles() -> None:

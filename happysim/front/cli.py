@@ -11,50 +11,49 @@ import os
 import signal
 import sys
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
-from pathlib import Path
+from importlib import import_module
 from typing import NoReturn
 
-from rich.console import Console
-
-from happysim.front.commands.check import add_check
-from happysim.front.commands.diff import add_diff
-from happysim.front.commands.doctor import report as examination
-from happysim.front.commands.doctor import version_of
-from happysim.front.commands.explore import add_explore
-from happysim.front.commands.graph import add_graph
-from happysim.front.commands.hazards import hazards_in, show_hazards
-from happysim.front.commands.history.command import add_history
-from happysim.front.commands.log import add_log
-from happysim.front.commands.mutate.command import add_mutate
-from happysim.front.commands.realise import add_realise
-from happysim.front.commands.replay import add_replay
-from happysim.front.commands.show import add_show
-from happysim.front.commands.shrink import add_shrink
-from happysim.front.commands.try_app.options import add_try
-from happysim.front.discovery.property_files import collect_properties, import_file, parse_target
-from happysim.front.discovery.source_files import FOLDER, files_of
-from happysim.front.options import BAD_INPUT, EXIT_CODES, UsageError
+from happysim.content.garbage_collection import rare_collection
+from happysim.front.options import BAD_INPUT, EXIT_CODES
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.json_output import Document, reserved_stdout
 from happysim.front.reporting.plain_console import PlainConsole
-from happysim.front.reporting.results import (
-    ResultStatus,
-)
+from happysim.front.reporting.results import ResultStatus
 from happysim.sandbox.debugger import DebuggerQuit
-from happysim.search.check import group_by_scenario
-from happysim.spec.property import Property
+from happysim.sandbox.intercept import log_clocks
 
 # The line width if the output is a file or a pipe, which has no terminal width.
 _WIDTH_OF_FILES = 160
+_VERSION: str = sys.modules["happysim"].__version__
 _JSON_COMMANDS = ("check", "replay", "try", "history check", "log")
+# The module of each command in `commands/`, and its summary. Only the one that runs is imported.
+_COMMANDS = {
+    "check": ("check", "check properties"),
+    "replay": ("replay", "replay saved traces, and search near those that pass"),
+    "shrink": ("shrink", "shrink a saved counterexample, and save the result as a new trace"),
+    "show": ("show", "show a saved trace as a diagram, or export it"),
+    "realise": ("realise", "find times at which a trace can happen"),
+    "explore": ("explore", "step through a scenario's state space in a browser"),
+    "diff": ("diff", "show where two traces diverge"),
+    "graph": ("graph", "write a small state graph as DOT"),
+    "mutate": ("mutate.command", "mutation testing: find bugs that no property would catch"),
+    "history": ("history.command", "check recorded client histories"),
+    "log": ("log", "check that the log of a real system is a run of its model"),
+    "try": ("try_app.options", "find race conditions in an ASGI app, such as a FastAPI app"),
+    "list": ("listing", "list properties by scenario"),
+    "doctor": ("doctor", "check the installation"),
+}
+# More than the imports of a command allocate. They make no garbage.
+_OBJECTS_OF_IMPORTS = 1_000_000
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the command in `arguments`, by default that of this process. Return the exit code."""
     words = sys.argv[1:] if arguments is None else list(arguments)
-    top = parser()
+    top = parser([each for each in words if each in _COMMANDS][:1])
     try:
         options = top.parse_args(words)
     except _BadUsage as error:
@@ -73,7 +72,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         with reserved_stdout(restore=arguments is not None) as options.stdout:
             code = _run(options, document)
             if is_json:
-                print(document.text(code, version_of("happysim")), file=options.stdout)
+                print(document.text(code, _VERSION), file=options.stdout)
     except OSError as error:
         print(f"happysim: cannot write to stdout: {error.strerror}", file=sys.stderr)
         return BAD_INPUT
@@ -101,7 +100,7 @@ def _write_bad_usage(words: Sequence[str], message: str) -> None:
         if command.split() == words[: len(command.split())]:
             document = Document(command)
             document.error(message)
-            print(document.text(BAD_INPUT, version_of("happysim")))
+            print(document.text(BAD_INPUT, _VERSION))
 
 
 def _run(options: argparse.Namespace, document: Document) -> int:
@@ -111,6 +110,7 @@ def _run(options: argparse.Namespace, document: Document) -> int:
     console = _Console(highlight=False)
     if not console.is_terminal:
         console = _Console(highlight=False, width=_WIDTH_OF_FILES)
+    log_clocks()  # A module may read a clock before it imports the emulation of programs.
     try:
         with _treated_as_ctrl_c(signal.SIGTERM):
             code: int = options.run(options, console)
@@ -159,92 +159,22 @@ def _treated_as_ctrl_c(number: signal.Signals) -> Iterator[None]:
         signal.signal(number, signal.SIG_DFL)
 
 
-def parser() -> argparse.ArgumentParser:
-    """Return the parser of all commands."""
+def parser(names: Collection[str] = _COMMANDS) -> argparse.ArgumentParser:
+    """Return the parser of the commands `names`. Its help lists the others too."""
     top = _Parser(
         prog="happysim",
         description="A deterministic model checker for distributed protocols and asyncio code.",
         epilog=EXIT_CODES,
     )
-    top.add_argument("--version", action="version", version=f"%(prog)s {version_of('happysim')}")
+    top.add_argument("--version", action="version", version=f"%(prog)s {_VERSION}")
     commands = top.add_subparsers(metavar="COMMAND")
 
-    add_check(commands)
-    add_replay(commands)
-    add_shrink(commands)
-    add_show(commands)
-    add_realise(commands)
-    add_explore(commands)
-    add_diff(commands)
-    add_graph(commands)
-    add_mutate(commands)
-    add_history(commands)
-    add_log(commands)
-    add_try(commands)
-
-    listing = commands.add_parser(
-        "list",
-        help="list properties by scenario",
-        description="List properties by scenario, with the first line of each docstring.",
-    )
-    listing.add_argument(
-        "targets",
-        nargs="*",
-        default=[FOLDER],
-        metavar="FILE",
-        help=f"files or folders with properties (default: the folder {FOLDER})",
-    )
-    listing.add_argument(
-        "--hazards",
-        action="store_true",
-        help="instead, list the known bugs (Hazard values) with the property that catches each, "
-        "and replay their traces; exit code 1 if a trace is missing or has diverged",
-    )
-    listing.set_defaults(run=_list)
-
-    doctor = commands.add_parser(
-        "doctor",
-        help="check the installation",
-        description="Report what is installed, what is missing, and how to install it. The exit "
-        "code is 2 if the native kernel or a required package is missing.",
-    )
-    doctor.set_defaults(run=_doctor)
+    for name, (module, summary) in _COMMANDS.items():
+        command = commands.add_parser(name, help=summary)
+        if name in names:
+            with rare_collection(_OBJECTS_OF_IMPORTS):
+                import_module(f"happysim.front.commands.{module}").add_arguments(command)
     return top
-
-
-def _doctor(options: argparse.Namespace, console: Console) -> int:
-    text, is_complete = examination()
-    console.out(text, highlight=False)
-    return ResultStatus.PASSED.value if is_complete else BAD_INPUT
-
-
-def _list(options: argparse.Namespace, console: Console) -> int:
-    if options.hazards:
-        return _list_hazards(options, console)
-    found = collect_properties([parse_target(text) for text in options.targets], Path.cwd())
-    homes: dict[int, Path] = {id(prop): path for path, prop in found}
-    for scenario, properties in group_by_scenario([prop for _, prop in found]):
-        console.out(f"{homes[id(properties[0])]}  {scenario}", highlight=False)
-        for prop in properties:
-            console.out(f"    {_property_line(prop)}", highlight=False)
-    return 0
-
-
-def _list_hazards(options: argparse.Namespace, console: Console) -> int:
-    targets, root = [parse_target(text) for text in options.targets], Path.cwd()
-    properties = [prop for _, prop in collect_properties(targets, root)]
-    modules = [import_file(path, root) for each in targets for path in files_of(each.path)]
-    hazards = hazards_in(modules)
-    if not hazards:
-        raise UsageError("these files define no hazards; define each as a happysim.Hazard")
-    complete = show_hazards(console, hazards, properties, root)
-    return 0 if complete else ResultStatus.FAILED.value
-
-
-def _property_line(prop: Property) -> str:
-    kind = f"must break: {prop.sort.value}" if prop.must_break else prop.sort.value
-    description = (prop.__doc__ or "").strip().partition("\n")[0]
-    return f"{prop.name} ({kind})" + (f": {description}" if description else "")
 
 
 if __name__ == "__main__":

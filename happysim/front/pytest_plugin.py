@@ -506,7 +506,7 @@ def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> Non
     notes += [*_left_to_tests(config), *_every_order_summary(checked, config)]
     with_rows = [report for report in calls if hasattr(report, "happysim_row")]
     if sum(report.duration for report in with_rows) >= _LONG:
-        notes += filter(None, [_loaded("commands.doctor").slower_kernel()])
+        notes += filter(None, [import_module("happysim.kernel.switch").slower_kernel()])
     for note in notes:
         terminalreporter.line(f"happysim: {note}")
     if with_rows:

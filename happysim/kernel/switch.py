@@ -56,3 +56,10 @@ def native() -> tuple[Any, str]:
     stale = "the native kernel was built for another version of happysim; reinstall happysim"
     warnings.warn(f"{stale}. Until then searches use the reference kernel", stacklevel=4)
     return None, stale
+
+
+def slower_kernel() -> str:
+    """Return a hint about slow searches if the native kernel is missing, else an empty string."""
+    if os.environ.get(VARIABLE) or native()[0] is not None:
+        return ""
+    return "searches run on the slower reference kernel; `happysim doctor` says why, and what to do"

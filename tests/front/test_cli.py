@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from happysim.front import cli
+from happysim.front.commands import listing
 from happysim.front.reporting import progress
 from happysim.trace import minimize
 from properties.support.sizes import sized
@@ -593,7 +593,7 @@ def test_ctrl_c_while_shrinking_in_a_check_loses_no_counterexample(
 def test_ctrl_c_anywhere_else_exits_with_3_and_no_traceback(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(cli, "collect_properties", interrupted)
+    monkeypatch.setattr(listing, "collect_properties", interrupted)
     assert project.run("list", ".") == (3, "", "happysim: interrupted\n")
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 from pathlib import Path
-from typing import Any
 
 from rich.console import Console
 
@@ -29,15 +28,13 @@ from happysim.front.time_slicing import interleave
 from happysim.front.unused_code_warnings import UnusedCodeWarnings
 
 
-def add_check(commands: Any) -> None:
-    """Add the command `check`."""
-    check = commands.add_parser(
-        "check",
-        help="check properties",
-        description="Check properties, and print a shrunk counterexample for each violation. "
-        "Properties of the same scenario share one search.",
-        epilog=EXIT_CODES,
+def add_arguments(check: argparse.ArgumentParser) -> None:
+    """Define the command `check`."""
+    check.description = (
+        "Check properties, and print a shrunk counterexample for each violation. "
+        "Properties of the same scenario share one search."
     )
+    check.epilog = EXIT_CODES
     add = check.add_argument
     add(
         "targets",

@@ -12,7 +12,6 @@ from pathlib import Path
 
 from happysim.content.plain_text import plain
 from happysim.front.commands.check_json import Unchecked, add_result, add_unchecked
-from happysim.front.commands.doctor import slower_kernel
 from happysim.front.commands.scenario_search import ScenarioSearch
 from happysim.front.discovery.marks import Expectation
 from happysim.front.options import BAD_INPUT
@@ -36,7 +35,7 @@ from happysim.front.reporting.search_listener import SearchListener
 from happysim.front.reporting.state_growth import growth_in
 from happysim.front.reporting.summary import Summary
 from happysim.front.reporting.totals import Outcome
-from happysim.kernel.switch import kernel
+from happysim.kernel.switch import kernel, slower_kernel
 from happysim.search.vacuity.required import with_inconclusive
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report

@@ -6,7 +6,6 @@ import argparse
 from collections.abc import Iterator, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 from rich.console import Console
 
@@ -20,15 +19,13 @@ from happysim.trace.render.timed_facts import facts_of, seconds
 from happysim.trace.replay import replay
 
 
-def add_diff(commands: Any) -> None:
-    """Add the command `diff`."""
-    command = commands.add_parser(
-        "diff",
-        help="show where two traces diverge",
-        description="Replay two traces, and show the first step at which they differ, in its "
-        "action or in the state after it.",
-        epilog="Exit codes: 0 the runs are the same, 1 they differ, 2 bad usage or input.",
+def add_arguments(command: argparse.ArgumentParser) -> None:
+    """Define the command `diff`."""
+    command.description = (
+        "Replay two traces, and show the first step at which they differ, in its "
+        "action or in the state after it."
     )
+    command.epilog = "Exit codes: 0 the runs are the same, 1 they differ, 2 bad usage or input."
     command.add_argument("traces", nargs=2, type=Path, metavar="TRACE", help="a saved trace")
     add_host_options(command)
     command.set_defaults(run=_diff)

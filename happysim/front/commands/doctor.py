@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import argparse
 import importlib
 import os
 import platform
@@ -10,6 +11,10 @@ import sys
 from dataclasses import dataclass
 from importlib.metadata import PackageNotFoundError, version
 
+from rich.console import Console
+
+from happysim.front.options import BAD_INPUT
+from happysim.front.reporting.results import ResultStatus
 from happysim.kernel.memory import available_mib, machine_mib
 from happysim.kernel.processes import usable_cpus
 from happysim.kernel.switch import VARIABLE, kernel, native
@@ -52,6 +57,21 @@ class Fact:
     optional: bool = False
 
 
+def add_arguments(command: argparse.ArgumentParser) -> None:
+    """Define the command `doctor`."""
+    command.description = (
+        "Report what is installed, what is missing, and how to install it. The exit "
+        "code is 2 if the native kernel or a required package is missing."
+    )
+    command.set_defaults(run=_doctor)
+
+
+def _doctor(options: argparse.Namespace, console: Console) -> int:
+    text, is_complete = report()
+    console.out(text, highlight=False)
+    return ResultStatus.PASSED.value if is_complete else BAD_INPUT
+
+
 def examine() -> list[Fact]:
     """Check the environment, and return the results in order of importance."""
     return [
@@ -90,13 +110,6 @@ def _kernel() -> Fact:
     return Fact(
         "kernel", f"{used}; {why_not}{cargo}", f"searches are about 5 times slower; {_RUST}"
     )
-
-
-def slower_kernel() -> str:
-    """Return a hint about slow searches if the native kernel is missing, else an empty string."""
-    if os.environ.get(VARIABLE) or native()[0] is not None:
-        return ""
-    return "searches run on the slower reference kernel; `happysim doctor` says why, and what to do"
 
 
 def _processors() -> Fact:

@@ -6,7 +6,6 @@ import argparse
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 from rich.console import Console
 
@@ -26,18 +25,14 @@ from happysim.trace.replay import replay
 _SECONDS = 20.0
 
 
-def add_explore(commands: Any) -> None:
-    """Add the command `explore`."""
-    command = commands.add_parser(
-        "explore",
-        help="step through a scenario's state space in a browser",
-        description=(
-            "Start a local web server on which you choose each step of a scenario, inspect the "
-            "state of every node, search for a violation and save the path as a trace. The page "
-            "keeps the path in its URL. The server listens on 127.0.0.1 only and requires the "
-            "token in the address that it prints. Needs the `explore` extra (starlette and "
-            "uvicorn). For an exhaustive search, use `happysim check`."
-        ),
+def add_arguments(command: argparse.ArgumentParser) -> None:
+    """Define the command `explore`."""
+    command.description = (
+        "Start a local web server on which you choose each step of a scenario, inspect the "
+        "state of every node, search for a violation and save the path as a trace. The page "
+        "keeps the path in its URL. The server listens on 127.0.0.1 only and requires the "
+        "token in the address that it prints. Needs the `explore` extra (starlette and "
+        "uvicorn). For an exhaustive search, use `happysim check`."
     )
     command.add_argument(
         "target",

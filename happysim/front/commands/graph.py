@@ -5,7 +5,6 @@ from __future__ import annotations
 import argparse
 import sys
 from pathlib import Path
-from typing import Any
 
 from rich.console import Console
 
@@ -22,15 +21,13 @@ from happysim.trace.export.dot import description, dot
 from happysim.trace.export.state_graph import state_graph
 
 
-def add_graph(commands: Any) -> None:
-    """Add the command `graph`."""
-    command = commands.add_parser(
-        "graph",
-        help="write a small state graph as DOT",
-        description="Write the state graph of a small scenario to stdout in Graphviz's DOT "
+def add_arguments(command: argparse.ArgumentParser) -> None:
+    """Define the command `graph`."""
+    command.description = (
+        "Write the state graph of a small scenario to stdout in Graphviz's DOT "
         "language. Initial states have a double border, violations are red, and the goal states of "
         "a reachable property are green. This is not a check: a violation does not change the exit "
-        "code.",
+        "code."
     )
     command.add_argument(
         "target",

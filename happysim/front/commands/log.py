@@ -20,10 +20,9 @@ _STATUS = {"holds": ResultStatus.PASSED, "broken": ResultStatus.FAILED}
 _MODEL = "a log_mapping; or a scenario or a property, if the log names the model's steps"
 
 
-def add_log(commands: Any) -> None:
-    """Add the command `log`."""
-    text = "check that the log of a real system is a run of its model"
-    command = commands.add_parser("log", help=text, description=f"{text.capitalize()}.")
+def add_arguments(command: argparse.ArgumentParser) -> None:
+    """Define the command `log`."""
+    command.description = "Check that the log of a real system is a run of its model."
     add, most = command.add_argument, "the most states for the same events (default: %(default)s)"
     add("model", metavar="FILE::NAME", help=_MODEL)
     add("logs", nargs="+", metavar="LOG", help="JSON lines; only the order in each file is known")

@@ -101,16 +101,16 @@ def _ranges(timing: Timing) -> dict[str, Any]:
 # -- the command line ----------------------------------------------------------------------------
 
 
-def add_realise(commands: Any) -> None:
-    """Add the command `realise`."""
-    command = commands.add_parser(
-        "realise",
-        help="find times at which a trace can happen",
-        description="Use an SMT solver to find a time for each step of a trace, within bounds on "
+def add_arguments(command: argparse.ArgumentParser) -> None:
+    """Define the command `realise`."""
+    command.description = (
+        "Use an SMT solver to find a time for each step of a trace, within bounds on "
         "latency, clocks and timers, or to show that there are none. The world's Timing, if it has "
-        "one, gives the defaults.",
-        epilog="Exit codes: 0 the violation is impossible within the bounds, or the witness is "
-        "possible; 1 the violation is possible; 2 bad usage or input; 3 inconclusive.",
+        "one, gives the defaults."
+    )
+    command.epilog = (
+        "Exit codes: 0 the violation is impossible within the bounds, or the witness is "
+        "possible; 1 the violation is possible; 2 bad usage or input; 3 inconclusive."
     )
     add = command.add_argument
     add("traces", nargs=1, type=Path, metavar="TRACE", help="a saved trace; its times are ignored")

@@ -9,7 +9,6 @@ from dataclasses import dataclass, replace
 from functools import partial
 from importlib import import_module
 from pathlib import Path
-from typing import Any
 
 from rich.console import Console
 
@@ -82,16 +81,14 @@ _RESULTS = (
 )
 
 
-def add_replay(commands: Any) -> None:
-    """Add the command `replay`."""
-    command = commands.add_parser(
-        "replay",
-        help="replay saved traces, and search near those that pass",
-        description="Replay saved traces against the current code, and show each step with its "
+def add_arguments(command: argparse.ArgumentParser) -> None:
+    """Define the command `replay`."""
+    command.description = (
+        "Replay saved traces against the current code, and show each step with its "
         "prints and log records. If a trace no longer violates its property, search for the same "
-        "bug near its schedule, and then in its whole scenario.",
-        epilog=_RESULTS,
+        "bug near its schedule, and then in its whole scenario."
     )
+    command.epilog = _RESULTS
     command.add_argument("traces", nargs="+", type=Path, metavar="TRACE", help=_TRACES)
     command.add_argument(
         "--in-time",

@@ -6,7 +6,6 @@ import argparse
 from functools import partial
 from importlib import import_module
 from pathlib import Path
-from typing import Any
 
 from rich.console import Console
 
@@ -30,10 +29,9 @@ from happysim.trace.replay import replay
 _FORMATS = {"itf": itf, "mermaid": mermaid}
 
 
-def add_show(commands: Any) -> None:
-    """Add the command `show`."""
-    text = "show a saved trace as a diagram, or export it"
-    drawing = commands.add_parser("show", help=text, description=f"{text.capitalize()}.")
+def add_arguments(drawing: argparse.ArgumentParser) -> None:
+    """Define the command `show`."""
+    drawing.description = "Show a saved trace as a diagram, or export it."
     drawing.add_argument("trace", type=Path, metavar="TRACE", help="a .trace file")
     how = drawing.add_mutually_exclusive_group()
     how.add_argument("--table", action="store_true", help="list the fields that each step changed")

@@ -6,7 +6,6 @@ import argparse
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 from rich.console import Console
 
@@ -28,10 +27,9 @@ from happysim.trace.file.storage import accept, overwrite, read, save
 from happysim.trace.replay import Replayed, replay
 
 
-def add_shrink(commands: Any) -> None:
-    """Add the command `shrink`."""
-    text = "shrink a saved counterexample, and save the result as a new trace"
-    shrink = commands.add_parser("shrink", help=text, description=f"{text.capitalize()}.")
+def add_arguments(shrink: argparse.ArgumentParser) -> None:
+    """Define the command `shrink`."""
+    shrink.description = "Shrink a saved counterexample, and save the result as a new trace."
     shrink.add_argument("trace", type=Path, metavar="TRACE", help="a .trace file")
     place = shrink.add_mutually_exclusive_group()
     place.add_argument(

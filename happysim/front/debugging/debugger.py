@@ -7,6 +7,7 @@ import sys
 import traceback
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, closing, contextmanager, nullcontext
+from importlib import import_module
 from itertools import takewhile
 from types import FrameType, TracebackType
 from typing import Any
@@ -16,7 +17,6 @@ from happysim.errors import HappysimError
 from happysim.front.debugging.output_tap import OutputTap, muted
 from happysim.front.debugging.repetition import Part, Repetition
 from happysim.model.raised import is_deadlock
-from happysim.programs.states.captions.task_text import shown_frame
 from happysim.sandbox.intercept import here, sandboxed
 from happysim.sandbox.ownership import Owner, Ownership
 from happysim.search.schedule import Run
@@ -226,19 +226,22 @@ def repeated_failure(
             repetition = Repetition(run, prop, last)
             ends.callback(muted()(repetition.close))
             repetition.repeat()
-        error = repetition.programs.error or last.error
+        programs = repetition.programs
+        latest = programs and programs.latest
+        error = (programs and programs.error) or last.error
         has_raised = error is not None and len(run.worlds) == len(run.schedule)
         raised_in = traceback.walk_tb(error.__traceback__) if error and has_raised else ()
         frames = [each for each in raised_in if last.is_own(each[0])]
         if not frames and last.frame is not None:
             frames = [(each, each.f_lineno) for each in (*reversed(last.callers), last.frame)]
-        if is_deadlock(run.wrong or "") and (latest := repetition.programs.latest) is not None:
+        if is_deadlock(run.wrong or "") and latest is not None:
+            shown_frame = import_module("happysim.programs.states.captions.task_text").shown_frame
             # The last line that ran may be in a task that has ended since.
             waiting = [*filter(None, map(shown_frame, latest.loop.tasks))]
             if waiting and not any(frame in waiting for frame, _ in frames):
                 frames = [(waiting[0], waiting[0].f_lineno)]
         # A program's globals have their values only while it is entered.
-        with repetition.programs.latest or nullcontext():
+        with latest or nullcontext():
             around, here.sandbox = here.sandbox, None
             try:
                 yield error if has_raised else None, _traceback(frames)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import enum
 from contextlib import AbstractContextManager, suppress
 from functools import partial
+from importlib import import_module
 from typing import Any, Protocol, cast
 
 from happysim.content.freeze import Frozen, thaw
@@ -12,8 +13,6 @@ from happysim.errors import HappysimError, ProtocolError
 from happysim.model.choice import Choice, Kind
 from happysim.model.program_node import is_program
 from happysim.model.script import LiveScript
-from happysim.programs.observing.instances import Instances, moves_in
-from happysim.programs.states.replay import Diverged
 from happysim.sandbox.rejecting_sandbox import RejectingSandbox
 from happysim.search.run_checker import checker_of
 from happysim.search.schedule import Run
@@ -26,6 +25,7 @@ from happysim.worlds.step_lookup import event_of, is_skipped, take_again
 from happysim.worlds.world import World
 
 _RUN_CODE = (Kind.DELIVER, Kind.FIRE, Kind.ACT, Kind.START, Kind.RESTART, Kind.INVOKE)
+_INSTANCES = "happysim.programs.observing.instances"
 
 
 class Part(enum.Enum):
@@ -50,13 +50,15 @@ class Observer(Protocol):
 class Repetition:
     """Re-executes `run` and checks `prop` on it, notifying `observer` of each call of user code.
 
-    Its programs stay alive until `close`. `diverged` is the step at which a program behaved
-    differently, with the reason.
+    The instances in `programs`, which is None if there are none, stay alive until `close`.
+    `diverged` is the step at which a program behaved differently, with the reason.
     """
 
     def __init__(self, run: Run, prop: Property | None, observer: Observer) -> None:
         self.run, self.prop, self.observer = run, prop, observer
-        self.programs = Instances(observer.on_thread)
+        self.programs: Any = None
+        if run.world.tables.has_programs:
+            self.programs = import_module(_INSTANCES).Instances(observer.on_thread)
         self.diverged: tuple[int, str] | None = None
         self._scripts: dict[str, LiveScript] = {}
 
@@ -83,7 +85,8 @@ class Repetition:
 
     def close(self) -> None:
         """Discard the programs and client scripts."""
-        self.programs.close()
+        if self.programs:
+            self.programs.close()
         for live in self._scripts.values():
             RejectingSandbox("").run(live.close)
 
@@ -118,13 +121,9 @@ class Repetition:
                     for answer in process.answers_in(state, event, choice.choosing):
                         self._answer(step, process, answer)
             elif is_program(process.kind):
-                programs = cast("Any", tables.programs).caches.values()
-                for cache, move in moves_in(programs, partial(take_again, world, choice)):
-                    self.programs.repeat(cache, move, self.observer.during(step, Part.PROGRAM))
+                self._resume(step, world, choice)
             else:
                 self._call(step, process, state, event, choice)
-        except Diverged as error:
-            self.diverged = step, str(error)
         except HappysimError as error:
             if not has_raised:
                 self.diverged = step, str(error)
@@ -132,6 +131,14 @@ class Repetition:
             # A guard or a script has raised, which is how the run ends.
             if not has_raised:
                 raise
+
+    def _resume(self, step: int, world: World, choice: Choice) -> None:
+        module, caches = import_module(_INSTANCES), cast("Any", world.tables.programs).caches
+        try:
+            for cache, move in module.moves_in(caches.values(), partial(take_again, world, choice)):
+                self.programs.repeat(cache, move, self.observer.during(step, Part.PROGRAM))
+        except module.Diverged as error:
+            self.diverged = step, str(error)
 
     def _call(
         self, step: int, process: NodeProcess, state: Any, event: Event, choice: Choice

@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from happysim.front import pytest_plugin
-from happysim.front.commands import check_results, doctor
+from happysim.front.commands import check_results
+from happysim.kernel import switch
 from properties.support.sizes import sized
 from tests.front.plugin.conftest import Runner
 from tests.support.project import LOCK, Project
@@ -27,7 +28,7 @@ def test_a_missing_kernel_is_named_after_a_long_search(
     long: float,
     times: int,
 ) -> None:
-    monkeypatch.setattr(doctor, "native", lambda: (built, ""))
+    monkeypatch.setattr(switch, "native", lambda: (built, ""))
     monkeypatch.setenv("HAPPYSIM_KERNEL", chosen)
     for module in check_results, pytest_plugin:
         monkeypatch.setattr(module, "_LONG", long)

@@ -45,12 +45,10 @@ _RESULTS: dict[bool | None, tuple[ResultStatus, Literal["holds", "broken", "unkn
 }
 
 
-def add_history(commands: Any) -> None:
-    """Add the command `history` and its subcommands."""
-    history = commands.add_parser(
-        "history",
-        help="check recorded client histories",
-        description="Work with histories of client operations that were recorded on a real system.",
+def add_arguments(history: argparse.ArgumentParser) -> None:
+    """Define the command `history` and its subcommands."""
+    history.description = (
+        "Work with histories of client operations that were recorded on a real system."
     )
     own = history.add_subparsers(metavar="COMMAND", required=True)
     check = own.add_parser(

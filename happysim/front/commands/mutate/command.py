@@ -10,7 +10,6 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
-from typing import Any
 
 from rich.console import Console
 
@@ -30,16 +29,16 @@ from happysim.kernel.processes import processors
 _BASELINE_SECONDS, _TIMES_AS_LONG, _MORE_SECONDS = 600.0, 10, 5.0
 
 
-def add_mutate(commands: Any) -> None:
-    """Add the command `mutate`."""
-    command = commands.add_parser(
-        "mutate",
-        help="mutation testing: find bugs that no property would catch",
-        description="Make small changes (mutants) to a protocol, and check the properties against "
+def add_arguments(command: argparse.ArgumentParser) -> None:
+    """Define the command `mutate`."""
+    command.description = (
+        "Make small changes (mutants) to a protocol, and check the properties against "
         "each. A mutant is killed if a property fails; one that survives shows a gap in the "
-        f"properties or scenarios. Lines marked `# {PRAGMA}` are skipped.",
-        epilog="Exit codes: 0 all mutants were killed, 1 some survived or are not covered, "
-        "2 bad usage or input, 3 inconclusive.",
+        f"properties or scenarios. Lines marked `# {PRAGMA}` are skipped."
+    )
+    command.epilog = (
+        "Exit codes: 0 all mutants were killed, 1 some survived or are not covered, "
+        "2 bad usage or input, 3 inconclusive."
     )
     add = command.add_argument
     add("file", type=Path, metavar="FILE", help="the protocol's source file; it is never modified")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import argparse
 import importlib
 from pathlib import Path
 from typing import Any
@@ -11,16 +12,14 @@ from happysim.front.options import EXIT_CODES
 from happysim.front.reporting.json_output import add_json
 
 
-def add_try(commands: Any) -> None:
-    """Add the command `try`."""
-    parser = commands.add_parser(
-        "try",
-        help="find race conditions in an ASGI app, such as a FastAPI app",
-        description="Find race conditions in an unmodified ASGI app, without writing a property. "
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Define the command `try`."""
+    parser.description = (
+        "Find race conditions in an unmodified ASGI app, without writing a property. "
         "Concurrent requests must get the responses of some sequential order, and a request that "
-        "is cancelled or hit by a crash must take effect completely or not at all.",
-        epilog=EXIT_CODES,
+        "is cancelled or hit by a crash must take effect completely or not at all."
     )
+    parser.epilog = EXIT_CODES
     add = parser.add_argument
     several: dict[str, Any] = {"action": "append", "default": [], "metavar": "TEXT"}
     add("app", metavar="MODULE:APP", help="the app, written as for uvicorn: shop:app")

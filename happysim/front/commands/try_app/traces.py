@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from happysim.content.plain_text import plain
-from happysim.front.commands.try_app.options import add_try
+from happysim.front.commands.try_app.options import add_arguments
 from happysim.front.commands.try_app.trials import Kind, Trial
 from happysim.front.reporting.errors_as_text import short_path
 from happysim.front.reporting.trace_commands import Origin
@@ -33,8 +33,8 @@ _OF_APPS = ("fastapi", "starlette", "asgi", "litestar", "quart")
 
 def _parsed(words: list[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(exit_on_error=False)
-    add_try(parser.add_subparsers())
-    return parser.parse_args(["try", *words])
+    add_arguments(parser)
+    return parser.parse_args(words)
 
 
 def _words(options: dict[str, Any]) -> list[str]:
