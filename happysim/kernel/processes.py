@@ -19,5 +19,10 @@ def usable_cpus() -> int:
 
 
 def processors() -> int:
-    """Return the default number of workers: one per usable CPU, as far as memory allows."""
-    return int(max(1, min(usable_cpus(), shared_spare_mib() / _WORKER_MIB)))
+    """Return the default number of workers: one per usable CPU, as far as memory allows.
+
+    The workers of pytest-xdist share them.
+    """
+    sharing = os.environ.get("PYTEST_XDIST_WORKER_COUNT", "")
+    most = min(usable_cpus(), shared_spare_mib() / _WORKER_MIB)
+    return int(max(1, most / (int(sharing) if sharing.isdecimal() and int(sharing) else 1)))

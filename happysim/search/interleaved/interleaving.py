@@ -26,6 +26,7 @@ from happysim.search.runs.meter import Meter
 from happysim.search.runs.mixed_runs import MixedRuns
 from happysim.search.runs.sampler import ReportingSampler, marks
 from happysim.search.runs.work import RANDOM_CALL
+from happysim.search.strategies.guided import Guided
 from happysim.spec.liveness.recovery_search import RecoverySearch, recoveries_in
 from happysim.spec.policy import announcer_of
 from happysim.spec.property import Property
@@ -58,13 +59,11 @@ class Entry:
 class Interleaving:
     """The exhaustive `search` of `plan`, and the runs (`Sampler`s) that take turns with it.
 
-    `seed`, `head_start` and `workers` are those of the portfolio.
+    `policy` has the seed and the workers of the runs, and `head_start` is the portfolio's.
     """
 
-    def __init__(
-        self, search: Exhaustive, plan: Plan, seed: int, head_start: int, workers: int | None
-    ) -> None:
-        self.search, self.plan, self.seed, self.workers = search, plan, seed, workers
+    def __init__(self, search: Exhaustive, plan: Plan, policy: Guided, head_start: int) -> None:
+        self.search, self.plan, self.seed, self.policy = search, plan, policy.seed, policy
         self.properties = search.properties[:-1]
         self.deadline = search.began + (search.bounds.seconds or math.inf)
         self.meter = search.meter = Meter(len(search.tables.names))
@@ -204,7 +203,7 @@ class Interleaving:
             # The search's checker evaluates every symmetric image, which needs whole states.
             side.checker = side.checker_of(side.properties)
         limits = Limits(steps=self.search.bounds.max_worlds or Limits().steps)
-        options = Options(self.seed, limits=limits, workers=self.workers)
+        options = Options(self.seed, None, limits, self.policy.workers, self.policy.executor)
         # A checkpoint replays the tables' steps in order, so guided runs must not add partial ones.
         guided = GuidedSearch(side, options, None if self.search.checkpointed else side.checker)
         self.guided = self.cleanup.enter_context(closing(guided))

@@ -170,7 +170,7 @@ class _TemporalPolicy:
 def _at_random(search: TemporalSearch, how: LivenessSearch) -> Unknown:
     """Make the runs of `how`. Return the `Unknown` to report if they found nothing."""
     done, most, policy = search.exploration, search.bounds.max_worlds, how.runs
-    guided = DeadStateRuns(search, how.monitors.seed) if seeks_dead_states(search, how) else None
+    guided = DeadStateRuns(search, how.monitors) if seeks_dead_states(search, how) else None
     with _until_interrupted(search):
         while search.should_continue() and search.runs < policy.runs:
             steps = search.random_run(policy, needs_proof=False)
@@ -190,7 +190,7 @@ def _at_random(search: TemporalSearch, how: LivenessSearch) -> Unknown:
 @contextmanager
 def _until_interrupted(search: TemporalSearch) -> Iterator[None]:
     try:
-        with search.setting_uses_up(), interruptible(_PATIENCE):
+        with search.cleanup, search.setting_uses_up(), interruptible(_PATIENCE):
             yield
     except KeyboardInterrupt:
         search.exploration.stopped = "interrupt"

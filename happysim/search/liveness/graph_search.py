@@ -22,6 +22,7 @@ from happysim.search.liveness.stuck_search import StuckSearch, stuck_work
 from happysim.search.liveness.temporal_search import TemporalSearch
 from happysim.search.liveness.walk import Walk
 from happysim.search.runs.sampler import HEAD_START, Sampler, Searcher, Turn, marks, samplers_of
+from happysim.search.runs.side_jobs import SideJobs
 from happysim.search.runs.walk import RandomStrategy
 from happysim.search.runs.work import MONITOR_STEP
 from happysim.spec.policy import LivenessSearch
@@ -59,7 +60,7 @@ def searchers_for(search: TemporalSearch, how: LivenessSearch) -> list[Searcher]
     if seeks_dead_states(search, how):
         work = partial(stuck_work, search.tables, search.bounds)
         turns = (Turn(at - 1, work(at)) for at in marks(_FIRST_CHECK))
-        searchers.append(Searcher(partial(DeadStateRuns, search, how.monitors.seed), turns))
+        searchers.append(Searcher(partial(DeadStateRuns, search, how.monitors), turns))
     return searchers
 
 
@@ -112,16 +113,19 @@ class _RandomLassos:
 
 
 class DeadStateRuns:
-    """The `Sampler` of a `StuckSearch`. It records its findings in `search`."""
+    """The `Sampler` of a `StuckSearch` for the `guided()` `policy`. Its findings go to `search`."""
 
     outlook, notes = "", tuple[str, ...]()
 
-    def __init__(self, search: TemporalSearch, seed: int) -> None:
+    def __init__(self, search: TemporalSearch, policy: Any) -> None:
         self.search, self.found = search, search.found
         # From now on, local states are not numbered in the order of the graph.
         search.tables.states_in_order = [range(len(each)) for each in search.tables.states]
         bounds = replace(search.bounds, history=search.history)
-        self.stuck = StuckSearch(search.scenario, search.prop, bounds, seed)
+        self.stuck = StuckSearch(search.scenario, search.prop, bounds, policy.seed)
+        self._jobs = search.cleanup.enter_context(
+            closing(SideJobs(search, self.stuck.bounds, policy))
+        )
 
     @property
     def runs(self) -> int:
@@ -145,7 +149,7 @@ class DeadStateRuns:
 
     def run(self) -> None:
         """Make one guided run, with its probes."""
-        for start, found in self.stuck.run():
+        for start, found in self.stuck.run_beside(self._jobs):
             self.search.note_finding(start, found)
         self.search.suspect(self.stuck.suspicion)
 

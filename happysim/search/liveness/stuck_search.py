@@ -27,7 +27,8 @@ from happysim.search.liveness.prefix import Prefix
 from happysim.search.liveness.product_space import ProductSpace
 from happysim.search.liveness.stalls import Stalls, Violation, shortest
 from happysim.search.liveness.walk import Lasso
-from happysim.search.runs.work import STUCK_CALL, STUCK_STATE
+from happysim.search.runs.side_jobs import SideJobs, SideRun
+from happysim.search.runs.work import STUCK_CALL, STUCK_STATE, STUCK_STEP
 from happysim.search.vacuity.observed_runs import faults_of
 from happysim.spec.evidence import Seen, count_run, recovery_from
 from happysim.spec.liveness.dead_states import PHASES, Trial
@@ -137,6 +138,20 @@ class StuckSearch(Prober):
         """Whether further runs are unlikely to reach anything new."""
         return self.quiet_runs >= _QUIET_RUNS
 
+    def run_beside(self, jobs: SideJobs) -> list[tuple[str, Lasso | Violation]]:
+        """Like `run`, but take the run from `jobs` if they are due."""
+        if not jobs.is_due(STUCK_STEP * self.work - jobs.work):
+            return self.run()
+        if (run := jobs.next_run(partial(_series, self.scenario, self.prop))) is None:
+            self.quiet_runs = _QUIET_RUNS  # The time is up.
+            return []
+        worn_work, probes, undecided = run.counts
+        self.runs, self.probes = self.runs + 1, self.probes + probes
+        self.work, self.worn_work = self.work + run.work // STUCK_STEP, self.worn_work + worn_work
+        self.undecided += undecided
+        self.suspicion = shortest(self.suspicion, run.suspicion)
+        return [*run.found]
+
     def run(self) -> list[tuple[str, Lasso | Violation]]:
         """Make a guided run and its probes. Return each finding, with its initial state's name."""
         if self._episode.is_over or self._stalls.dead.steps.calls > _CALLS_MAX:
@@ -227,3 +242,18 @@ class StuckSearch(Prober):
         self._roots = [(k, Prefix(space, space.first(each))) for k, each in search.starts.items()]
         self._stalls, self._visits = Stalls(space), Counter[tuple[int, ...]]()
         self._episodes += 1
+
+
+def _series(scenario: Scenario, prop: Property, bounds: Bounds, seed: int) -> Iterator[SideRun]:
+    """Yield the runs of a job; see `StuckSearch.run_beside`."""
+    search = StuckSearch(scenario.with_new_tables(), prop, bounds, seed)
+    while True:
+        work, worn, probes, undecided = (
+            search.work,
+            search.worn_work,
+            search.probes,
+            search.undecided,
+        )
+        found = search.run()
+        counts = search.worn_work - worn, search.probes - probes, search.undecided - undecided
+        yield SideRun(STUCK_STEP * (search.work - work), counts, (*found,), search.suspicion)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
+from contextlib import ExitStack
 from dataclasses import replace
 from functools import cached_property
 
@@ -78,6 +79,8 @@ class TemporalSearch(CheckedSearch):
         self.has_untimely_cycle = False
         # The marks of the states of all random runs; see `graph.py`.
         self.marks_in_runs = 0
+        # Stops the workers of its runs.
+        self.cleanup = ExitStack()
         self._memory_mib = self.bounds.memory_mib or default_budget_mib()
 
     def should_continue(self) -> bool:

@@ -42,6 +42,8 @@ TIMED_PROBE, TIMED_PROBE_STEP = 800, 12
 ZONE_STEP, ZONE_ITEM = 40, 4
 # A state and a run of the untimed search under a timing, and a step of its search for dead states.
 UNTIMED_STATE, UNTIMED_RUN, UNTIMED_STUCK_STEP = 2, 1500, 5
+# A step of the search for dead states, where that is shared with jobs.
+STUCK_STEP = 20
 
 # -- in steps of a random run, or simulated events -------------------------------------------------
 

@@ -83,7 +83,7 @@ class Guided:
         The first runs share its cache of steps.
         """
         limits = Limits(steps=search.bounds.max_worlds or Limits().steps)
-        options = Options(self.seed, limits=limits, workers=self.workers)
+        options = Options(self.seed, limits=limits, workers=self.workers, executor=self.executor)
         return GuidedSearch(search, options, search.checker_of(search.properties))
 
     def report(self, search: CheckedSearch, progress: Progress | None) -> Report:
@@ -158,7 +158,7 @@ def guided(
     The verdict is `Unknown` if no violation is found. Runs respect `within`, but not `max_depth`.
     Each step counts towards `max_worlds`. Monitors with fairness rules and scenarios with programs
     are given the runs of `uniform`. Liveness properties get those too, and the search for dead
-    states; `novelty` and the workers do not apply to that.
+    states; `novelty` does not apply to that.
 
     Args:
         seed: The same seed gives the same result on every machine, kernel and number of workers.

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field, fields, replace
 from typing import Any, ClassVar
 
 from happysim.cluster.executors import check_executor
@@ -51,8 +51,18 @@ class Portfolio(Bfs):
     @property
     def liveness_search(self) -> LivenessSearch:
         """See `Capabilities`."""
-        monitors = Guided(self.seed, workers=self.workers)
-        return replace(super().liveness_search, runs=uniform(self.seed), monitors=monitors)
+        search = self._exhaustive.liveness_search
+        return replace(search, runs=uniform(self.seed), monitors=self._guided)
+
+    @property
+    def _exhaustive(self) -> Bfs:
+        """Its breadth-first search, which stays in this process."""
+        own = {each.name: getattr(self, each.name) for each in fields(Bfs)}
+        return Bfs(**own | {"executor": None})
+
+    @property
+    def _guided(self) -> Guided:
+        return Guided(self.seed, workers=self.workers, executor=self.executor)
 
     def explore(
         self,
@@ -68,10 +78,11 @@ class Portfolio(Bfs):
         if properties and has_programs(scenario) and not (self.checkpoint or self.resume):
             return self._in_rounds(scenario, properties, bounds, progress)
         try:
-            with self._prepared(scenario, properties, bounds, progress) as (search, plan):
-                if not properties or self.reduce or self.executor is not None:
+            exhaustive = self._exhaustive if properties else self
+            with exhaustive._prepared(scenario, properties, bounds, progress) as (search, plan):
+                if not properties or self.reduce:
                     return report_of(search, plan, search.visit(plan))
-                interleaving = Interleaving(search, plan, self.seed, self.head_start, self.workers)
+                interleaving = Interleaving(search, plan, self._guided, self.head_start)
                 return interleaving.joined(report_of(search, plan, interleaving.visit()))
         except TOO_COARSE as error:
             return self._started_over(error, scenario, properties, bounds, progress)
@@ -147,10 +158,9 @@ def portfolio(
         seconds: A wall-clock limit. When it is reached, the verdict is `Unknown` and says what was
             covered.
         seed: Seeds the guided and the random runs.
-        workers: The number of processes for guided runs and for the runs of programs; by default
-            one per CPU. They start once the runs have taken a few seconds.
-        executor: Makes the runs of programs, as for `swarm`. A scenario without programs is
-            searched as by `bfs(executor=...)`.
+        workers: The number of processes for the runs; by default one per CPU. They start once the
+            runs have taken a few seconds.
+        executor: Makes the runs instead, as for `swarm`. To spread the states, use `bfs`.
 
     Raises:
         ScenarioError: If `seconds` or `workers` is not positive, or the seed is not an integer.

@@ -17,6 +17,7 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Callable, Sequence
+from contextlib import closing
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, ClassVar, cast
@@ -36,8 +37,9 @@ from happysim.search.schedule import follow
 from happysim.search.strategies.replay import Replay
 from happysim.search.timing.liveness import TimedStalls, examined
 from happysim.search.timing.plans import Follower, Manner
-from happysim.search.timing.searches import Guided, Live, Search, Untimed, Zones
-from happysim.search.timing.stuck_runs import Stuck, with_lasso
+from happysim.search.timing.searches import Search, Untimed, Zones
+from happysim.search.timing.side_runs import SideRuns, timed_runs
+from happysim.search.timing.stuck_runs import with_lasso
 from happysim.search.timing.validation import forbidden_by_timing
 from happysim.spec.liveness.stall import Suspicion
 from happysim.spec.policy import Policy, announcer_of, capabilities
@@ -97,10 +99,8 @@ class TimedCheck:
         self.proofs: list[Search] = [] if can.is_sampling else [self.untimed]
         if can.uses_tables and not can.is_sampling:
             self.proofs.append(Zones(search, is_alone=not is_default))
-        stuck = [Stuck(search, each, seed) for each in search.properties if each.is_of_liveness]
-        live = Live(search, seed)
-        self.runs: list[Search] = [*stuck] or [live, Guided(search, seed, live)]
-        self.runs *= is_default or can.is_sampling
+        self.runs = timed_runs(search, seed) if is_default or can.is_sampling else []
+        self._side = SideRuns(search, chosen)
         self._replay = cast("Replay", chosen) if can.has_schedule else None
         has_limit = bounds.max_worlds or (bounds.seconds and not isinstance(bounds.seconds, Turn))
         self._work_max = math.inf if has_limit else _WORK_OF_RUNS
@@ -116,6 +116,10 @@ class TimedCheck:
         return [each for each in self.search.properties if each not in self.verdicts]
 
     @property
+    def _all_runs(self) -> list[Search]:
+        return [*self.runs, self._side]
+
+    @property
     def _has_raised(self) -> bool:
         """Whether a handler has raised in a possible run, which leaves states unexplored."""
         verdict = self.verdicts.get(self.search.properties[-1])
@@ -125,7 +129,7 @@ class TimedCheck:
         """Search, and return the report."""
         stopped: str | None = "schedule"
         try:
-            with interruptible(_PATIENCE):
+            with closing(self._side.jobs), interruptible(_PATIENCE):
                 if self._replay is None:
                     stopped = self._take_turns()
                 else:
@@ -141,7 +145,7 @@ class TimedCheck:
             for prop in self.search.properties
         }
         prover = next((each for each in reversed(self.proofs) if each.is_complete), None)
-        runs = sum(each.runs for each in self.runs)
+        runs = sum(each.runs for each in self._all_runs)
         if prover is self.untimed and not self.open:
             return replace(self.untimed.report, verdicts=verdicts, seconds=self._seconds)
         explored = (
@@ -157,7 +161,7 @@ class TimedCheck:
         return time.perf_counter() - self.search.began
 
     def _explored(self, stopped: str | None) -> Exploration:
-        every = [each.explored for each in (*self.proofs, *self.runs)]
+        every = [each.explored for each in (*self.proofs, *self._all_runs)]
         worlds, steps = sum(each.worlds for each in every), sum(each.steps for each in every)
         return Exploration(worlds, steps, max(each.depth for each in every), stopped=stopped)
 
@@ -167,7 +171,7 @@ class TimedCheck:
         """Give the search that is furthest behind its share a turn, until a limit. Return that."""
         no_raise, witnesses_until = self.search.properties[-1], math.inf
         while True:
-            asked, work = self.open, sum(each.work for each in (*self.proofs, *self.runs))
+            asked, work = self.open, sum(each.work for each in (*self.proofs, *self._all_runs))
             wanted = [
                 each for each in asked if each is not no_raise or not self.search.properties[1:]
             ]
@@ -187,17 +191,24 @@ class TimedCheck:
                 return next(
                     (e for e in stops if e in ("worlds", "memory", "seconds")), limit or "done"
                 )
-            self._give_turn(min(able, key=lambda each: each.work / each.share), asked)
+            self._give_turn(self._next_of(able), asked)
             if self._progress is not None and work // _WORK_PER_TICK > self._ticks:
                 self._ticks = work // _WORK_PER_TICK
                 self._progress(self._explored(None))
 
+    def _next_of(self, able: list[Search]) -> Search:
+        """Return the search that is furthest behind its share. The jobs share that of the runs."""
+        own = sum(each.work for each in self.runs)
+        factor = 1 + self._side.work / max(1, own)
+        due = min(able, key=lambda e: (e.work * factor if e in self.runs else e.work) / e.share)
+        return self._side if due in self.runs and self._side.jobs.is_due(own) else due
+
     def _limit_of_runs(self) -> str:
         """Return the limit that ends the runs, as a value of `Report.stopped`, or ""."""
-        most = self.search.bounds.max_worlds
-        if most is not None and self.runs and sum(e.explored.steps for e in self.runs) >= most:
+        most, every = self.search.bounds.max_worlds, self._all_runs
+        if most is not None and self.runs and sum(e.explored.steps for e in every) >= most:
             return "worlds"
-        work, runs = sum(each.work for each in self.runs), sum(each.runs for each in self.runs)
+        work, runs = sum(each.work for each in every), sum(each.runs for each in every)
         return "runs" if self.runs and (work >= self._work_max or runs >= self._runs_max) else ""
 
     def _give_turn(self, search: Search, asked: list[Property]) -> None:
@@ -280,6 +291,7 @@ class TimedCheck:
         ):
             return Unknown(prop, reason="the search ended when every other property was decided")
         runs = sum(each.runs for each in self.runs if prop not in each.declined)
+        runs += self._side.runs if runs else 0
         said = "not reached" if prop.sort is Sort.REACHABLE else "no violation"
         said += (
             f" in {runs:,} timed run{'s' * (runs != 1)}"
