@@ -9,5 +9,5 @@ class ClusterError(HappysimError):
     Workers need the same versions of happysim and Python as the calling process, the libraries and
     data files that the scenario uses, and for `bfs` access to `disk` under the same path. Your own
     modules are sent with the job. The death of a single Dask worker is not an error: its tasks are
-    run again.
+    run again. Nor is one with other versions, if there are others: it is named and left out.
     """

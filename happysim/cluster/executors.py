@@ -8,6 +8,7 @@ from __future__ import annotations
 import hashlib
 import logging
 import sys
+import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import BrokenExecutor, CancelledError, Executor
@@ -28,6 +29,7 @@ _POLL_SECONDS = 0.4
 _LOSSES_MAX = 4
 # Dask pauses a worker at 80 % of its limit.
 _SHARE_OF_MEMORY = 0.7
+_SAME_VERSIONS = "install the same versions on every machine"
 INSTALL = "install happysim with the `cluster` extra: pip install 'PATH_TO_THE_CLONE[cluster]'"
 
 
@@ -85,7 +87,8 @@ class Task:
     call: tuple[Any, ...]
     home: int | None
     future: Any = None
-    worker: str | None = None
+    # The addresses of the Dask workers that may run it.
+    workers: tuple[str, ...] = ()
 
 
 class Workers:
@@ -149,20 +152,37 @@ class _DaskWorkers(Workers):
     def __init__(self, client: Any) -> None:
         super().__init__(client)
         self._homes: dict[int, str] = {}
+        # By address: the version of each worker, and the threads of those that have this one's.
+        self._versions: dict[str, object] = {}
         self._threads: dict[str, int] = {}
+        if not self._look() and self._versions:
+            raise ClusterError(f"no Dask worker has {_version()}; {_SAME_VERSIONS}")
         self.count()
 
+    def _look(self) -> bool:
+        """Find the usable workers, and name each new one that is not. Return if there are any."""
+        threads, self._looked = self._executor.nthreads(), time.perf_counter()
+        new = [each for each in threads if each not in self._versions]
+        found = self._executor.run(_version, workers=new, on_error="return") if new else {}
+        for address, version in found.items():
+            if version != _version():
+                has = f"has {version}" if isinstance(version, str) else f"raised {version!r}"
+                text = "the Dask worker %s is left out: it %s, but this is %s; %s"
+                _LOG.warning(text, address, has, _version(), _SAME_VERSIONS)
+        self._versions = {each: found.get(each, self._versions.get(each)) for each in threads}
+        self._threads = {at: n for at, n in threads.items() if self._versions[at] == _version()}
+        return bool(self._threads)
+
     def count(self) -> int:
-        while not (threads := self._executor.nthreads()):
-            _LOG.warning("the Dask cluster has no workers; waiting for one")
-            self._executor.wait_for_workers(1)
-        self._threads = threads
+        if not self._look():
+            _LOG.warning("the Dask cluster has no usable workers; waiting for one")
+            while not self._look():
+                time.sleep(_POLL_SECONDS)
         return sum(self._threads.values())
 
     def memory_mib(self) -> float | None:
-        limits = [
-            each["memory_limit"] for each in self._executor.scheduler_info()["workers"].values()
-        ]
+        workers = self._executor.scheduler_info()["workers"]
+        limits = [each["memory_limit"] for at, each in workers.items() if at in self._threads]
         return min((_SHARE_OF_MEMORY * each / 2**20 for each in limits if each), default=None)
 
     def everywhere(self, function: Callable[..., None], *arguments: Any) -> None:
@@ -175,19 +195,22 @@ class _DaskWorkers(Workers):
         self._open.clear()
 
     def _start(self, task: Task) -> None:
+        if time.perf_counter() - self._looked > _POLL_SECONDS:
+            self.count()  # A worker may have joined.
+        task.workers = tuple(self._threads)
         if task.home is not None:
             if self._homes.get(task.home) not in self._threads:
                 load = Counter(self._homes.values())
                 self._homes[task.home] = min(self._threads, key=load.__getitem__)
             # Pin the task, because a worker that stole it would have to load its partition too.
-            task.worker = self._homes[task.home]
-        task.future = self._executor.submit(run_task, *task.call, pure=False, workers=task.worker)
+            task.workers = (self._homes[task.home],)
+        task.future = self._executor.submit(run_task, *task.call, pure=False, workers=task.workers)
 
     def _wait(self, task: Task) -> Any:
         patience = _POLL_SECONDS
         for _ in range(_LOSSES_MAX):
             with suppress(_dask().KilledWorker, CancelledError):
-                while task.worker is None or task.worker in self._threads:
+                while self._threads.keys() & task.workers:
                     try:
                         return task.future.result(patience)
                     except TimeoutError:
@@ -209,9 +232,7 @@ def run_task(version: str, function: Callable[..., Any], *arguments: Any) -> Any
     Raises `ClusterError` if they do not.
     """
     if version != _version():
-        raise ClusterError(
-            f"a worker has {_version()}, not {version}; install the same versions on every machine"
-        )
+        raise ClusterError(f"a worker has {_version()}, not {version}; {_SAME_VERSIONS}")
     return function(*arguments)
 
 

@@ -17,6 +17,7 @@ So handlers and properties run only in this process, and no result depends on th
 from __future__ import annotations
 
 import errno
+import marshal
 import time
 from bisect import bisect_right
 from collections.abc import Callable, Iterator, Sequence
@@ -208,7 +209,7 @@ class _Search:
             ]
             chunks = []
             for chunk, task in given:
-                if missing := self.workers.result(task):
+                if missing := marshal.loads(self.workers.result(task)):
                     self.coordinator.supply(missing)
                     chunks.append(chunk)
         # A single chunk is not worth sending to a worker.

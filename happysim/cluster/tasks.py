@@ -11,6 +11,7 @@ A worker's memory is only a cache of these files. Workers run no user code.
 
 from __future__ import annotations
 
+import marshal
 import threading
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -123,13 +124,14 @@ def forget(folder: Path) -> None:
     _CACHES.pop(folder, None)
 
 
-def expand(job: Job, chunk: Chunk, facts: int) -> list[Any]:
+def expand(job: Job, chunk: Chunk, facts: int) -> bytes:
     """Write the successors of `chunk`'s states, grouped by the hash partition that owns each.
 
     Return the keys of the transitions that are not cached yet. If there are any, nothing is
-    written. `facts` is the length of the coordinator's log to load first.
+    written. They are marshalled, because Dask would pickle the items of a list one by one. `facts`
+    is the length of the coordinator's log to load first.
     """
-    return expand_by(_cache(job, facts).replica, job, chunk)
+    return marshal.dumps(expand_by(_cache(job, facts).replica, job, chunk))
 
 
 def expand_by(knower: Any, job: Job, chunk: Chunk) -> list[Any]:

@@ -56,3 +56,50 @@ def test_guided_runs_give_the_same_result_on_dask():
     there, here = done.stdout.splitlines()
     assert there == here
     assert b"guided runs" in here
+
+
+OTHER_VERSION = """
+import os
+from distributed import WorkerPlugin
+from happysim.cluster import executors
+from happysim.cluster.errors import ClusterError
+from tests.support.dask_cluster import loopback_cluster
+
+def grow_old():
+    from happysim.cluster import executors
+    executors._version = lambda: "Python 2.7 with happysim 0"
+
+class Old(WorkerPlugin):
+    def setup(self, worker):
+        if worker.name != 0:
+            grow_old()
+
+with loopback_cluster(1) as client:
+    (good,) = client.run(os.getpid).values()
+    client.register_plugin(Old())
+    with executors.workers_of(client) as workers:
+        client.cluster.scale(2)
+        client.wait_for_workers(2)
+        tasks = [workers.submit(os.getpid, home=n if n % 2 else None) for n in range(20)]
+        assert {*map(workers.result, tasks)} == {good}
+        assert workers.count() == 1
+    print(next(at for at, pid in client.run(os.getpid).items() if pid != good))
+    client.run(grow_old)
+    try:
+        with executors.workers_of(client):
+            pass
+    except ClusterError as error:
+        print(error)
+"""
+
+
+@pytest.mark.slow
+def test_a_late_worker_of_another_version_is_named_and_left_out():
+    command, root = [sys.executable, "-c", OTHER_VERSION], Path(__file__).parents[2]
+    done = subprocess.run(
+        command, cwd=root, capture_output=True, text=True, check=False, timeout=600
+    )
+    assert done.returncode == 0, done.stderr
+    address, error = done.stdout.splitlines()
+    assert f"worker {address} is left out: it has Python 2.7 with happysim 0" in done.stderr
+    assert "no Dask worker has" in error
