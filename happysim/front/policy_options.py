@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, fields, is_dataclass, replace
 from functools import cache
 from inspect import signature
+from math import inf
 from typing import Any, get_args
 
 from happysim.front.options import UsageError, count, positive
@@ -20,7 +21,7 @@ from happysim.search.strategies.pct import pct  # noqa: F401
 from happysim.search.strategies.portfolio import portfolio  # noqa: F401
 from happysim.search.strategies.uniform import uniform  # noqa: F401
 from happysim.sim.nemesis import At, Randomly
-from happysim.sim.simulated_strategy import simulated  # noqa: F401
+from happysim.sim.simulated_strategy import Simulated, simulated  # noqa: F401
 from happysim.sim.swarm import swarm  # noqa: F401
 from happysim.smt.prove import smt  # noqa: F401
 from happysim.spec.policy import POLICIES, Policy, capabilities
@@ -86,6 +87,12 @@ _OF_BFS = frozenset({"executor", "memory", "reduce", "disk", "checkpoint", "ever
 _FAMILIES = ({"simulated", "swarm"}, {"uniform", "pct", "delays"}, {"portfolio", "bfs", "dfs"})
 # This fits every policy, because one without the parameter runs in one process anyway.
 _ONE_WORKER = "workers", 1
+# By option: the field of a declared policy that would defeat it, and the value that does not.
+_DISPLACES = {
+    "executor": ("workers", None),
+    "workers": ("executor", None),
+    "runs": ("steps_max", inf),
+}
 
 
 def add_search(command: argparse.ArgumentParser) -> None:
@@ -161,7 +168,7 @@ class PolicyOptions:
         """
         name = self._name_for(own)
         if name not in POLICIES:
-            changes = {key: self.given[key] for key in self._taken(own)}
+            changes = self._displaced(own) | {key: self.given[key] for key in self._taken(own)}
             return replace(own, **changes) if changes else own  # type: ignore[type-var]
         make = POLICIES[name]
         given = {key: value for key, value in self.given.items() if key in _taken_by(make)}
@@ -173,8 +180,22 @@ class PolicyOptions:
         else:
             kept = {"seed": 1, **(_arguments(own, unless_default=True) if is_related else {})}
         parameters = signature(make).parameters
+        kept |= (displaced := self._displaced(own))
         made = make(**{**{key: kept[key] for key in kept if key in parameters}, **given})
+        if type(made) is type(own) and isinstance(made, Simulated):
+            # A suite also sets fields that are not parameters.
+            others = {each.name for each in fields(made)}.difference(parameters)
+            made = replace(made, **{key: displaced.get(key, getattr(own, key)) for key in others})
         return own if made == own and not given.keys() & {"workers", "executor", "runs"} else made
+
+    def _displaced(self, own: Policy | None) -> dict[str, Any]:
+        """Return the changes to the policy `own` without which a given option would not apply."""
+        taken = self._taken(own)
+        return {
+            name: value
+            for option, (name, value) in _DISPLACES.items()
+            if option in taken and hasattr(own, name)
+        }
 
     def for_default(self, own: Policy | None) -> Policy | None:
         """Return a scenario's policy `own` with these options applied; `--by` is only a default.

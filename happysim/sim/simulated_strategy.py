@@ -8,6 +8,7 @@ from math import inf
 from typing import Any, ClassVar
 
 from happysim.cluster.executors import check_executor
+from happysim.content.prng import Random
 from happysim.errors import ScenarioError
 from happysim.sim.liveness import check_core
 from happysim.sim.nemesis import At, Randomly, plans_of
@@ -17,11 +18,15 @@ from happysim.spec.policy import register_policy
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.suite import DEFAULT_SEEDS
+
+# The upper limit of run seeds: large enough that they seldom collide, and short enough to type.
+SEEDS = 10**9
 
 
 @dataclass(frozen=True)
 class Simulated:
-    """The strategy that `simulated()` returns. Run number `n` has the seed `seed + n`."""
+    """The strategy that `simulated()` returns."""
 
     seed: int = 0
     runs: int = 1
@@ -37,6 +42,8 @@ class Simulated:
 
     # No further run begins after so many steps.
     steps_max: float = field(default=inf, kw_only=True, repr=False)
+    # Whether run `n` has the seed `seed + n`, as it has anyway with the default seeds.
+    counts_up: bool = field(default=False, kw_only=True, repr=False)
 
     # See `Capabilities`.
     is_timed: ClassVar[bool] = True
@@ -46,9 +53,9 @@ class Simulated:
     def has_fixed_runs(self) -> bool:
         """True if a trace's replay must repeat these seeded runs, to inject the user's faults.
 
-        It is false for a subclass, which draws its own faults.
+        It is false for a subclass, which draws its own faults, and for a suite's long runs.
         """
-        return type(self) is Simulated
+        return type(self) is Simulated and self.steps_max == inf
 
     def for_replay(self, runs_max: int | None) -> Simulated:
         """Return a copy for replay: at most `runs_max` runs, ending at the first violation."""
@@ -63,10 +70,19 @@ class Simulated:
         """Return a copy that starts no worker processes."""
         return replace(self, workers=1)
 
+    def seed_of(self, number: int) -> int:
+        """Return the seed of run `number`, which determines all of its draws.
+
+        Run 0 has the strategy's own seed, so any run can be repeated as run 0 of another series.
+        """
+        if self.counts_up or self.seed in DEFAULT_SEEDS:
+            return self.seed + number
+        return drawn_seed(self.seed, number)
+
     def drawer(self, scenario: Scenario) -> Callable[[int], Knobs]:
         """Return a function from a run's number to its configuration."""
         return lambda number: Knobs(
-            self.seed + number, self.until, self.faults, self.calm, self.core
+            self.seed_of(number), self.until, self.faults, self.calm, self.core
         )
 
     def explore(
@@ -81,6 +97,11 @@ class Simulated:
         With `keep_going`, all runs are made, and each property reports its first violation.
         """
         return RunSeries(self, scenario, properties, bounds, progress).report()
+
+
+def drawn_seed(seed: int, number: int) -> int:
+    """Return the seed of run `number` in a series that shares no runs with those of other seeds."""
+    return Random(seed, f"run {number}").below(SEEDS) if number else seed
 
 
 @register_policy
@@ -102,7 +123,8 @@ def simulated(  # noqa: PLR0913 - each is a keyword that a user sets alone
     finds no violation. To accept that, use `@bounded(by=simulated(), unknown_passes=True)`.
 
     Args:
-        seed: The seed of the first run. Run number `n` has the seed `seed + n`.
+        seed: The seed of the first run, from which those of the others are drawn. Only the default
+            seeds, 0 and 1, share runs: there, run `n` has the seed `seed + n`.
         runs: The number of runs.
         until: The simulated duration of each run in seconds.
         faults: The faults to inject in each run, each made by `at` or `randomly`.

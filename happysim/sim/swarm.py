@@ -36,7 +36,7 @@ from happysim.sim.nemesis import At, Randomly, plans_of
 from happysim.sim.overtime import DefaultCalm
 from happysim.sim.runtime.disk import Disk
 from happysim.sim.runtime.event_queue import NS
-from happysim.sim.simulated_strategy import Simulated, check_count, check_time
+from happysim.sim.simulated_strategy import Simulated, check_count, check_time, drawn_seed
 from happysim.sim.simulation import Simulation
 from happysim.sim.single_run import Knobs
 from happysim.spec.policy import register_policy
@@ -45,8 +45,6 @@ from happysim.worlds.world import World
 
 Menu = tuple[tuple[str, Fault], ...]
 
-# The upper limit of run seeds: large enough that they seldom collide, and short enough to type.
-SEEDS = 10**9
 # The defaults. Their identity distinguishes them from the same number given by a user.
 _UNTIL, _CALM = float("30"), float("30")
 
@@ -116,11 +114,8 @@ class Swarm(Simulated):
         return replace(scenario, arguments=tuple({**needed, **dict(scenario.arguments)}.items()))
 
     def seed_of(self, number: int) -> int:
-        """Return the seed of run `number`, which determines all of its draws.
-
-        Run 0 has the swarm's own seed, so any run can be repeated as run 0 of another swarm.
-        """
-        return Random(self.seed, f"run {number}").below(SEEDS) if number else self.seed
+        """See `Simulated`."""
+        return drawn_seed(self.seed, number)
 
     def drawn(self, number: int, pace: float, is_free: bool, forgets: bool) -> Knobs:
         """Draw the configuration of run `number`, with times in units of `pace` seconds.

@@ -22,6 +22,8 @@ PREFLIGHT = "happysim_preflight"
 DURATION = "happysim_duration"
 # Likewise `Case.seed`.
 SEED = "happysim_seed"
+# The seed of `simulated` and `swarm` in Python, and that of suites and of all other strategies.
+DEFAULT_SEEDS = 0, 1
 # Likewise `Case.startup`.
 STARTUP = "happysim_startup"
 # The argument of a suite's scenario that silences clients; see `suites/idle_clients.py`.
@@ -207,8 +209,10 @@ def with_own_seed(policy: Any, scenario: Scenario) -> Any:
     if type(runs := getattr(policy, "runs", None)) is int and runs == 1:
         return policy
     own, seed = getattr(scenario.function, SEED, 0), getattr(policy, "seed", None)
-    can_change = own and is_dataclass(policy)
-    return replace(policy, seed=seed + own) if can_change and seed is not None else policy
+    if not own or not is_dataclass(policy) or seed is None:
+        return policy
+    changes = {"counts_up": True} if seed in DEFAULT_SEEDS and hasattr(policy, "counts_up") else {}
+    return replace(policy, seed=seed + own, **changes)  # type: ignore[type-var]
 
 
 def advice(scenario: Scenario, text: str, in_suite: str = "") -> str:

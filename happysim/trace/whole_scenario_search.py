@@ -24,7 +24,7 @@ from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
-from happysim.spec.suite import with_idle
+from happysim.spec.suite import DEFAULT_SEEDS, with_idle
 from happysim.spec.verdict import Broken, Course, Holds
 
 # The handler calls and evaluations of a search of states, and the steps of the simulated runs.
@@ -132,7 +132,14 @@ def search_simulated(
         return _explore(properties, policy, None)
 
     if steps_max is None:
-        return _results(simulate(None if declared.seconds is None else _RUNS_MAX), properties)
+        most = None if declared.seconds is None else _RUNS_MAX
+        report = simulate(most)
+        if can.has_fixed_runs and not any(each.broken for each in report.verdicts.values()):
+            # A trace of an earlier release comes from runs whose seeds count up.
+            by = can.for_replay(most) if can.for_replay else None
+            if isinstance(by, Simulated) and by.runs > 1 and by.seed not in DEFAULT_SEEDS:
+                report = _explore(properties, replace(by, counts_up=True), None)
+        return _results(report, properties)
     report = simulate(1)
     runs = min(_RUNS_MAX, steps_max // (report.steps or 1) - 1)
     if runs > 1 and report.runs == 1 and not any(e.broken for e in report.verdicts.values()):

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import re
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 
 import pytest
 
-from happysim import at, bfs, dfs, pct, portfolio, simulated, smt, swarm, uniform
+from happysim import at, bfs, dfs, guided, pct, portfolio, simulated, smt, swarm, uniform
 from happysim.faults import Crash
 from happysim.front.policy_options import PolicyOptions, policy_text
 from happysim.spec.policy import POLICIES
@@ -68,6 +70,20 @@ EFFECTIVE = "timed(): by=simulated(runs=5, until=9, faults=[at(seconds=1, fault=
 @pytest.mark.parametrize(("own", "by", "given", "wanted"), CHANGES)
 def test_the_other_fields_stay(own, by, given, wanted):
     assert PolicyOptions(by, given).applied(own) == wanted
+
+
+@pytest.mark.parametrize("make", [guided, portfolio, simulated, swarm])
+def test_an_executor_and_workers_replace_each_other(make):
+    with ThreadPoolExecutor(1) as pool:
+        there = PolicyOptions(None, {"executor": pool}).applied(make(workers=1))
+        here = PolicyOptions(None, {"workers": 2}).applied(there)
+    assert (there.workers, there.executor, here.workers, here.executor) == (None, pool, 2, None)
+
+
+def test_only_runs_lifts_a_suites_limit_on_steps():
+    own = replace(simulated(runs=20), steps_max=500)
+    assert PolicyOptions(None, {"seed": 2}).applied(own) == replace(own, seed=2)
+    assert PolicyOptions(None, {"runs": 20}).applied(own) == simulated(runs=20)
 
 
 def test_a_policy_is_printed_as_the_call_that_makes_it():

@@ -47,10 +47,6 @@ _SHORT_FAULTY, _SHORT_CALM, _SHORT_RUNS, _SHORT_STEPS = 8, 32, 20, 2_000
 _LASTING_STEPS = 4_000
 
 
-class _LongRuns(Simulated):
-    """A subclass, because the option `--seed` rebuilds a `Simulated` without its `steps_max`."""
-
-
 def _environment(subject: Subject) -> Environment:
     """Return the environment whose `faults` are the kinds that a simulation may inject."""
     return replace(subject.env, faults=subject.faults(_ALL_KINDS))
@@ -128,7 +124,7 @@ def _short(
     clients = [replace(each, faulty_timeouts=faulty) for each in busy] if core else busy
     by: Any = env.simulated(_SHORT_RUNS, until * (1 if core else 2), plans)
     by = replace(by, calm=calm, core=core) if core else by
-    by = replace(by, steps_max=env.runs(_SHORT_STEPS))
+    by = by.within_steps(env.runs(_SHORT_STEPS))
     polls = 0 if core else subject.poll_seconds
     # Clients that save their last calls for the end of the faults need that at a fixed time.
     startup = None if core and clients else subject.startup(clients)
@@ -188,8 +184,8 @@ def _lasting(subject: Subject, name: str, plans: list[Plan], faulty: int = _SHOR
     checks = checks_of(eventually, never_stuck=subject.goals["never_stuck"])
     case = _short(subject, name, checks, [], "all", faulty)
     by: Any = case.by
-    steps = subject.env.runs(_LASTING_STEPS)
-    return replace(case, by=replace(by, faults=tuple(plans), core="", steps_max=steps))
+    by = by.within_steps(subject.env.runs(_LASTING_STEPS))
+    return replace(case, by=replace(by, faults=tuple(plans), core=""))
 
 
 # -- runs with many requests ---------------------------------------------------------------------
@@ -261,5 +257,5 @@ def _long(subject: Subject, name: str, load: Load, plans: Sequence[Plan], needs:
     until, runs = load.faulty * subject.timeout, env.runs(load.runs if plans else 1)
     steps = env.runs(_OUTAGE_STEPS // (4 if subject.tested.has_programs else 1))
     plans, calm = tuple(env.permitted_plans(plans)), DefaultCalm(_LONG_CALM * until)
-    by = _LongRuns(1, runs, until, plans, calm, "all", workers=1, steps_max=steps)
+    by = Simulated(1, runs, until, plans, calm, "all", workers=1, steps_max=steps)
     return Case(name, lambda: subject.tested.lan_world(load.clients, faults), checks, by)

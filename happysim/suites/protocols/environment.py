@@ -75,6 +75,12 @@ class _CyclingRuns(Simulated):
     """Simulations with the same faults that cycle through `combinations` of scenario arguments."""
 
     combinations: tuple[tuple[tuple[str, Any], ...], ...] = ((),)
+    # About the most steps of one run. Unlike `steps_max`, it stays if the user asks for more runs.
+    run_steps: float = inf
+
+    def within_steps(self, steps: int) -> _CyclingRuns:
+        """Return a copy whose runs together take about `steps` steps at most."""
+        return replace(self, steps_max=steps, run_steps=steps)
 
     def drawer(self, scenario: Scenario) -> Callable[[int], Knobs]:
         """Return a function from a run's number to its seed, faults and scenario arguments.
@@ -85,9 +91,9 @@ class _CyclingRuns(Simulated):
         plain, count = super().drawer(scenario), len(self.combinations)
         until, calm, started = self.until, self.calm, 0.0
         # Busy programs get shorter runs. Overtime keeps a shorter fault-free period sound.
-        if self.steps_max < inf and (probe := Probe(scenario)).rate:
+        if self.run_steps < inf and (probe := Probe(scenario)).rate:
             started = round(probe.started / NS_PER_S, 3) if probe.timeout else 0.0
-            most = round(self.steps_max / probe.rate / NS_PER_S, 3)
+            most = round(self.run_steps / probe.rate / NS_PER_S, 3)
             until = until if calm else min(until, most)
             calm = calm and DefaultCalm(min(calm, max(until, most / 2)))
 

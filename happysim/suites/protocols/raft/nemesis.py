@@ -17,8 +17,9 @@ from happysim.sim.faults.network import Bridge, Clog, Echo, Partition
 from happysim.sim.faults.node import Crash, Pause
 from happysim.sim.nemesis import At, Randomly, at, randomly
 from happysim.sim.runtime.disk import LiveDisk
+from happysim.sim.simulated_strategy import SEEDS
 from happysim.sim.single_run import Knobs
-from happysim.sim.swarm import SEEDS, Swarm
+from happysim.sim.swarm import Swarm
 from happysim.spec.scenario import Scenario
 from happysim.suites.protocols.environment import Environment
 from happysim.suites.protocols.raft.leader_faults import (
