@@ -148,6 +148,8 @@ def variants(options: argparse.Namespace) -> bool:
         "BOM": b"\xef\xbb\xbf" + clean,
         "CRLF": clean.replace(b"\n", b"\r\n"),
         "blank lines": clean.replace(b"\n", b"\n \n"),
+        "prefixes": b"".join(b"raft-1  | INFO:raft:" + e for e in clean.splitlines(keepends=True)),
+        "banner": b"Serving on port 8000\n" + clean,
         "cut off": clean + clean[:25],
         "cut-off gzip": gzip.compress(clean)[:-20],
     }
@@ -158,7 +160,7 @@ def variants(options: argparse.Namespace) -> bool:
         except LogError as error:
             print(f"{name}: {error}")
         else:
-            print(f"{name}: {verdict.kind}, {verdict.events} events", *verdict.notes, sep="; ")
+            print(f"{name}: {verdict.kind}, {verdict.events} events", *verdict.warnings, sep="; ")
             results.append(verdict.holds and verdict.events == len(lines))
     return all(results)
 

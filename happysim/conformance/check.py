@@ -7,7 +7,15 @@ from collections.abc import Iterator
 from inspect import signature
 from typing import Any
 
-from happysim.conformance.mapping import Log, LogError, LogMapping, Source, log_mapping, own_format
+from happysim.conformance.mapping import (
+    Entry,
+    Log,
+    LogError,
+    LogMapping,
+    Source,
+    log_mapping,
+    own_format,
+)
 from happysim.conformance.matching import arguments_of, handled_by
 from happysim.conformance.names import Names
 from happysim.conformance.search import Candidate, Search
@@ -22,14 +30,19 @@ from happysim.spec.linearizability.limits import LimitReached, Limits
 from happysim.spec.property import Property, Sort, check_property
 from happysim.spec.scenario import Scenario, ScenarioLike
 from happysim.worlds.past import pasts_of
+from happysim.worlds.world import World
 
 MAX_STATES = 10_000
 # The candidates among which the most similar step to an event is looked for.
 _COMPARED = 32
+# A mismatch among so many first events may be due to a missing start.
+_EARLY = 10
+_WARNINGS_MAX = 5
 _LOST_LINE = (
     "if a crash can come between a step and its line, map each restart to two events: first "
     'Event(node, (*such_steps, "crash")), with unlogged="crash", and then the restart'
 )
+_TEXT = "map the text with log_mapping(text_key=...)"
 _CHECKED = Sort.ALWAYS, Sort.STEP_ALWAYS, Sort.MONITOR
 Model = LogMapping | Property | ScenarioLike
 
@@ -51,15 +64,15 @@ def check_log(
     Args:
         model: A `log_mapping`. If the lines have the keys of `Event`, it can also be a scenario, or
             one property.
-        logs: Files of JSON lines, which may be compressed with gzip, or lists of dicts. Only the
-            order within each is known.
+        logs: Files of JSON lines, which may have prefixes and other text and be compressed with
+            gzip, or lists of dicts. Only the order within each is known.
         max_states: The most states that may explain the same events.
         seconds: The limit on wall-clock time.
         memory_mib: The limit on memory.
 
     Raises:
-        LogError: If a log cannot be read or mapped, no line is an event, or the check ends at a
-            name that no step of the model can have.
+        LogError: If a log cannot be read or mapped, no line is an event, most events of a file are
+            damaged, or the check ends at a name that no step of the model can have.
     """
     if isinstance(model, Property):
         model = log_mapping(model.scenario, properties=[model])
@@ -77,26 +90,21 @@ def check_log(
             log.read(mapping, worlds[0].tables.names, limits)
     except LimitReached:
         return LogVerdict("unknown", f"the log was not read: {limits.over()}", scenario)
-    events, unmapped = sum(e.mapped for e in files), sum(len(e.unmapped) for e in files)
-    if not events:
-        why = "no line is an event; write a log_mapping" if unmapped else "the log is empty"
-        raise LogError(f"{', '.join(log.name for log in files) or 'no file'}: {why}")
+    _require_events(files)
     found = free = Search(files, mapping, checked).run(worlds, max_states, limits)
     if found.violations and not found.is_complete:
         free = Search(files, mapping, [])
         free.reads = found.reads
         free.run(worlds, max_states, limits)
-    verdict = (
-        _accepted(found, scenario) if found.is_complete else _failed(found, free, known, scenario)
-    )
-    verdict.events, verdict.unmapped = events, unmapped
+    if not found.is_complete:
+        verdict = _failed(found, free, known, scenario)
+    elif unread := ", ".join(log.name for log in files if log.is_text and not log.mapped):
+        verdict = LogVerdict("unknown", f"{unread} has no JSON; leave it out, or {_TEXT}", scenario)
+    else:
+        verdict = _accepted(found, scenario)
     if mapping.function is not own_format:
         verdict._module = mapping.function.__module__
-    for log in files:
-        some = ", ".join(map(str, log.unmapped[:5])) + ", ..." * bool(log.unmapped[5:])
-        count = f"{len(log.unmapped):,} of {len(log.unmapped) + log.mapped:,} lines"
-        verdict.notes += [f"{log.name}: {count} were not mapped or checked: {some}"] * bool(some)
-        verdict.notes += log.notes + [f"{log.name} is empty"] * (not some and not log.mapped)
+    _note_skipped_lines(verdict, files)
     skipped = [each.name for each in stated if each not in checked]
     skipped += ["the Timing"] * (worlds[0].tables.declared.timing is not None)
     verdict.notes += [f"not checked on a log: {', '.join(skipped)}"] * bool(skipped)
@@ -111,6 +119,33 @@ def assert_log(model: Model, *logs: Source, **limits: Any) -> LogVerdict:
     if not (verdict := check_log(model, *logs, **limits)).holds:
         raise AssertionError(str(verdict))
     return verdict
+
+
+def _require_events(files: list[Log]) -> None:
+    """Raise `LogError` if `files` have no events, or most of those in one are damaged."""
+    events, unmapped = any(e.mapped for e in files), any(e.unmapped for e in files)
+    for log in files:
+        # A file may have nothing but the line that a kill has torn.
+        if log.damaged > max(log.mapped, 1) or (log.is_text and not events):
+            why = next(iter(log.warnings.values()), f"{log.name}: no line has a JSON object")
+            raise LogError(f"{why}; write each event as one JSON object on one line, or {_TEXT}")
+    if not events:
+        why = "no line is an event; write a log_mapping" if unmapped else "the log is empty"
+        raise LogError(f"{', '.join(log.name for log in files) or 'no file'}: {why}")
+
+
+def _note_skipped_lines(verdict: LogVerdict, files: list[Log]) -> None:
+    verdict.events = sum(log.mapped for log in files)
+    verdict.unmapped = sum(len(log.unmapped) for log in files)
+    for log in files:
+        some = ", ".join(map(str, log.unmapped[:5])) + ", ..." * bool(log.unmapped[5:])
+        count = f"{len(log.unmapped):,} of {len(log.unmapped) + log.mapped:,} lines"
+        verdict.notes += [f"{log.name}: {count} were not mapped or checked: {some}"] * bool(some)
+        if not some and not log.mapped:
+            verdict.notes.append(f"{log.name} is empty")
+        verdict.warnings += [*log.warnings.values()][:_WARNINGS_MAX]
+        if (more := len(log.warnings) - _WARNINGS_MAX) > 0:
+            verdict.warnings.append(f"{log.name} has {more:,} more such lines")
 
 
 def _stated(mapping: LogMapping) -> tuple[list[Property], list[Property]]:
@@ -185,7 +220,7 @@ def _violation(search: Search, free: Search, scenario: Scenario) -> LogVerdict:
     )
     made._path, made.violated = candidate.path(), prop
     if entry := next((each.entry for each in reversed(made._path) if each.entry), None):
-        made.file, made.line = entry.file, entry.line
+        made.file, made.line, made._written = entry.file, entry.line, entry.written
     if doubt:
         made.notes.append(f"no explanation without a violation was found, but {doubt}")
     elif search.is_ambiguous:
@@ -202,6 +237,7 @@ def _mismatch(search: Search, scenario: Scenario) -> LogVerdict:
     doubt = _doubt(search)
     made = LogVerdict("unknown" if doubt else "broken", doubt or reason, scenario)
     made.file, made.line, made._path = entry.file, entry.line, candidate.path()
+    made._written = entry.written
     if search.stopped:  # The explanation may be among the candidates that were not tried.
         return made
     made._node, world = entry.node, candidate.world
@@ -213,6 +249,11 @@ def _mismatch(search: Search, scenario: Scenario) -> LogVerdict:
     is_allowed = any({"crash"} < each.names for log in search.logs for each in log.entries)
     if "restart" in entry.names | entry.previous and not is_allowed:
         made.notes.append(_LOST_LINE)
+    if not entry.previous and search.level < _EARLY:
+        made.notes.append(
+            f"no earlier step of {entry.node or 'the model'} is logged; if the log starts in "
+            "mid-run, use a whole one, or a scenario that starts in that state"
+        )
     made.notes += [f"{each.place} is the next in its file: {why}" for _, each, _, why, *_ in others]
     while others and made._path[1:] and getattr(made._path[-1].step, "node", "") != entry.node:
         made._path.pop()
@@ -237,7 +278,9 @@ def _misses(search: Search, candidate: Candidate) -> Iterator[tuple[Any, ...]]:
         what += f" from {event.source}" * bool(event.source and not entry.choice)
         what += f" with {shown(event.arguments)}" * bool(event.arguments)
         reason = f"{entry.node or 'the model'} cannot take the step {what}"
-        for step in matcher.named(world, entry)[::-1] if event.arguments else ():
+        named = matcher.named(world, entry)
+        reason += _guard_text(world, entry, bool(named))
+        for step in named[::-1] if event.arguments else ():
             if wrong := tuple(differences("arguments", event.arguments, arguments_of(step))):
                 nearest = f"{reason}; the nearest is `{step.choice}`"
                 yield (waits, behind, 1, len(wrong)), entry, candidate, nearest, wrong, []
@@ -247,7 +290,26 @@ def _misses(search: Search, candidate: Candidate) -> Iterator[tuple[Any, ...]]:
         yield (waits, behind, 2), entry, candidate, reason, (), possible or ["(nothing)"]
 
 
+def _guard_text(world: World, entry: Entry, has_other_values: bool) -> str:
+    """Return what to add to the reason if the step of `entry` is an action with a false guard."""
+    names = {entry.choice.what.partition("(")[0]} if entry.choice else entry.names
+    for kind in world.node_classes.get(entry.node, ()):
+        for name, action in kind.happysim_handlers.actions.items():
+            if name in names and action.when and world[entry.node].is_up:
+                if action.over or (action.arity and has_other_values):
+                    return ": its guard is false, or over= lacks these values"
+                return ": its guard is false"
+    return ""
+
+
 def _doubt(search: Search) -> str:
     """Return why `search` may have missed an explanation, or ""."""
+    is_one_sequence = len(search.logs) == 1 and not search.matcher.mapping.order
+    for log in search.logs:
+        for line in log.doubts[:1]:
+            if not search.stopped and (
+                not is_one_sequence or line <= log.entries[max(search.level, 0)].line
+            ):
+                return f"line {line} of {log.name} may have been misread; repair or remove it"
     limits = " and ".join(sorted(search.matcher.limits))
     return search.stopped or (limits and f"{limits} ruled out a fault; allow more in the scenario")

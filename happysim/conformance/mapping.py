@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import json
 import os
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
+from happysim.conformance.lines import Layout, Part, parts_of
 from happysim.errors import HappysimError
 from happysim.histories.formats.encoding import lines_of, text_of
 from happysim.histories.formats.source import load
@@ -82,6 +82,7 @@ class LogMapping:
     order: Callable[[Any], Any] | None
     properties: Sequence[Property] | None
     function: Callable[[Any], Any] = own_format
+    text_key: str | None = None
 
     def __call__(self, function: Callable[[Any], Event | Sequence[Event] | None]) -> LogMapping:
         """Return the same mapping, with `function` to translate each line."""
@@ -94,6 +95,7 @@ def log_mapping(
     derived: Mapping[str, Callable[[Any], Any]] | None = None,
     order: Callable[[Any], Any] | None = None,
     properties: Sequence[Property] | None = None,
+    text_key: str | None = None,
     **arguments: Any,
 ) -> LogMapping:
     """Declare how the logs of a real system relate to the model `scenario`.
@@ -110,27 +112,31 @@ def log_mapping(
         order: A sort key for the mapped lines of each file, if they are not in order.
         properties: The invariants and monitors to check. The default is those over the same
             scenario and arguments, in the modules of the scenario and of the decorated function.
+        text_key: A key under which each line also has its text: the prefix of its JSON object, or
+            all of it if it has none. Without this, the function sees only the objects.
         arguments: Keyword arguments for the scenario.
     """
     names = frozenset([unlogged] if isinstance(unlogged, str) else unlogged)
-    return LogMapping(scenario_of(scenario, arguments), names, derived or {}, order, properties)
+    model = scenario_of(scenario, arguments)
+    return LogMapping(model, names, derived or {}, order, properties, text_key=text_key)
 
 
 class Entry:
-    """An `event` in `line` of `file`, for a model whose processes have the names `known`.
+    """An `event` from `part` of a line of `file`, for a model with the processes `known`.
 
     `names` are those of its step, and empty for an observation. `remarks` are the later
     observations about this step. `may_crash` says that the node's next step is a crash or a
     restart, and `previous` has the names of its last one.
     """
 
-    def __init__(self, event: Event, file: str, line: int, known: Sequence[str]) -> None:
+    def __init__(self, event: Event, file: str, part: Part, known: Sequence[str]) -> None:
         if not isinstance(event, Event):
             raise LogError(f"the mapping returned {event!r:.60}; return an Event, a list or None")
         for each in event.arguments, event.before, event.state, event.during, *(event.sent or ()):
             if not isinstance(each, Mapping):
                 raise LogError(f"expected an object with named values, not {each!r:.60}")
-        self.file, self.line, self.place = file, line, f"{file}, line {line}"
+        self.file, self.line, self.place = file, part.number, f"{file}, line {part.number}"
+        self.written = part.line or part.value
         self.choice = choice = Choice.parse(event.choice or "")
         if choice is not None:
             bare: Any = {"source": choice.source or None, "arguments": {}, "chosen": None}
@@ -148,26 +154,37 @@ class Entry:
 
 
 class Log:
-    """The `entries` of `source`. `unmapped` has the numbers of its lines that are not events."""
+    """The `entries` of `source`. `unmapped` has the numbers of its lines that are not events.
+
+    Attributes:
+        warnings: For each line that may have been misread, by its number, what is wrong with it.
+        doubts: Those of the numbers at which the mapping does not allow for a lost line.
+        damaged: The number of skipped lines that look like events.
+        is_text: True if there are lines, but none has a JSON object.
+    """
 
     def __init__(self, source: Source, name: str) -> None:
         self.source, self.name = source, str(source) if _is_file(source) else name
-        self.entries, self.unmapped, self.notes = list[Entry](), list[int](), list[str]()
-        self.mapped = self._line = 0
+        self.entries, self.unmapped, self.doubts = list[Entry](), list[int](), list[int]()
+        self.warnings, self.is_text = dict[int, str](), False
+        self.mapped = self.damaged = self._line = self._cut = 0
 
     def read(self, mapping: LogMapping, known: Sequence[str], limits: Limits) -> None:
         """Read and map the lines, for a model with the processes `known`. Raises `LogError`."""
         found, last = list[tuple[Any, list[Entry]]](), dict[str, Entry]()
         try:
-            for line in self._lines(limits):
-                if not isinstance(line, dict):
-                    raise LogError(f"expected a JSON object, not {line!r:.60}")
-                made = mapping.function(line) or []
-                events = made if isinstance(made, list | tuple) else [made]
-                if entries := [Entry(each, self.name, self._line, known) for each in events]:
+            parts, previous = self._parts(limits), 0
+            layout, self.is_text = Layout(parts), {e.value is None for e in parts} == {True}
+            for part in limits.each(parts):
+                self._line, key = part.number, mapping.text_key
+                line = {**(part.value or {}), key: part.text} if key else part.value
+                if entries := self._entries(part, line, layout, mapping, known):
                     found.append((mapping.order(line) if mapping.order else 0, entries))
+                    if {"crash"} < entries[0].names and self.doubts and self.doubts[-1] > previous:
+                        self.doubts.pop()
+                    previous = part.number
                 else:
-                    self.unmapped.append(self._line)
+                    self.unmapped.append(part.number)
         except LimitReached:
             raise
         except Exception as error:
@@ -188,20 +205,47 @@ class Log:
                     raise LogError(f"{entry.place}: during and sent need an earlier logged step")
                 earlier.remarks.append(entry)
 
-    def _lines(self, limits: Limits) -> Iterator[Any]:
+    def _parts(self, limits: Limits) -> list[Part]:
         source: Any = self.source
-        text = text_of(load(Path(source), limits))[0] if _is_file(source) else ""
-        lines, last = lines_of(text) if _is_file(source) else source, text.count("\n") + 1
-        for self._line, line in enumerate(limits.each(lines), 1):
+        if _is_file(source):
+            text = text_of(load(Path(source), limits))[0]
+            self._cut = text.count("\n") + 1
+            return [*parts_of(limits.each(lines_of(text)))]
+        parts = [Part(number, each) for number, each in enumerate(limits.each(source), 1)]
+        for self._line, value, *_ in parts:
+            if not isinstance(value, dict):
+                raise LogError(f"expected a JSON object, not {value!r:.60}")
+        return parts
+
+    def _entries(
+        self, part: Part, line: Any, layout: Layout, mapping: LogMapping, known: Sequence[str]
+    ) -> list[Entry]:
+        """Map `line`, which is what the mapping sees of `part`, and warn if that is a guess."""
+        is_guess, entries = part.value is not None and not layout.is_usual(part), []
+        is_read = part.value is not None and not (is_guess and part.is_in_traceback)
+        if is_read or (part.value is None and mapping.text_key):
             try:
-                if not text or line.strip():
-                    # Files that were concatenated may each begin with a byte order mark.
-                    yield json.loads(line.removeprefix("\ufeff")) if text else line
-            except (ValueError, RecursionError) as error:
-                if self._line < last or not line.startswith("{"):
-                    why = getattr(error, "msg", "a value is too long or too deep")
-                    raise LogError(f"not one JSON object ({why}): {line:.60}") from None
-                self.notes.append(f"{self.name}, line {last} is cut off, and was not checked")
+                made = mapping.function(line) or []
+                events = made if isinstance(made, list | tuple) else [made]
+                entries = [Entry(each, self.name, part, known) for each in events]
+            except Exception:
+                # A mapping need not expect the objects that some text quotes.
+                if not (is_guess or (part.value and layout.is_alone(part))):
+                    raise
+                is_read = not is_guess
+        if entries and is_guess:
+            self._warn(part, "has an unusual prefix, but was read as an event")
+        elif not entries and not is_read and layout.resembles_event(part):
+            self.damaged += part.number not in self.warnings
+            why = "is cut off" if part.number == self._cut else "looks like a damaged event"
+            self._warn(part, f"{why}, and was not checked")
+        return entries
+
+    def _warn(self, part: Part, problem: str) -> None:
+        if part.number not in self.warnings:
+            text = f"{self.name}, line {part.number} {problem}: {part.line:.100}"
+            self.warnings[part.number] = text
+            self.doubts.append(part.number)
 
 
 def _is_file(source: Source) -> bool:

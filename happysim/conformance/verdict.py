@@ -36,6 +36,7 @@ class LogVerdict:
         unexercised: If it holds, the actions and handlers that the explanation does not run.
         violated: The property that the explanation `run` violates, if any.
         notes: What qualifies the result.
+        warnings: The lines that may have been misread, such as damaged events.
     """
 
     def __init__(self, kind: str, reason: str, scenario: Scenario) -> None:
@@ -44,6 +45,7 @@ class LogVerdict:
         self.events, self.unmapped, self.file, self.line = 0, 0, "", 0
         self.differences = list[Difference]()
         self.violated: Property | None = None
+        self.warnings, self._written = list[str](), ""
         self.possible, self.unexercised, self.notes = list[str](), list[str](), list[str]()
         self._path, self._module, self._node = list[Any](), scenario.function.__module__, ""
 
@@ -76,6 +78,8 @@ class LogVerdict:
         """Return the report. `look` has options of `diagram`, such as `width`."""
         place = f"{self.file}, line {self.line}: " if self.file else ""
         lines = [f"{self.kind.capitalize()}: {place}{self.reason}"]
+        if written := self._written:
+            lines.append(f"  > {written[:_WIDTH] if isinstance(written, str) else shown(written)}")
         for name, logged, model in self.differences[:_LISTED]:
             lines += [f"  {name}", f"    log:   {shown(logged)}", f"    model: {shown(model)}"]
         lines += ["  The model could take:"] * bool(self.possible)
@@ -83,6 +87,7 @@ class LogVerdict:
         if more := len(self.differences[_LISTED:] or self.possible[_LISTED:]):
             lines.append(f"  and {more:,} more")
         lines += [f"  never exercised: {', '.join(self.unexercised)}"] * bool(self.unexercised)
+        lines += [f"  warning: {each}" for each in self.warnings]
         text = "\n".join(map(plain, [*lines, *(f"  note: {each}" for each in self.notes)]))
         steps, title = [each for each in self._path if each.step], "The last matched steps"
         if self.holds or not steps:

@@ -379,8 +379,7 @@ def test_variants_of_a_file_give_the_clean_result(data, tmp_path) -> None:
     [
         (b"", "log: the log is empty"),
         (b'{"text": "hello"}', "log: no line is an event"),
-        (CLEAN[:9] + b"\n" + CLEAN, "log, line 1: not one JSON object"),
-        (CLEAN + b"[1]", "log, line 3: expected a JSON object"),
+        (b"[1]", "log: no line has a JSON object"),
         (gzip.compress(CLEAN, mtime=0)[:-9], "log: cannot be read"),
         (b'{"node": "c", "name": "give"}', "line 1: the model has no node 'c'; it has a, b"),
         (b'{"node": "a", "state": {"totl": 0}}', "line 1: cannot read a.totl"),

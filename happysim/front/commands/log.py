@@ -48,7 +48,8 @@ def _log(options: argparse.Namespace, console: Console) -> int:
     details["differences"] = [json_form(each._asdict()) for each in found.differences]
     details["violated"] = found.violated.name if found.violated is not None else None
     fields: Any = {"file": Path(found.file) if found.file else None, "trace": trace}
-    fields["verdict"] = verdict_record(found.kind, reason=found.reason, notes=found.notes)
+    notes = [*found.notes, *found.warnings]
+    fields["verdict"] = verdict_record(found.kind, reason=found.reason, notes=notes)
     fields["counts"] = {"events": found.events, "unmapped": found.unmapped}
     status = _STATUS.get(found.kind, ResultStatus.UNDECIDED)
     options.document.add(options.model, status, found.reason, details=details, **fields)

@@ -1,0 +1,97 @@
+"""Finds the JSON objects in the lines of a log, among prefixes, banners and tracebacks.
+
+No format of prefix is built in. Events have the *shape* of prefix that is common in their file.
+An object behind any other text may be a mere quotation, as in `received {"put": 1}`.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from typing import Any, NamedTuple
+
+_DECODER = json.JSONDecoder()
+_START = re.compile(r'\{\s*"|\{\}$')
+_TORN = re.compile(r'\{|":')
+_KEY = re.compile(r"""["']([\w.@-]+)\\?["']\s*:""")
+_WORD = re.compile(r"[\w./+-]+")
+_FRAME = re.compile(r'File ".*", line \d')
+# A shape is common if it occurs at least this fraction as often as the most frequent one.
+_COMMON = 0.25
+
+
+class Part(NamedTuple):
+    """A JSON object `value` behind the prefix `text` in `line`. If `value` is None, only text."""
+
+    number: int
+    value: Any
+    line: str = ""
+    text: str = ""
+    is_in_traceback: bool = False
+
+    @property
+    def shape(self) -> str:
+        """The words and the punctuation before the first brace: `w:w:` for `INFO:root:`."""
+        return "".join(_WORD.sub("w", self.text.partition("{")[0]).split())
+
+
+class Layout:
+    """The prefix and the keys that are usual among the objects in `parts`."""
+
+    def __init__(self, parts: list[Part]) -> None:
+        objects = [each for each in parts if each.value and not each.is_in_traceback]
+        self._counts = Counter(key for each in objects for key in each.value)
+        shapes = Counter(e.shape for e in [e for e in objects if not self.is_alone(e)] or objects)
+        least = _COMMON * max(shapes.values(), default=0)
+        self._shape = min((each for each in shapes if shapes[each] >= least), key=len, default="")
+        self._keys = {key for e in parts if e.value and self.is_usual(e) for key in e.value}
+
+    def is_alone(self, part: Part) -> bool:
+        """Return whether the object `part` has a prefix and no key of another, as in a banner."""
+        return bool(part.text) and all(self._counts[key] == 1 for key in part.value)
+
+    def is_usual(self, part: Part) -> bool:
+        """Return whether `part` has the usual prefix, or none."""
+        return not _TORN.search(part.text) and part.shape in ("", self._shape)
+
+    def resembles_event(self, part: Part) -> bool:
+        """Return whether `part` starts as the usual objects do, or has one of their keys."""
+        if "{" in part.text and part.shape == self._shape:
+            return True
+        if part.is_in_traceback:  # Its source may have any key, but a torn one ends in an event.
+            return part.line.endswith("}") and not self._keys.isdisjoint(part.value or ())
+        keys, lacks_start = _KEY.findall(part.text), part.text.count("}") > part.text.count("{")
+        return not self._keys.isdisjoint(part.value or keys) or (bool(keys) and lacks_start)
+
+
+def parts_of(lines: Iterable[str]) -> Iterator[Part]:
+    """Yield the objects in `lines`, and the text that is more than a prefix or a suffix."""
+    is_in_traceback = False
+    for number, raw in enumerate(lines, 1):
+        # Files that were concatenated may each begin with a byte order mark.
+        line = raw.replace("\ufeff", "").rstrip()
+        for value, text in _split(line):
+            yield Part(number, value, line, text, is_in_traceback)
+        # A frame is followed by indented source, and the last one by the exception.
+        is_indented = "    " in line.rpartition("| ")[2]
+        is_in_traceback = bool(_FRAME.search(line)) or (is_in_traceback and is_indented)
+
+
+def _split(line: str) -> Iterator[tuple[Any, str]]:
+    done = 0
+    for start in (each.start() for each in _START.finditer(line)):
+        with suppress(ValueError, RecursionError):
+            if start >= done:
+                value, end = _DECODER.raw_decode(line, start)
+                if _TORN.search(prefix := line[done:start]):
+                    # An object that does not end the line is nested in the torn one.
+                    if end < len(line):
+                        continue
+                    yield None, prefix
+                yield value, prefix
+                done = end
+    if line[done:] and (not done or _TORN.search(line, done)):
+        yield None, line[done:]

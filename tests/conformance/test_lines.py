@@ -1,0 +1,187 @@
+"""A log may have prefixes, banners, tracebacks and torn lines, and no skipped event is hidden."""
+
+import io
+import json
+import logging
+
+import pytest
+
+from happysim import Faults, Node, World, action, durable, unlimited
+from happysim.logs import Event, LogError, check_log, log_mapping
+from properties.support.sizes import sized
+
+
+class Till(Node):
+    sold: int = durable(0)
+
+    @action(when=lambda self: self.sold < 20)
+    def sell(self, host):
+        self.sold += 1
+
+
+def shop():
+    return World.of(Till("till"), faults=Faults(crashes=unlimited))
+
+
+@log_mapping(shop, unlogged="crash")
+def shop_log(line):
+    if line["event"] == "sold":
+        return Event("till", "sell", state={"sold": line["total"]})
+    if line["event"] == "back":
+        return [Event("till", ("sell", "crash")), Event("till", "restart")]
+    return None
+
+
+def sold(total):
+    return json.dumps({"event": "sold", "total": total}) + "\n"
+
+
+@pytest.fixture
+def check(tmp_path):
+    def checked(*texts, mapping=shop_log):
+        paths = [tmp_path / f"{number}.log" for number in range(len(texts))]
+        for path, text in zip(paths, texts, strict=True):
+            path.write_text(text, encoding="utf-8")
+        return check_log(mapping, *paths)
+
+    return checked
+
+
+def standard_logger(stream, formatter):
+    logger = logging.Logger("shop.till")
+    logger.addHandler(handler := logging.StreamHandler(stream))
+    handler.setFormatter(formatter)
+    return logger
+
+
+def through_logging(form):
+    def writer(stream):
+        logger = standard_logger(stream, logging.Formatter(form))
+        return lambda level, **values: getattr(logger, level)(json.dumps(values))
+
+    return writer
+
+
+def through_structlog(stream):
+    structlog = pytest.importorskip("structlog", reason="needs structlog, of the extra dev")
+    steps = structlog.processors
+    chain = [steps.TimeStamper(), steps.ExceptionPrettyPrinter(stream), steps.JSONRenderer()]
+    logger = structlog.wrap_logger(structlog.PrintLogger(stream), chain)
+    return lambda level, **values: getattr(logger, level)(**values)
+
+
+def through_json_logger(stream):
+    module = pytest.importorskip("pythonjsonlogger.json", reason="needs python-json-logger")
+    logger = standard_logger(stream, module.JsonFormatter())
+    return lambda level, **values: getattr(logger, level)("till", extra=values)
+
+
+WRITERS = {
+    "message": through_logging("%(message)s"),
+    "basicConfig": through_logging(logging.BASIC_FORMAT),
+    "padded": through_logging("%(asctime)s [%(levelname)-8s] %(name)s: %(message)s"),
+    "suffix": through_logging("%(levelname)s %(message)s (%(filename)s:%(lineno)d)"),
+    "structlog": through_structlog,
+    "python-json-logger": through_json_logger,
+}
+PREFIXES = {
+    "plain": "",
+    "Compose": "\x1b[36mtill-1      | \x1b[0m",
+    "kubectl": "[pod/till-7d9f/till] 2026-03-01T10:00:00.123456789Z ",
+    "CRI": "2026-03-01T10:00:00.123456789+01:00 stderr F ",
+}
+
+
+def output_of(writer, totals):
+    stream = io.StringIO()
+    write = writer(stream)
+    print(' * Serving {shop} on port 80\nLoaded {"workers": 2}\n42', file=stream)
+    for total in totals:
+        write("info", event="sold", total=total)
+        try:
+            int(json.dumps({"event": "sold", "total": 7}))
+        except ValueError:
+            write("exception", event="bad request")
+    return stream.getvalue().splitlines(keepends=True)
+
+
+@pytest.mark.parametrize("prefix", PREFIXES)
+@pytest.mark.parametrize("writer", WRITERS)
+def test_a_service_s_output_has_the_verdict_of_its_events(writer, prefix, check):
+    for totals, kind in ((1, 2, 3), "holds"), ((1, 2, 4), "broken"):
+        lines = [PREFIXES[prefix] + each for each in output_of(WRITERS[writer], totals)]
+        verdict = check("".join(lines))
+        assert (verdict.kind, verdict.events, verdict.warnings) == (kind, 3, [])
+        assert verdict.unmapped == len([each for each in lines if each.strip()]) - 3
+    assert '"total": 4' in lines[verdict.line - 1]
+    assert '"total": 4' in str(verdict).splitlines()[1]
+
+
+@pytest.mark.parametrize("prefix", ["", "till-1 | ", "INFO:shop:"])
+@pytest.mark.parametrize("banner", ["", "Serving\n"])
+def test_a_line_that_a_kill_tore_anywhere_is_a_lost_line(prefix, banner, check):
+    line = prefix + json.dumps({"event": "sold", "by": {"id": 1}, "total": 2})
+    for length in range(1, len(line), sized(11, 1)):
+        start = f'{prefix}{sold(1)}{line[:length]}{banner}{prefix}{{"event": "back"}}\n{prefix}'
+        assert (check(start + sold(3)).kind, check(start + sold(4)).kind) == ("holds", "broken")
+
+
+@pytest.mark.parametrize(
+    "damaged",
+    [
+        sold(2)[:-5] + "\n",
+        sold(2)[4:],
+        sold(2).replace('"', "'"),
+        'got {"event": "sold"}\n',
+        '  File "till.py", line 3, in sell\n    sel' + sold(2),
+    ],
+)
+def test_a_mismatch_after_a_damaged_event_is_unknown(damaged, check):
+    after = check(sold(1) + damaged + sold(3))
+    assert after.unknown
+    assert "looks like a damaged event" in str(after).partition("warning: ")[2]
+    assert check(sold(1) + sold(3) + damaged).broken
+    assert check(sold(1) + sold(3), damaged + '{"event": "idle"}\n').unknown
+    passed = check(sold(1) + damaged + sold(2))
+    assert (passed.kind, len(passed.warnings)) == ("holds", 1)
+
+
+def test_an_event_behind_an_unusual_prefix_is_checked_but_accuses_nobody(check):
+    assert check(f"{sold(1)}INFO:shop:{sold(2)}{sold(3)}").events == 3
+    assert check("".join(f"{sold(e)}forwarded {sold(e)}" for e in (1, 2))).unknown
+
+
+def test_two_events_on_one_line_are_both_checked(check):
+    assert check(sold(1).strip() + sold(2)).events == 2
+    assert check(sold(1).strip() + sold(3)).broken
+
+
+def test_a_log_does_not_pass_because_its_events_were_skipped(check):
+    with pytest.raises(LogError, match="line 2 looks like a damaged event"):
+        check(sold(1) + (sold(5) + sold(6)).replace('"', "'"))
+    with pytest.raises(LogError, match="no line has a JSON object"):
+        check("event=sold total=5\n")
+    with pytest.raises(LogError, match="line 2: the mapping raised KeyError"):
+        check(f'INFO {sold(1)}INFO {{"event": "sold"}}\n')
+    assert check(sold(1), "event=sold total=5\n").unknown
+
+
+def test_a_mapping_may_ask_for_prefixes_and_other_text(check):
+    @log_mapping(shop, unlogged="crash", text_key="text")
+    def with_text(line):
+        node, _, rest = line["text"].partition(" | ")
+        if rest == "Serving":
+            return Event(node, "restart")
+        return Event(node, "sell", state={"sold": line["total"]})
+
+    verdict = check(f"till | {sold(1)}till | Serving\ntill | {sold(2)}", mapping=with_text)
+    assert [each.kind for each in verdict.run.steps] == ["act", "crash", "restart", "act"]
+
+
+def test_a_rejection_says_if_a_guard_is_false_or_the_start_may_be_missing(check):
+    late = str(check("".join(map(sold, range(1, 22)))))
+    assert "`sell`: its guard is false" in late
+    assert "mid-run" not in late
+    early = str(check(sold(8) + sold(9)))
+    assert "mid-run" in early
+    assert "guard" not in early
