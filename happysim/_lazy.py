@@ -14,7 +14,11 @@ from importlib.util import find_spec
 from types import FunctionType, ModuleType
 from typing import Any
 
+from happysim.content.garbage_collection import rare_collection
 from happysim.sandbox.intercept import sandboxed
+
+# More than any import of the package allocates. Hardly any of them become garbage.
+_OBJECTS_OF_IMPORTS = 1_000_000
 
 
 class Package(ModuleType):
@@ -24,7 +28,7 @@ class Package(ModuleType):
         module = f"{self.__name__}.{name}"
         if name.startswith("_") or find_spec(module) is None:
             raise AttributeError(f"module {self.__name__!r} has no attribute {name!r}")
-        return _imported(module)
+        return imported(module)
 
     def __setattr__(self, name: str, value: object) -> None:
         # The import system calls this to bind a submodule in its package.
@@ -41,12 +45,12 @@ class PublicNames(Package):
             return list(self._homes)
         if name.startswith("_") or name not in self._homes:
             return super().__getattr__(name)
-        value = getattr(_imported(self._homes[name]), name)
+        value = getattr(imported(self._homes[name]), name)
         namesake = f"{self.__name__}.{name}"
         if isinstance(value, FunctionType) and find_spec(namesake) is not None:
             # The function shadows a package of the same name, so it must expose the package's
             # attributes for `import happysim.smt.quorums`.
-            value.__dict__ = vars(_imported(namesake))
+            value.__dict__ = vars(imported(namesake))
         self.__dict__[name] = value
         return value
 
@@ -79,6 +83,7 @@ class PublicNames(Package):
         return {name: homes[name] for name in names}
 
 
-def _imported(module: str) -> ModuleType:
+def imported(module: str) -> ModuleType:
     """Import `module` outside any sandbox, in case a handler is the first to use it."""
-    return sandboxed(None, importlib.import_module, module)
+    with rare_collection(_OBJECTS_OF_IMPORTS):
+        return sandboxed(None, importlib.import_module, module)

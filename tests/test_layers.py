@@ -22,7 +22,7 @@ ARROWS = {
     "kernel": {"kernel"},
     "errors": set(),
     "_moved": set(),
-    "_lazy": {"sandbox"},
+    "_lazy": {"content", "sandbox"},
     "sandbox": {"sandbox", "errors", "kernel"},
     "content": {*BASE, "kernel"},
     "model": {"model", *BASE},
@@ -77,6 +77,7 @@ ARROWS = {
         "spec",
         *WORLDS,
         "kernel",
+        "_lazy",
     },
 }
 # Inside these layers, each module or sub-package imports only those in earlier rows.
@@ -191,10 +192,16 @@ OPTIONAL = {
     "hypothesis",
     "matplotlib",
     "python_calamine",
+    "rich",
     "z3",
     f"{PACKAGE}.front.web.explorer_server",
     f"{PACKAGE}.kernel._native",
 }
+# Parts that a small check does not need. A function may import them, but only along the arrows, and
+# never one that runs inside a user's step, where the sandbox would see the import.
+DEFERRED = tuple(
+    f"{PACKAGE}.{each}." for each in ("search.distributed", "sim", "smt", "trace.timed")
+)
 FUNCTIONS = ast.FunctionDef, ast.AsyncFunctionDef, ast.Lambda
 REMEDY = (
     "Move the code, or what both sides need, into a layer that both may import; or let the caller "
@@ -311,7 +318,7 @@ def broken_rules(name: str, imports: list[Import]) -> list[str]:
             broken.append(f"{arrow}; rule: {layer} may import {allowed}")
         if layer != "front" and found.module.split(".")[0] in FRONT_ONLY:
             broken.append(f"{arrow}; rule: only front may import it")
-        if found.in_function and not (found.is_call or is_optional(found.module)):
+        if found.in_function and not (is_deferred(found) or is_optional(found.module)):
             broken.append(f"{arrow}; rule: imports stand at the top of the file, not in a function")
     return broken
 
@@ -349,6 +356,10 @@ def is_extension(module: str) -> bool:
     return inner != module and is_inside and inner not in CORE_IN_EXTENSIONS
 
 
+def is_deferred(found: Import) -> bool:
+    return found.is_call or f"{found.module}.".startswith(DEFERRED)
+
+
 def is_optional(module: str) -> bool:
     return any(module == name or module.startswith(f"{name}.") for name in OPTIONAL)
 
@@ -357,15 +368,15 @@ def find_cycle(imports: dict[str, list[Import]], typing_too: bool = False) -> li
     """Return a cycle of modules that import each other at load time, or an empty list.
 
     Imports inside functions or for the type checker do not run at load time. With `typing_too`,
-    those for the type checker count anyway. A call of `import_module` always counts: it may defer a
-    slow import, but not hide a cycle.
+    those for the type checker count anyway. A call of `import_module` always counts, as does an
+    import of `DEFERRED`: they may defer a slow import, but not hide a cycle.
     """
     graph = {
         name: [
             found.module
             for found in sorted(list_, key=lambda found: found.module)
             if found.module in imports
-            and (found.is_call or not found.in_function)
+            and (is_deferred(found) or not found.in_function)
             and (name, found.module) not in OFFERED
             and (typing_too or not found.typing_only)
         ]

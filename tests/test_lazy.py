@@ -31,6 +31,8 @@ def test_the_pytest_plugin_imports_almost_nothing() -> None:
         "happysim",
         "happysim._lazy",
         "happysim._moved",
+        "happysim.content",
+        "happysim.content.garbage_collection",
         "happysim.sandbox",
         "happysim.sandbox.clock_log",
         "happysim.sandbox.descriptors",

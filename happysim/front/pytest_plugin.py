@@ -28,6 +28,7 @@ from typing import Any
 
 import pytest
 
+from happysim._lazy import imported
 from happysim.front.discovery.source_files import (
     DECORATORS,
     FOLDER,
@@ -300,7 +301,7 @@ def _property_file(path: Path, parent: pytest.Collector, has_tests: bool) -> pyt
 
 def _loaded(module: str) -> Any:
     """Import `module` of this package, which is too slow to import at startup."""
-    return import_module(f"happysim.front.{module}")
+    return imported(f"happysim.front.{module}")
 
 
 def pytest_configure(config: pytest.Config) -> None:

@@ -29,9 +29,6 @@ from happysim.trace.divergence.plan_search import PlanSearch
 from happysim.trace.divergence.stale_names import missing_process
 from happysim.trace.file.format import Trace
 from happysim.trace.shared_search import SharedSearch, property_key, scenario_key
-from happysim.trace.timed.guided import course_of
-from happysim.trace.timed.timed_search import TimedSearch
-from happysim.trace.timed.under_timing import SearchUnderTiming
 from happysim.trace.whole_scenario_search import (
     SIMULATED_STEPS_MAX,
     ScenarioSearchResult,
@@ -185,6 +182,8 @@ class BugSearch:
     def _timed(self) -> BugSearchResult:
         trace, world = self.trace, self.run.worlds[0]
         any_failure = self.effort is not Effort.MATCH
+        from happysim.trace.timed.timed_search import TimedSearch  # noqa: PLC0415
+
         timed = TimedSearch(trace, self.prop, self.run, exact=self.exact, any_failure=any_failure)
         later = () if trace.course is None else map(str, trace.course.ends)
         found, needs_all_runs = None, self._has_fixed_runs and self._omits_faults
@@ -207,6 +206,9 @@ class BugSearch:
 
     def _under_timing(self) -> BugSearchResult:
         any_failure, world = self.effort is not Effort.MATCH, self.run.worlds[0]
+        from happysim.trace.timed.guided import course_of  # noqa: PLC0415
+        from happysim.trace.timed.under_timing import SearchUnderTiming  # noqa: PLC0415
+
         timed = SearchUnderTiming(self.trace, self.prop, world, any_failure)
         # The saved steps may lead to a lasso or a stall only at other times, or after more steps.
         is_settled = self._needs_no_search and self.trace.cycle is None

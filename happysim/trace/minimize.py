@@ -14,8 +14,6 @@ from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.programs import script_of
 from happysim.search.shrinking.shrink import shrink
 from happysim.spec.verdict import Broken, Holds
-from happysim.trace.timed.other_runs import SHORT_ENOUGH, failing_sooner
-from happysim.trace.timed.shrink import shrink_in_time
 
 # The most steps to replay for an untimed run. Only runs of many hundred steps need them all.
 _EFFORT = 400_000
@@ -41,6 +39,9 @@ def shrink_and_prove(
     if is_timed(verdict):
         deadline = Deadline(seconds)
         found: list[Broken] = []
+        from happysim.trace.timed.other_runs import SHORT_ENOUGH, failing_sooner  # noqa: PLC0415
+        from happysim.trace.timed.shrink import shrink_in_time  # noqa: PLC0415
+
         if (other := failing_sooner(verdict, deadline)) is not verdict:
             # Its schedules do not fit `verdict`, so they are not reported as progress.
             found.append(shrink_in_time(other, seconds=deadline.seconds_left))

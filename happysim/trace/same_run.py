@@ -14,7 +14,6 @@ from happysim.spec.property import Property, Sort
 from happysim.spec.suite import idle_in
 from happysim.spec.verdict import Broken
 from happysim.trace.file.record import trace_of
-from happysim.trace.timed.guided import guide_of, guided_replay
 
 
 def violation_on(shown: Broken, prop: Property) -> Broken | None:
@@ -58,6 +57,8 @@ def _run_with(shown: Broken, prop: Property) -> Run | None:
     if shown.course is None or not prop.sort is shown.of.sort is Sort.EVENTUALLY:
         return None
     # A goal is missed over a period, so the simulation must be repeated.
+    from happysim.trace.timed.guided import guide_of, guided_replay  # noqa: PLC0415
+
     made = guided_replay(world, prop, guide_of(trace_of(shown), world), shown.course)
     is_same = made.schedule[: len(schedule)] == schedule[: len(made.schedule)]
     return Run(schedule, (world,), made.wrong) if is_same else None

@@ -17,9 +17,7 @@ from happysim.search.runs.work import SCENARIO_CALL, SCENARIO_MONITOR_CALL
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.search.strategies.uniform import uniform
-from happysim.sim.overtime import DefaultCalm, has_overtime
 from happysim.sim.runtime.event_queue import NS
-from happysim.sim.simulated_strategy import Simulated
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
@@ -118,6 +116,9 @@ def search_simulated(
         return _results(_explore(properties, policy, None), properties)
     if not can.is_timed and (course is None or not properties[0].liveness.can_simulate):
         return [ScenarioSearchResult()] * len(properties)
+
+    from happysim.sim.overtime import DefaultCalm, has_overtime  # noqa: PLC0415
+    from happysim.sim.simulated_strategy import Simulated  # noqa: PLC0415
 
     def simulate(runs: int | None) -> Report:
         if can.is_timed:

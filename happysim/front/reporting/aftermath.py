@@ -8,15 +8,12 @@ from itertools import pairwise
 
 from happysim.errors import ScheduleError
 from happysim.search.schedule import Run, follow, worlds_along
-from happysim.sim.replay.guide import Guide
 from happysim.spec.liveness.stall import AFTERMATH_MAX
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken, Verdict
 from happysim.trace.changes import changes
 from happysim.trace.render.folding import summary_of
 from happysim.trace.render.timed_facts import seconds
-from happysim.trace.timed.guided import guided_replay, steps_after, trips_of, with_arrivals
-from happysim.trace.timed.order_edits import sort_of
 
 # A simulated run that misses its goal is followed for so many more steps.
 _LATER_MAX = 300
@@ -49,6 +46,10 @@ def _simulated_further(run: Run, verdict: Broken) -> Run:
     world, course, size = run.worlds[0], verdict.course, len(run.schedule)
     if course is None or world.tables.has_programs or not 0 < size <= AFTERMATH_MAX:
         return run
+    from happysim.sim.replay.guide import Guide  # noqa: PLC0415
+    from happysim.trace.timed.guided import guided_replay, steps_after, trips_of, with_arrivals  # noqa: PLC0415
+    from happysim.trace.timed.order_edits import sort_of  # noqa: PLC0415
+
     guide = Guide(run.schedule, with_arrivals(trips_of(run, course.ends), course), course.ends)
     made = guided_replay(
         world, verdict.of, guide, course, steps_max=size + _LATER_MAX, decides=False

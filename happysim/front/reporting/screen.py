@@ -7,12 +7,13 @@ import textwrap
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
-from typing import Any
-
-from rich.console import Console
+from typing import TYPE_CHECKING, Any
 
 from happysim.content.plain_text import plain
 from happysim.front.reporting.progress import Progress, ProgressLog
+
+if TYPE_CHECKING:
+    from rich.console import Console
 
 _ANSI = {"bold": 1, "dim": 2, "red": 31, "green": 32, "yellow": 33}
 _WIDTH_MIN = 20
@@ -37,6 +38,8 @@ class Screen:
     @classmethod
     def of(cls, console: Console) -> Screen:
         """Return the screen of a command. In a pipe, only `COLUMNS` limits the width."""
+        from rich.console import Console  # noqa: PLC0415 - pytest does not need it
+
         columns = os.environ.get("COLUMNS", "")
         width = int(columns) or None if columns.isdecimal() else None
         return cls(

@@ -21,7 +21,6 @@ from happysim.search.checkpoint import (
     read,
 )
 from happysim.search.checkpoint.file import check_writable
-from happysim.search.distributed import Distributed
 from happysim.search.exhaustive import Exhaustive, Memory, check_memory, check_reduce
 from happysim.search.liveness.dispatch import explore_in_jobs, has_liveness
 from happysim.spec.policy import LivenessSearch, register_policy
@@ -93,6 +92,8 @@ class Bfs:
     ) -> Iterator[tuple[Exhaustive, Plan]]:
         """Set up the search with its workers, disk and checkpoints. Yield it and its plan."""
         if self.executor is not None:
+            from happysim.search.distributed import Distributed  # noqa: PLC0415
+
             spread = Distributed(scenario, properties, bounds, progress, self.memory, self.reduce)
             disk = self.disk and _with_disk(spread.plan(), self.disk, None).disk
             with spread.on(self.executor, disk):
