@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from enum import Enum
 from inspect import signature
-from types import CoroutineType
+from types import CoroutineType, MethodType
 from typing import Any
 
 from happysim.content.describe import describe
@@ -143,7 +143,7 @@ def check_value(invariant: str, role: str, value: Any, source: str) -> None:
 
 def _is_uncalled(value: Any) -> bool:
     """Return whether `value` is callable, and is not data such as a command with `__call__`."""
-    return callable(value) and not _has_content(value)
+    return callable(value) and (isinstance(value, MethodType) or not _has_content(value))
 
 
 def _holds_uncalled(container: Any) -> bool:

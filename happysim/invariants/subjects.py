@@ -11,6 +11,7 @@ from happysim.errors import HappysimError, ScenarioError
 from happysim.invariants.accessors import Accessors, check_value, follow
 from happysim.model.node import Node
 from happysim.model.program_node import ProgramNode, is_program
+from happysim.sandbox.cpython import EXACT_ATOMS
 from happysim.worlds.past import Past
 from happysim.worlds.world import World
 
@@ -51,7 +52,8 @@ class Subjects(Accessors):
             return super().nodes(world)
         if any(self.covers(kind) for kinds in world.node_classes.values() for kind in kinds):
             return [*super().nodes(world), *programs]
-        if all(each.is_done for each in programs) and all(map(self._lack, programs)):
+        are_done = all(_view(each).happysim_local().is_done for each in programs)
+        if are_done and all(map(self._lack, programs)):
             raise ScenarioError(f"{self._lack(programs[0])}, and no other program or node fits")
         return programs
 
@@ -107,7 +109,10 @@ class Subjects(Accessors):
         check_value(self.invariant, role, value, program.name)
         # A program's objects come as proxies, which a `Past` cannot hold.
         is_truth = role in ("leads", "holds") and not isinstance(value, set | frozenset)
-        return bool(value) if is_truth else deepcopy(value)
+        if is_truth:
+            return bool(value)
+        is_flat = type(value) is list and EXACT_ATOMS.issuperset(map(type, value))
+        return value.copy() if is_flat else deepcopy(value)
 
     def _lack(self, program: Any, role: str = "") -> _Lacks | None:
         """Return why `program` is not covered now, or has no value of `role`; or else None."""
@@ -121,7 +126,9 @@ class Subjects(Accessors):
 
 
 def _view(program: Any) -> Any:
-    """Return `program`, or its view if it is the only one of a search, and so its own node."""
+    """Return the view of `program` for accessors. The only one of a search is its own node."""
+    if hasattr(type(program), "happysim_accessed"):
+        return program.happysim_accessed
     is_only = not hasattr(program, "happysim_local")
     return program.happysim_member(program.name) if is_only else program
 

@@ -104,6 +104,9 @@ class ProgramControl(Protocol):
     def repeating(self, decisions: Decisions) -> GuidedRun:
         """Replay a random run's recorded `decisions`, this time hashing states as a search does."""
 
+    def patching_locks(self) -> AbstractContextManager[None]:
+        """Keep the patches of locks in force in this context, so that no step must swap them."""
+
     def approximations(self) -> list[Note]:
         """Return the notes on approximations and on caught assertions, from this process."""
 

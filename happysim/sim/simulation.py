@@ -17,6 +17,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import nullcontext
 from dataclasses import replace
 from typing import Any, ClassVar
 
@@ -345,8 +346,9 @@ class Simulation(Controls):
     @patched()
     def _run_to(self, limit: int) -> Simulation:
         if self.broken is None:
-            has_programs = self.initial_world.tables.has_programs
-            with rare_collection(_GC_THRESHOLD), no_collection(has_programs):
+            tables = self.initial_world.tables
+            locks = tables.programs.patching_locks() if tables.programs else nullcontext()
+            with rare_collection(_GC_THRESHOLD), no_collection(tables.has_programs), locks:
                 self._sandbox.run(self.event_queue.run_until, limit)
             self._update_broken()
         return self

@@ -31,7 +31,7 @@ _PARTS_MAX = 200
 class CheckedProperty:
     """A property, and the fields that its last evaluation read, by the index of their node."""
 
-    __slots__ = ("by_slot", "has_moved", "history", "prop", "reads", "wide")
+    __slots__ = ("by_slot", "has_moved", "history", "is_news", "prop", "reads", "wide")
 
     def __init__(self, prop: Property) -> None:
         self.prop = prop
@@ -40,6 +40,8 @@ class CheckedProperty:
         self.wide = self.history = True
         # For a step property: whether its inputs changed in the previous step.
         self.has_moved = True
+        # If set, it says whether the last step of the named process can have violated it.
+        self.is_news = getattr(prop.function, "happysim_is_news", None)
 
     def note(self, reads: Reads) -> None:
         self.reads = reads
@@ -163,7 +165,8 @@ class StepChecker:
         # Most steps change nothing that is read.
         if changed or history_changed or self._has_wide_reads:
             for checked in self._every_step:
-                if self._is_stale(checked, process.slot, changed, history_changed):
+                is_stale = self._is_stale(checked, process.slot, changed, history_changed)
+                if is_stale and (not checked.is_news or checked.is_news(self.world, process.name)):
                     self._evaluate(checked)
         if self._step_properties and (changed or history_changed or kind in self._always_steps):
             self._check_step_properties(process.slot, changed, history_changed)

@@ -201,7 +201,9 @@ class Instance:
 
     def call_inside(self, function: Callable[..., _T], *args: Any) -> _T:
         """Return `function(*args)`, called with this run's globals and sandbox in effect."""
-        with nullcontext() if here.sandbox is self.sandbox else self:
+        if here.sandbox is self.sandbox:
+            return function(*args)
+        with self:
             return function(*args)
 
     def happen(

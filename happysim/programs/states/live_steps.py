@@ -6,12 +6,13 @@ Each step is still recorded, so an earlier state can be rebuilt by a replay if a
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable
+from contextlib import suppress
 from functools import cached_property
 from typing import Any, Protocol, cast
 
 from happysim.errors import HappysimError
-from happysim.programs.errors import StartAgain
-from happysim.programs.scheduler import Scheduler
+from happysim.programs.errors import ProgramError, StartAgain
+from happysim.programs.scheduler import UNSCHEDULED, Scheduler
 from happysim.programs.states.captions.task_text import globals_text, task_texts, thread_texts
 from happysim.programs.states.deadlock import deadlock_of
 from happysim.programs.states.fingerprinter import fill_running
@@ -94,8 +95,9 @@ class LiveSteps:
         self._names: list[str] = []
         # Where its states are looked up by name.
         self.known = cache.known
-        # By key: the accessors of invariants that have read it since its last step.
-        self.accessors: dict[Hashable, Callable[[Any], Any]] = {}
+        # By key: the accessors of invariants that have read it. Each step evaluates them, while the
+        # program's globals are in place anyway.
+        self.accessors: dict[Hashable, Callable[[LocalState, Instance], Any]] = {}
 
     def before_start(self, down: LocalState) -> LocalState:
         """Return a copy of `down`, a stopped program's state, whose steps bypass the cache."""
@@ -212,7 +214,19 @@ class LiveSteps:
         after.incoming.append(move)
         self.known[after.name] = after
         self._names.append(after.name)
+        if self.accessors and not instance.config.is_app:
+            self._evaluate_accessors(after, instance)
         return Step(after, move, origins, move.sent, move.records, None, instance.is_polling)
+
+    def _evaluate_accessors(self, local: LocalState, instance: Instance) -> None:
+        loop = instance.loop
+        loop.scheduler = UNSCHEDULED
+        for key, accessor in [*self.accessors.items()]:
+            with suppress(Exception):  # It is raised again if an invariant asks in this state.
+                if key not in local.results:  # One accessor may have called another.
+                    local.results[key] = sandboxed(instance.sandbox, accessor, local, instance)
+        if isinstance(loop.aborted_by, ProgramError):
+            loop.aborted_by = None
 
     def _is_audited(self) -> bool:
         """Return whether to look for changes to shared objects in C after this step."""

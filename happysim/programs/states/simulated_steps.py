@@ -15,12 +15,12 @@ from types import CodeType, FrameType, FunctionType, ModuleType
 from typing import Any
 from weakref import ref
 
-from happysim.programs.errors import ProgramError, StartAgain
+from happysim.programs.errors import StartAgain
 from happysim.programs.heap.fingerprint import Opaque
 from happysim.programs.heap.places import Items
 from happysim.programs.heap.stable_hashes import unstable_in_sets
 from happysim.programs.loop import Future, Task
-from happysim.programs.scheduler import UNSCHEDULED, Scheduler
+from happysim.programs.scheduler import Scheduler
 from happysim.programs.shims.files.virtual_disk import Disk
 from happysim.programs.states.fingerprinter import FRAGILE, NOT_MISSED
 from happysim.programs.states.instance import Instance
@@ -50,6 +50,7 @@ class SimulatedSteps(LiveSteps):
         super().__init__(cache, stabilizes=False, shows_tasks=False)
         self.known, self._now = {}, now
         self._down = LiveLocal("down", self)
+        self._has_changed = False
 
     def down(self, disk: Disk) -> LocalState:
         """Return the state of the program while it is not running, with the files in `disk`."""
@@ -93,18 +94,33 @@ class SimulatedSteps(LiveSteps):
         return made
 
     def _record(self, instance: Instance, *step: Any) -> Step:
-        """Also evaluate the accessors that read the last state, while the globals are in place."""
-        made, loop = super()._record(instance, *step), instance.loop
-        accessors, self.accessors, loop.scheduler = self.accessors, {}, UNSCHEDULED
-        view = ProgramView(self._cache, made.after)
-        for key, accessor in () if instance.config.is_app else accessors.items():
-            with suppress(Exception):  # It is raised again if an invariant asks in this state.
-                made.after.results[key] = sandboxed(
-                    instance.sandbox, view.happysim_inside, instance, accessor
-                )
-        if isinstance(loop.aborted_by, ProgramError):
-            loop.aborted_by = None
+        made = super()._record(instance, *step)
+        self._has_changed = self._has_changed or not self._looks_alike(made.move.before, made.after)
         return made
+
+    def _looks_alike(self, before: LocalState, after: LocalState) -> bool:
+        """Return whether the program runs in both states, and each accessor gives equal values."""
+        if not (_is_running(before) and _is_running(after)):
+            return False
+        try:
+            return all(before.results[key] == after.results[key] for key in self.accessors)
+        except Exception:  # An accessor has raised, or its values cannot be compared.
+            return False
+
+    def accessed(self, local: LocalState) -> ProgramView | None:
+        """Return a view of `local` for accessors, or None if `take_change` does not cover it."""
+        is_covered = _is_running(local) and not self._cache.config.is_app
+        return ProgramView(self._cache, local) if is_covered else None
+
+    def take_change(self) -> bool:
+        """Return whether an accessor may give another value than at the last call.
+
+        If so, all that depends on one must read it again, because the others are then dropped.
+        """
+        has_changed, self._has_changed = self._has_changed, False
+        if has_changed:
+            self.accessors.clear()
+        return has_changed
 
     def _is_audited(self) -> bool:
         return self._cache.live_count < _YOUNG_STEPS or not self._cache.live_count % _YOUNG_STEPS
@@ -127,6 +143,10 @@ class SimulatedSteps(LiveSteps):
                 cache.isolation.stabilize(kinds)
                 raise StartAgain
         return f"live {len(self.known)}"
+
+
+def _is_running(local: LocalState) -> bool:
+    return type(local) is LiveLocal and local.is_up and not local.is_done
 
 
 def _objects_of(instance: Instance) -> list[Any]:

@@ -29,6 +29,8 @@ from happysim.sim.runtime.values import (
 
 # Pseudo-fields for a node's status and timers, which a property may read too.
 STATUS, TIMERS = "(status)", "(timers)"
+# Likewise for the values of a program's accessors.
+ACCESSED = "(accessed)"
 _FLAT = (list, dict, set, frozenset)
 _COPIED = frozenset({list, dict, set, StableSet})
 
@@ -52,11 +54,13 @@ class ChangedFields:
         self._timers: set[str] = set(self._deadlines)
         self._kind: type | None = None
         self._copiers: dict[str, Copier] = {}
+        self._is_accessed = False
 
     def watch(self, names: set[str]) -> None:
         """Start watching the fields in `names`, from their current values."""
+        self._is_accessed |= ACCESSED in names
         for name in names:
-            if name not in self._copies and name not in (STATUS, TIMERS):
+            if name not in self._copies and name not in (STATUS, TIMERS, ACCESSED):
                 self._copies[name] = self._copier(name).copy(self.live.values.get(name))
 
     def _copier(self, name: str) -> Copier:
@@ -74,6 +78,9 @@ class ChangedFields:
         if live.status != self._status:
             self._status = live.status
             found.add(STATUS)
+        steps = getattr(live.node, "happysim_steps", None) if self._is_accessed else None
+        if steps is not None and steps.take_change():
+            found.add(ACCESSED)
         if self._deadlines.keys() != self._timers:
             self._timers = set(self._deadlines)
             found.add(TIMERS)
@@ -98,7 +105,8 @@ class ChangedFields:
         live, values = self.live, self.live.values
         names = live.kind.happysim_fields
         with suppress(FreezeError):
-            if live.status == self._status and all(
+            may_be_same = live.status == self._status and not self._is_accessed
+            if may_be_same and all(
                 values.get(name) is old or self._copier(name).is_same(old, values.get(name))
                 for name, old in self._copies.items()
             ):

@@ -154,10 +154,11 @@ class LiveNode:
             each: getattr(node, name) for each, name in handlers.timers.items()
         }
         self.guards = dict(handlers.actions)
-        self._stable_fields = self._fields_with_sets.of(kind, self.values)
         if isinstance(node, ProgramNode):
             node.happysim_go_live(self._now)
             self._stable_fields = None  # Its fields hold no sets.
+        else:
+            self._stable_fields = self._fields_with_sets.of(kind, self.values)
 
     def _now(self) -> int:
         now, clock = self.event_queue.now, self.timers.clock

@@ -16,7 +16,7 @@ from happysim.errors import ScenarioError
 from happysim.model.latency import NS_PER_S
 from happysim.model.node import Node
 from happysim.model.program_node import ProgramNode
-from happysim.sim.runtime.changed_fields import STATUS, TIMERS
+from happysim.sim.runtime.changed_fields import ACCESSED, STATUS, TIMERS
 from happysim.sim.runtime.cluster import Cluster
 from happysim.sim.runtime.node import LiveNode
 from happysim.spec.property import PropertyError
@@ -138,9 +138,22 @@ def _view_class(kind: type[Node]) -> type[LiveView]:
     fields = {name: _field(name) for name in kind.happysim_fields}
     if hasattr(kind, "happysim_steps"):  # A simulated program describes its tasks only on demand.
         fields["happysim_steps"] = property(lambda view: view._happysim_live.node.happysim_steps)
+        fields["happysim_accessed"] = property(_accessed)
         fields["tasks"] = property(lambda view: view.happysim_local().task_texts())
     made: type[LiveView] = view_class(LiveView, kind, _SLOTS, fields)
     return made
+
+
+def _accessed(view: LiveView) -> Any:
+    """Return the view of a program for accessors, whose reader depends only on their values."""
+    live = view._happysim_live
+    node: Any = live.node
+    is_live = view._happysim_values is live.values and live.status == UP and node.happysim_steps
+    if not is_live or (found := node.happysim_steps.accessed(node.happysim_local())) is None:
+        return view
+    _note(view, ACCESSED)
+    _note(view, STATUS)
+    return found
 
 
 def _field(name: str) -> property:

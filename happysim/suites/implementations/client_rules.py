@@ -129,6 +129,20 @@ class StoreRules(_Observer):
                 return f"{found.explanation}\n{_IF_FAILED}"
         return True
 
+    def is_news(self, world: World, name: str) -> bool:
+        """Return whether the last step of the process `name` may have violated `linearizable`.
+
+        That takes the result of a read, or a write that turns out to have had no effect. A write
+        that has just ended can take effect last of all.
+        """
+        client = next((each for each in self.clients if each.name == name), None)
+        if client is None or not (attempts := [*self.interface.attempts(world.history, client)]):
+            return True
+        last = attempts[-1]
+        return (
+            last.succeeded if last.operation.kind == "read" else last.outcome is Failure.NO_EFFECT
+        )
+
     def _value(self, read: Attempt) -> Any:
         value = read.outcome
         if self.value is not None:

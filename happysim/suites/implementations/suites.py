@@ -258,6 +258,7 @@ def linearizable_store(  # noqa: PLR0913 - each is a keyword that a user sets al
     everyone = _three(*(partial(clients.reads_and_writes, each, exactly_once) for each in plans))
     rules = StoreRules(interface, everyone, exactly_once, value)
     linearizable = witnessed(rules.witness, rules.linearizable)
+    linearizable.happysim_is_news = rules.is_news
     safety, goals = {"linearizable": _always(linearizable)}, {"never_stuck": rules.never_stuck}
 
     def load(is_faulty: bool) -> Load:

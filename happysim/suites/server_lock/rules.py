@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from itertools import pairwise, permutations
+from operator import attrgetter
 from typing import Any, NamedTuple
 
 from happysim.errors import ScenarioError
@@ -93,7 +94,7 @@ class Rules:
         return is_replaced or self.never_stuck(world) is not True
 
     def _was_handed_over(self, world: World) -> bool:
-        holders = [each for each in _contenders(world) if each.app.grants]
+        holders = [each for each in _contenders(world) if _count(each, "grants")]
         return len(holders) > 1 or self._takes_turns(world) is not True
 
     def _has_outcome(self, world: World) -> bool:
@@ -101,7 +102,7 @@ class Rules:
 
     def awaits_leader(self, world: World) -> bool:
         """Return whether the timer's first span still lasts, or no worker has held the lock yet."""
-        return not (world[TIMER].app.passed and self._was_held(world))
+        return not (_count(world[TIMER], "passed") and self._was_held(world))
 
     def is_worth_running(self, world: World) -> bool:
         """Return whether a run of workers may still show that a dead one blocks the others.
@@ -111,7 +112,7 @@ class Rules:
         """
         first, *others = _contenders(world)
         is_open = self._past.of(world, first.name)[1] or not any(map(self._is_holder, others))
-        return not world[TIMER].app.passed or (_has_crashed(first) and is_open)
+        return not _count(world[TIMER], "passed") or (_has_crashed(first) and is_open)
 
     def mutual_exclusion(self, world: World) -> bool | str:
         """No two contenders hold the lock at the same time."""
@@ -140,7 +141,7 @@ class Rules:
     def never_stuck(self, world: World) -> bool | str:
         """A holder that has died, or has lost a reply, does not block the others for ever."""
         waiting = [each for each in _contenders(world)[1:] if each.is_up and not each.is_done]
-        if world[TIMER].app.passed < 2 or not waiting or self._was_held(world, 1):
+        if _count(world[TIMER], "passed") < 2 or not waiting or self._was_held(world, 1):
             return True
         return self._stuck(waiting[0], _NEVER_GETS)
 
@@ -149,14 +150,18 @@ class Rules:
         contenders = _contenders(world)
         waiting = [each for each in contenders if not each.is_done]
         # The timer's first span is empty, and each later one allows for one more grant.
-        passed = world[TIMER].app.passed
-        if passed < 2 or not waiting or sum(each.app.grants for each in contenders) >= passed:
+        passed = _count(world[TIMER], "passed")
+        if (
+            passed < 2
+            or not waiting
+            or sum(_count(each, "grants") for each in contenders) >= passed
+        ):
             return True
         return self._stuck(waiting[0], "is stuck in acquire= or release=, without any fault")
 
     def _elects(self, world: World) -> bool | str:
         """Without faults, some worker gets the lock."""
-        if world[TIMER].app.passed < 2 or self._was_held(world):
+        if _count(world[TIMER], "passed") < 2 or self._was_held(world):
             return True
         return self._stuck(_contenders(world)[0], _NEVER_GETS)
 
@@ -165,6 +170,11 @@ class Rules:
             self._holds.read("holds", waiter)  # Raises if the accessor is misspelled.
         advice = f"if that may take over {self.patience:g} s, raise patience="
         return f"{waiter.name} {problem}; {advice}"
+
+
+def _count(program: Any, name: str) -> int:
+    """Return the counter `name` of `program`. As an accessor it needs no swap of the globals."""
+    return int(program.happysim_access((name, None), attrgetter(f"app.{name}")))
 
 
 def _contenders(world: World) -> list[Any]:

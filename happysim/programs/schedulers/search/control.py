@@ -21,6 +21,7 @@ from happysim.programs.states.audit import audit_merges, confirm
 from happysim.programs.states.live_steps import LiveSteps
 from happysim.programs.states.transition_cache import TransitionCache
 from happysim.programs.states.views.read_log import LOG, ReadLog
+from happysim.programs.threads.locks import SCHEDULED
 
 
 class Control(ProgramControl):
@@ -66,7 +67,7 @@ class Control(ProgramControl):
         self, guide: Guide, sample: int, stabilizes: bool, shows_tasks: bool
     ) -> Iterator[GuidedRun]:
         configs = {name: each.config for name, each in self.caches.items()}
-        with no_collection(has_programs=True), ExitStack() as stack:
+        with no_collection(has_programs=True), SCHEDULED, ExitStack() as stack:
             for each in self.caches.values():
                 if each.config.server is None:
                     each.live = stack.enter_context(
@@ -84,6 +85,9 @@ class Control(ProgramControl):
         """Return the mutable sets of assumptions, gaps and facts that a verdict's notes report."""
         notes = next(iter(self.caches.values())).config.notes
         return [notes.assumptions, notes.gaps, notes.facts, notes.changed]
+
+    def patching_locks(self) -> AbstractContextManager[None]:
+        return SCHEDULED
 
     def approximations(self) -> list[Note]:
         notes = sorted(each for each in self._note_sets()[0] if isinstance(each, Note))

@@ -91,21 +91,15 @@ class ProgramView:
         It runs with the program's globals, so that they are swapped in only once. If a log gets
         none of the values that it reads, it gets the result, under the first part of `key`.
         """
-        results = self._local.results
-        if type(self._local) is LiveLocal:
-            self._local.run.accessors[key] = accessor
+        local, results = self._local, self._local.results
+        if type(local) is LiveLocal and key not in local.run.accessors:
+            local.run.accessors[key] = partial(_access, self._cache, accessor)
         if (log := LOG.get()) is not None or key not in results:
             count = log and log.count
-            results[key] = self.happysim_inside(self._instance(), accessor)
+            results[key] = _access(self._cache, accessor, local, self._instance())
             if log and log.count == count:
                 self._logged(key[0], results[key])
         return results[key]
-
-    def happysim_inside(self, instance: Instance, accessor: Callable[[Any], Any]) -> Any:
-        """Return `accessor(self)`, called inside `instance`, which is in this view's state."""
-        view = ProgramView(self._cache, self._local)
-        vars(view)["_instance"] = lambda: instance
-        return instance.call_inside(accessor, view)
 
     def _logged(self, text: str, value: Any) -> Any:
         if (log := LOG.get()) is not None:
@@ -156,6 +150,15 @@ class ProgramView:
         return cache.instance_at(local)
 
 
+def _access(
+    cache: TransitionCache, accessor: Callable[[Any], Any], local: LocalState, instance: Instance
+) -> Any:
+    """Call `accessor` with a view of the state `local`, inside `instance`, which is in that."""
+    view = ProgramView(cache, local)
+    vars(view)["_instance"] = lambda: instance
+    return instance.call_inside(accessor, view)
+
+
 def startup_states(cache: TransitionCache, local: LocalState) -> Iterator[LocalState]:
     """Yield the states that a program goes through without input, starting at `local`."""
     for _ in range(_STARTUP_STEPS_MAX):
@@ -198,12 +201,16 @@ def _copy(instance: Instance, value: Any, ancestors: tuple[int, ...]) -> Any:
     kind: Any = type(value)
     if kind in FIELD_ATOMS:
         return value
-    inside = (*ancestors, id(value))
-    is_object = hasattr(value, "__dict__") and not issubclass(kind, dict | enum.Enum)
-    if is_object or id(value) in ancestors or inspect.isroutine(value):
+    if kind in (list, tuple) and FIELD_ATOMS.issuperset(map(type, value)):
+        return kind(value)
+    if (address := id(value)) in ancestors:
         return _proxy(instance, value)
+    inside = (*ancestors, address)
     if kind in (list, tuple, set, frozenset, deque, bytearray):
-        return kind(_copy(instance, each, inside) for each in value)
+        return kind([_copy(instance, each, inside) for each in value])
+    is_object = hasattr(value, "__dict__") and not issubclass(kind, dict | enum.Enum)
+    if is_object or inspect.isroutine(value):
+        return _proxy(instance, value)
     if isinstance(value, dict):
         made = copy.copy(value)
         for key, held in value.items():
@@ -333,10 +340,10 @@ def _proxy(instance: Instance, value: Any) -> ObjectProxy:
     An object has only one proxy, so that `is` works. The proxy keeps the object and the instance
     alive.
     """
-    found: ObjectProxy | None = instance.proxies.get(id(value))
+    found: ObjectProxy | None = instance.proxies.get(address := id(value))
     if found is None:
         kind: Any = type(value)
-        found = instance.proxies[id(value)] = object.__new__(_proxy_class(kind))
+        found = instance.proxies[address] = object.__new__(_proxy_class(kind))
         object.__setattr__(found, "_happysim_instance", instance)
         object.__setattr__(found, "_happysim_value", value)
     return found

@@ -1,0 +1,65 @@
+"""A simulation checks an invariant over accessors only after their values have changed."""
+
+import asyncio
+from collections import defaultdict
+
+import pytest
+
+from happysim import Simulation, World, always, program
+from happysim.invariants import monotonic, mutual_exclusion
+
+
+class Worker:
+    """Polls, holds a lock from poll `begin` for three polls, and then shortens its log."""
+
+    def __init__(self, begin):
+        self.begin, self.holds, self.log, self.seen = begin, False, [], defaultdict(int)
+
+    async def run(self):
+        for poll in range(100):
+            await asyncio.sleep(0.01)
+            self.holds = self.begin <= poll < self.begin + 3
+            if poll in (20, 40):
+                self.log.append(poll)
+            elif poll == 90:
+                self.log.pop()
+            assert not self.seen
+
+
+def workers(second=60):
+    return World.of(program("a", Worker(50)), program("b", Worker(second)))
+
+
+def simulated(prop, second=60):
+    return Simulation(workers(second), properties=[prop]).run(0.85)
+
+
+def test_idle_steps_evaluate_no_invariant():
+    exclusive = mutual_exclusion(workers, holds="app.holds")
+    run = simulated(exclusive)
+    assert run.broken is None
+    assert run.handled > 100
+    assert run.judged[exclusive] < 15
+
+
+@pytest.mark.parametrize("second", [48, 52])
+def test_a_brief_violation_ends_the_run_at_the_same_step_as_without_accessors(second):
+    @always(workers)
+    def plain(world):
+        return not (world["a"].app.holds and world["b"].app.holds)
+
+    by_hand = simulated(plain, second)
+    run = simulated(mutual_exclusion(workers, holds="app.holds"), second)
+    assert by_hand.broken
+    assert run.broken
+    assert (run.now, run.handled) == (by_hand.now, by_hand.handled)
+
+
+def test_a_change_inside_a_list_is_seen():
+    run = simulated(monotonic(workers, "app.log"))
+    assert run.broken is None
+    assert "fell from [20, 40] to [20]" in run.run(1).broken[1]
+
+
+def test_an_accessor_cannot_change_a_container_of_the_program():
+    assert simulated(mutual_exclusion(workers, holds=lambda p: p.app.seen["x"] > 0)).broken is None
