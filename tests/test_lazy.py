@@ -10,6 +10,7 @@ import pytest
 
 import happysim
 from properties.support.sizes import sized
+from tests.test_layers import is_extension
 
 ROOT = Path(__file__).resolve().parents[1]
 
@@ -54,6 +55,59 @@ def test_a_first_file_imports_no_simulation_solver_or_protocol() -> None:
     assert not loaded & {"happysim.sim", "happysim.smt", "happysim.protocols", "happysim.trace"}
     assert not loaded & {"z3", "hypothesis", "pytest", "rich"}
     assert not loaded & {"happysim.spec.linearizability", "happysim.spec.objects"}
+
+
+LAMP = """
+from happysim import Node, World, action, always
+
+class Lamp(Node):
+    lit: bool = False
+
+    @action(when=lambda self: not self.lit)
+    def light(self, host):
+        print("click")
+        self.lit = True
+
+@always(lambda: World.of(Lamp("a")))
+def dark(world):
+    return not world["a"].lit
+"""
+
+
+def test_plain_nodes_are_checked_and_replayed_without_an_extension(tmp_path: Path) -> None:
+    (tmp_path / "lamp.py").write_text(LAMP)
+    *output, loaded = run(
+        f"import os, pytest; os.chdir({str(tmp_path)!r})\n"
+        "os.environ['PYTEST_DISABLE_PLUGIN_AUTOLOAD'] = '1'\n"
+        "from happysim.front.cli import main\n"
+        "assert main(['check', 'lamp.py', '--save', 'traces']) == 1\n"
+        "assert main(['replay', 'traces']) == 1\n"
+        "assert pytest.main(['-p', 'happysim.front.pytest_plugin', 'lamp.py', 'traces']) == 1"
+        + LOADED
+    ).splitlines()
+    assert any("stdout: click" in line for line in output)
+    # The package `every_order` is empty, and holds two modules of the core.
+    assert [*filter(is_extension, loaded.split())] == ["happysim.front.plugin.every_order"]
+
+
+EARLY_CLOCK = """
+import time
+DEADLINE = time.time() + 777.7
+from happysim import World, always, program
+
+async def main():
+    assert time.time() + 1000 < DEADLINE
+
+safe = always(lambda: World.of(program("main", main)))(lambda world: True)
+"""
+
+
+@pytest.mark.slow
+def test_a_replay_logs_clock_readings_before_programs_are_imported(tmp_path: Path) -> None:
+    (tmp_path / "early.py").write_text(EARLY_CLOCK)
+    start = f"import os; os.chdir({str(tmp_path)!r}); from happysim.front.cli import main"
+    run(f"{start}; assert main(['check', 'early.py', '--save', 'traces']) == 1")
+    assert "as recorded" in run(f"{start}; main(['replay', 'traces'])")
 
 
 @pytest.mark.parametrize(
