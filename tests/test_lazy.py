@@ -92,7 +92,7 @@ def test_plain_nodes_are_checked_and_replayed_without_an_extension(tmp_path: Pat
 
 EARLY_CLOCK = """
 import time
-DEADLINE = time.time() + 777.7
+DEADLINE = time.time() + 745.5
 from happysim import World, always, program
 
 async def main():
@@ -107,7 +107,8 @@ def test_a_replay_logs_clock_readings_before_programs_are_imported(tmp_path: Pat
     (tmp_path / "early.py").write_text(EARLY_CLOCK)
     start = f"import os; os.chdir({str(tmp_path)!r}); from happysim.front.cli import main"
     run(f"{start}; assert main(['check', 'early.py', '--save', 'traces']) == 1")
-    assert "as recorded" in run(f"{start}; main(['replay', 'traces'])")
+    run(f"{start}; assert main(['replay', 'traces']) == 1")
+    run(f"{start}; import pytest; assert pytest.main(['traces']) == 1")
 
 
 @pytest.mark.parametrize(

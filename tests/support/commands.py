@@ -43,6 +43,7 @@ def commands(environment: dict[str, str], seconds_max: int) -> Iterator[Command]
 def _serve() -> None:
     # Turn off progress output, because it depends on the speed of the machine.
     search_listener.PATIENCE = check_results._LONG = progress._FIRST_SECONDS = math.inf
+    cli.parser()  # It imports all commands.
     gc.freeze()
     for line in sys.stdin:
         folder, arguments, output, seconds_max = json.loads(line)

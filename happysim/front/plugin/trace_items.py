@@ -36,6 +36,7 @@ from happysim.front.reporting.replay_text import evidence_of, summary_of, verdic
 from happysim.front.reporting.results import ResultStatus
 from happysim.front.reporting.rows import headline_of
 from happysim.front.reporting.trace_commands import Origin
+from happysim.sandbox.intercept import log_clocks
 from happysim.search.liveness.lassos import run_of
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken
@@ -86,6 +87,7 @@ class TraceItem(pytest.Item):
         if is_hosted(trace) and trace.bound is None:
             self._replay_in_host(has_json=trace.scenario != TRIAL)
             return
+        log_clocks()  # The property's module may read one before it imports `program`.
         prop = resolve(trace, root)
         is_expected = prop.must_break or prop.sort is Sort.REACHABLE
         width = terminal_width(self.config)
