@@ -73,9 +73,9 @@ class DrawnRun(Run):
         lines = "".join(f"    {e},\n" for e in steps + [f"start={self.start!r}"] * bool(self.start))
         return f"{self._call}.after(\n{lines})" if lines else f"{self._call}.after()"
 
-    def itf(self) -> str:
-        """Return the run as ITF, the JSON trace format of Apalache and Quint."""
-        return itf(self, title=self._call)
+    def itf(self, *, quint: bool = False) -> str:
+        """Return the run as ITF, the JSON trace format of Apalache and Quint; see `save_itf`."""
+        return itf(self, title=self._call, quint=quint)
 
 
 def runs(scenario: Any, *, steps: int = 50, **arguments: Any) -> Runs:
@@ -109,6 +109,7 @@ def runs(scenario: Any, *, steps: int = 50, **arguments: Any) -> Runs:
     """
     from hypothesis import note, settings  # noqa: PLC0415 - slow to load, and seldom needed
     from hypothesis import strategies as st  # noqa: PLC0415
+    from hypothesis.control import current_build_context  # noqa: PLC0415
 
     if not isinstance(steps, int) or steps < 0:
         raise ScenarioError(f"runs(steps={steps!r}): steps must be an integer, 0 or more")
@@ -159,6 +160,8 @@ def runs(scenario: Any, *, steps: int = 50, **arguments: Any) -> Runs:
         made = _along(subject, call, start, kept)
         example.run = replace(made, arguments=made.arguments | given, _drawn=drawn)
         example.steps = dict(zip(keys[1:], names, strict=False))
+        if current_build_context().is_final:  # Hypothesis repeats a failure, to report it.
+            example.save()
         note(example)
         return _unless_raised(example.run)
 
@@ -223,19 +226,20 @@ class _Example:
 
     def __init__(self, scenario: str, settings: Any) -> None:
         self._database, self._key = settings.database, f"happysim runs {scenario}".encode()
-        self._saves = self._database is not None and settings.verbosity.name in ("quiet", "normal")
         self._values = [*self._database.fetch(self._key)] if self._database is not None else []
         self.stored: dict[str, str] = {}
         for value in self._values:
             with suppress(ValueError, TypeError):  # The database is a cache, and may be damaged.
                 self.stored |= json.loads(value)
 
-    def _repr_pretty_(self, printer: Any, cycle: bool) -> None:
-        if self._saves:
+    def save(self) -> None:
+        if self._database is not None:
             older = [e for e in self.stored.items() if e[0] not in self.steps][-_STORED_MAX:]
             for value in self._values:
                 self._database.delete(self._key, value)
             self._database.save(self._key, json.dumps(dict(older) | self.steps).encode())
+
+    def _repr_pretty_(self, printer: Any, cycle: bool) -> None:
         printer.text(show(self.run))
 
 
@@ -247,13 +251,19 @@ def nodes_after_runs(scenario: Any, steps: int) -> SearchStrategy[list[NodeView]
 
 
 def save_itf(
-    strategy: SearchStrategy[DrawnRun], folder: str | Path, count: int = 100, seed: int = 0
+    strategy: SearchStrategy[DrawnRun],
+    folder: str | Path,
+    count: int = 100,
+    seed: int = 0,
+    *,
+    quint: bool = False,
 ) -> list[Path]:
     """Write `count` different runs of `strategy` to `folder` as ITF, and return the paths.
 
     There are fewer if the strategy seldom draws a new run. The files are named `run-1.itf.json`
     and so on, and replace files of those names. The same `seed` gives the same runs with the same
-    release of Hypothesis.
+    release of Hypothesis. With `quint`, the arguments of steps have exactly the form that Quint
+    writes, which itf-py rejects.
     """
     from hypothesis import HealthCheck, Phase, given, settings  # noqa: PLC0415
     from hypothesis import seed as seeded  # noqa: PLC0415
@@ -266,7 +276,7 @@ def save_itf(
     @settings(quiet, max_examples=_DRAWS_EACH * count, phases=[Phase.generate])
     @given(strategy)
     def write(run: DrawnRun) -> None:
-        if len(paths) < count and run.schedule and (text := run.itf()) not in paths:
+        if len(paths) < count and run.schedule and (text := run.itf(quint=quint)) not in paths:
             paths[text] = Path(folder, f"run-{len(paths) + 1}.itf.json")
             paths[text].write_bytes(f"{text}\n".encode())
 

@@ -35,6 +35,7 @@ from happysim.trace.divergence.set_order import ADVICE, HASH_SEED_HINT, advice_o
 from happysim.trace.divergence.stale_names import missing_process, stale_name
 from happysim.trace.file.format import Step, Trace, TraceError
 from happysim.trace.file.initial_state import difference
+from happysim.trace.file.record import record
 from happysim.trace.file.resolve import resolve, start_of
 from happysim.trace.shared_search import SharedSearch
 from happysim.worlds.world import World
@@ -209,12 +210,26 @@ def _replay(trace: Trace, prop: Property) -> Replayed:
             drift = drift or _drift_of_step(trace, step, here, run.worlds[at], new)
         elif step.digest != "?":
             drift = drift or _drift_of_end(trace, step, run)
+    if drift and not (missing or ended) and _is_only_renamed(trace, run):
+        drift = ""
     drift = _advised(drift or _drift_of_cycle(trace, run), missing)
     stale = _stale(trace, world, set(taken)) if drift else ""
     stuttering = None
     if trace.cycle and run.wrong is None and world.tables.declared.timing is None:
         stuttering = stuttering_step(world, trace.schedule, prop, trace.cycle)
     return Replayed(trace, prop, run, drift, tuple(missing), stale, stuttering=stuttering)
+
+
+def _is_only_renamed(trace: Trace, run: Run) -> bool:
+    """Return whether `trace` was reviewed and then edited, and has exactly the values of `run`.
+
+    A search and replace cannot update the digests, which include the names of fields and messages.
+    """
+    if trace.found or trace.is_as_saved:
+        return False
+    made = record(run, prop=trace.prop, scenario=trace.scenario)
+    now, saved = ([{*step.changed} for step in (e.first, *e.steps)] for e in (made, trace))
+    return now == saved
 
 
 def _stale(trace: Trace, world: World, taken: Collection[str]) -> str:

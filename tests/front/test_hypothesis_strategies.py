@@ -217,6 +217,19 @@ def test_the_database_repeats_a_failure_after_the_model_has_changed() -> None:
     assert failed[-1] == first
 
 
+def test_a_run_that_passes_is_not_stored_if_hypothesis_prints_it(monkeypatch) -> None:
+    monkeypatch.setattr("hypothesis.note", pretty)  # As it does for observability.
+    database = InMemoryExampleDatabase()
+
+    @settings(DRAWN, derandomize=False, database=database, max_examples=3)
+    @given(runs(adding, steps=3))
+    def draw(run: Run) -> None:
+        assert len(run.schedule) <= 3
+
+    draw()
+    assert not any(database.data.values())
+
+
 def test_budgets_stay_within_their_limits_and_are_valid() -> None:
     seen = set()
 

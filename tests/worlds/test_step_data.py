@@ -104,7 +104,7 @@ def test_json_has_the_values_in_plain_form(run) -> None:
 
 
 def test_itf_has_the_variables_of_quints_drivers(run) -> None:
-    states = json.loads(itf(run))["states"]
+    states = json.loads(itf(run, quint=True))["states"]
     assert [each["mbt::actionTaken"] for each in states] == ["init", *(e[1] for e in EXPECTED)]
     first, second = (each["mbt::nondetPicks"] for each in states[:2])
     assert first == {key: {"tag": "None", "value": {"#tup": []}} for key in second}

@@ -6,6 +6,7 @@ import argparse
 from functools import partial
 from importlib import import_module
 from pathlib import Path
+from typing import Any
 
 from rich.console import Console
 
@@ -26,7 +27,7 @@ from happysim.trace.render.diagram import diagram
 from happysim.trace.render.plot import plot
 from happysim.trace.replay import replay
 
-_FORMATS = {"itf": itf, "mermaid": mermaid}
+_FORMATS: dict[str, Any] = {"itf": itf, "quint": partial(itf, quint=True), "mermaid": mermaid}
 
 
 def add_arguments(drawing: argparse.ArgumentParser) -> None:
@@ -49,8 +50,8 @@ def add_arguments(drawing: argparse.ArgumentParser) -> None:
         dest="exports",
         choices=[*_FORMATS, "python"],
         help="write the run to stdout as ITF (the JSON trace format of Apalache and Quint), as "
-        "a Mermaid sequence diagram, or as a Python script that repeats the calls on its adopted "
-        "objects without happysim",
+        "ITF with exactly Quint's form of options, as a Mermaid sequence diagram, or as a Python "
+        "script that repeats the calls on its adopted objects without happysim",
     )
     add_host_options(drawing)
     drawing.set_defaults(run=_show)

@@ -8,6 +8,7 @@ each text starts with the time of its step, as in `1.5 s: fire a lease`.
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -47,11 +48,11 @@ from happysim.trace.file.record import home_of, record
 from happysim.trace.file.storage import save
 from happysim.trace.render.captions import Detail, Look, captions
 from happysim.trace.timed.guided import course_of
+from happysim.worlds.schedule_steps import schedule_step
 from happysim.worlds.step_lookup import find, is_skipped
 from happysim.worlds.tables.rows import Move, is_ignored
 from happysim.worlds.timed_world import at_time
 from happysim.worlds.world import World
-from happysim.worlds.world_lines import IN_FLIGHT, facts_of
 
 _Step = tuple[Choice, int, Any]
 
@@ -282,7 +283,7 @@ class ExplorerModel:
             yield {
                 **shown,
                 "notes": list(caption.notes),
-                "sends": _sent(world, after),
+                "sends": [] if move is None else _sent(world, after, choice, slot),
                 "breaks": list(self._broken_by(world, choice, after)),
             }
 
@@ -366,8 +367,10 @@ def _stall(prop: Property, run: Run) -> Run | None:
     return found if found and found.stall and found.schedule == run.schedule else None
 
 
-def _sent(before: World, after: World) -> list[str]:
-    """Return the messages that are in flight in `after` but not in `before`, with their counts."""
-    was, now = (facts_of(each.tables, each.cells, each.ledger) for each in (before, after))
-    known = set(was)
-    return [e.value for e in now if e.node is None and e.name == IN_FLIGHT and e not in known]
+def _sent(before: World, after: World, choice: Choice, slot: int) -> list[str]:
+    """Return the messages that the step `choice` of process `slot` sends, with their counts."""
+    tables, sent = before.tables, Counter[tuple[int, int]]()
+    for source, target, *content in schedule_step(before, after, choice, slot).sends:
+        ends = tables.slot_of[source], tables.slot_of[target]
+        sent[ends[1], tables.envelopes.sent(*ends, *content)] += 1
+    return [tables.in_flight_lines[to].text((each, count)) for (to, each), count in sent.items()]

@@ -37,10 +37,11 @@ _VARIABLES = ("nodes", "programs", "clients", "in_flight", "history", "faults_le
 _ACTION, _PICKS = "mbt::actionTaken", "mbt::nondetPicks"
 
 
-def itf(run: Run, *, title: str = "", ending: str = "broken") -> str:
+def itf(run: Run, *, title: str = "", ending: str = "broken", quint: bool = False) -> str:
     """Return `run` as ITF, with the step that led to each state in its `#meta`.
 
-    `title` becomes the description. `ending` is "broken", or "reached" for a witness.
+    `title` becomes the description. `ending` is "broken", or "reached" for a witness. With
+    `quint`, the arguments of steps have exactly the form that Quint writes, which itf-py rejects.
     """
     meta: dict[str, Any] = {
         "format": "ITF",
@@ -53,9 +54,10 @@ def itf(run: Run, *, title: str = "", ending: str = "broken") -> str:
         # A handler that raises leads to no state.
         meta["failed_action"] = str(run.schedule[-1])
     budgets = [name for name, left in run.worlds[0].faults_left.items() if 0 < left < unlimited]
+    steps = _steps_taken(run, quint)
     states = [
         {"#meta": _step_to(run, index), **_state(world, budgets), **taken}
-        for index, (world, taken) in enumerate(zip(run.worlds, _steps_taken(run), strict=False))
+        for index, (world, taken) in enumerate(zip(run.worlds, steps, strict=False))
     ]
     of_cuts = ("cut_links",) if run.worlds[0].tables.faults.cuts else ()
     head: dict[str, Any] = {"#meta": meta, "vars": (*_VARIABLES, *of_cuts, _ACTION, _PICKS)}
@@ -71,12 +73,13 @@ def _step_to(run: Run, index: int) -> dict[str, Any]:
     if index == 0:
         return {"index": 0}
     choice = run.schedule[index - 1]
-    time = {} if choice.at is None else {"time_ns": choice.at}
+    # The Rust crate `itf` takes only strings here, apart from the index.
+    time = {} if choice.at is None else {"time_ns": str(choice.at)}
     about = {"kind": choice.kind.value, "node": choice.node, "source": choice.source}
     return {"index": index, "action": str(choice), **about, **time}
 
 
-def _steps_taken(run: Run) -> Iterator[dict[str, Any]]:
+def _steps_taken(run: Run, quint: bool) -> Iterator[dict[str, Any]]:
     """Yield the name and the arguments of the step to each state, as Quint writes them.
 
     Each state has every argument of the run, as an option. An argument of the model hides `node`,
@@ -86,10 +89,10 @@ def _steps_taken(run: Run) -> Iterator[dict[str, Any]]:
     for step in run.steps:
         about = {"node": step.node, "source": step.source, "chosen": list(step.chosen)}
         taken.append((step.name, {key: e for key, e in about.items() if e} | step.arguments))
-    absent = {key: _variant("None", {"#tup": []}) for _, picks in taken for key in picks}
+    absent = {key: _variant("None", {"#tup": []}, quint) for _, picks in taken for key in picks}
     for name, picks in taken:
-        some = {key: _variant("Some", value_of(frozen_form(e))) for key, e in picks.items()}
-        yield {_ACTION: name, _PICKS: absent | some}
+        some = {key: _variant("Some", value_of(frozen_form(e)), quint) for key, e in picks.items()}
+        yield {_ACTION: name, _PICKS: absent | some if quint else _record_or_map(absent | some)}
 
 
 def _state(world: World, budgets: Sequence[str]) -> dict[str, Any]:
@@ -213,12 +216,26 @@ def _contents(kind: type, parts: list[Any]) -> Any:
 
 
 def _record(fields: Iterable[tuple[str, Frozen]]) -> dict[str, Any]:
-    """Return `fields` as an ITF record, or as a map if a reader would misread one of the names."""
-    record = {name: value_of(each) for name, each in fields}
-    if any(name == "tag" or name.startswith("_") or keyword.iskeyword(name) for name in record):
+    return _record_or_map({name: value_of(each) for name, each in fields})
+
+
+def _record_or_map(record: dict[str, Any]) -> dict[str, Any]:
+    """Return `record`, or an ITF map if a reader would misread one of its names."""
+    if any(name == "tag" or name.startswith("_") or not _is_name(name) for name in record):
         return {"#map": [list(pair) for pair in record.items()]}
     return record
 
 
-def _variant(tag: str, value: Any) -> dict[str, Any]:
-    return {"tag": tag, "value": value}
+def _is_name(text: str) -> bool:
+    return text.isidentifier() and not keyword.iskeyword(text)
+
+
+def _variant(tag: str, value: Any, quint: bool = False) -> dict[str, Any]:
+    """Return an ITF variant. Unless for `quint`, it has a third key if itf-py needs that.
+
+    itf-py makes a named tuple of the tag and of the keys of the value, such as `#bigint`. With a
+    third key it reads a plain record, and readers that look up `tag` and `value` ignore that key.
+    """
+    if quint or all(map(_is_name, [tag, *(value if isinstance(value, dict) else ())])):
+        return {"tag": tag, "value": value}
+    return {"tag": tag, "value": value, "is_variant": True}

@@ -10,7 +10,20 @@ from typing import Any
 
 import pytest
 
-from happysim import Faults, Host, Node, World, action, always, eventually, message, on, reachable
+from happysim import (
+    Faults,
+    Host,
+    Node,
+    World,
+    action,
+    always,
+    duplicating,
+    eventually,
+    message,
+    on,
+    reachable,
+    unordered,
+)
 from happysim.errors import ScheduleError
 from happysim.front.commands.explore import subject_of
 from happysim.front.options import UsageError
@@ -95,6 +108,21 @@ def explored(tmp_path: Path) -> ExplorerModel:
     scenario = is_never_three.scenario
     stated = properties_over(scenario, [is_never_three, is_six])
     return ExplorerModel(Subject(scenario, stated), tmp_path, seconds=5)
+
+
+class Repeater(Node):
+    @action
+    def repeat(self, host: Host) -> None:
+        host.send("sum", Add(1))
+
+
+@pytest.mark.parametrize("network", [unordered, duplicating])
+def test_a_choice_sends_what_its_handler_sends(network, tmp_path: Path) -> None:
+    scenario = scenario_of(lambda: World.of(Sum("sum"), Repeater("r"), network=network()), {})
+    model = ExplorerModel(Subject(scenario, properties_over(scenario, [])), tmp_path, seconds=5)
+    choices = model.look("", ["act r repeat"] * 2, 2)["choices"]
+    sends = {each["kind"]: each["sends"] for each in choices}
+    assert sends == {"deliver": [], "act": ["r -> sum Add(number=1)"]}
 
 
 def test_each_choice_says_what_it_would_do(explored: ExplorerModel) -> None:
