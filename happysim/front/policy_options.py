@@ -12,21 +12,23 @@ from typing import Any, get_args
 
 from happysim.front.options import UsageError, count, positive
 from happysim.search.check import group_by_scenario
+from happysim.search.engines import with_ignored
 from happysim.search.exhaustive import Memory
 from happysim.search.strategies.bfs import bfs  # noqa: F401 - a policy registers itself; so do those below
 from happysim.search.strategies.delays import delays  # noqa: F401
 from happysim.search.strategies.dfs import dfs  # noqa: F401
 from happysim.search.strategies.guided import guided  # noqa: F401
 from happysim.search.strategies.pct import pct  # noqa: F401
-from happysim.search.strategies.portfolio import portfolio  # noqa: F401
+from happysim.search.strategies.portfolio import Portfolio, portfolio  # noqa: F401
 from happysim.search.strategies.uniform import uniform  # noqa: F401
 from happysim.sim.nemesis import At, Randomly
-from happysim.sim.simulated_strategy import Simulated, simulated  # noqa: F401
+from happysim.sim.simulated_strategy import simulated  # noqa: F401
 from happysim.sim.swarm import swarm  # noqa: F401
 from happysim.smt.prove import smt  # noqa: F401
 from happysim.spec.policy import POLICIES, Policy, capabilities
 from happysim.spec.property import Property
-from happysim.spec.scenario import Scenario
+from happysim.spec.report import Report
+from happysim.spec.scenario import Bounds, Scenario
 
 # Options that are parameters of policies. Each applies to the policies that have a parameter of
 # that name, so a new policy needs an entry here only for a new parameter.
@@ -87,11 +89,11 @@ _OF_BFS = frozenset({"executor", "memory", "reduce", "disk", "checkpoint", "ever
 _FAMILIES = ({"simulated", "swarm"}, {"uniform", "pct", "delays"}, {"portfolio", "bfs", "dfs"})
 # This fits every policy, because one without the parameter runs in one process anyway.
 _ONE_WORKER = "workers", 1
-# By option: the field of a declared policy that would defeat it, and the value that does not.
-_DISPLACES = {
-    "executor": ("workers", None),
-    "workers": ("executor", None),
-    "runs": ("steps_max", inf),
+# By option: the fields of a declared policy that would defeat it, and values that do not.
+_DISPLACES: dict[str, dict[str, Any]] = {
+    "executor": {"workers": None},
+    "workers": {"executor": None},
+    "runs": {"steps_max": inf, "is_sample": False},
 }
 
 
@@ -158,6 +160,8 @@ class PolicyOptions:
                 raise UsageError(f"--{name} needs --by {_fitting(name)}; --by {by} takes {own}")
         if "every" in given and not given.keys() & {"checkpoint", "resume"}:
             raise UsageError("--every needs --checkpoint FILE or --resume FILE")
+        if by == "guided" and options.seconds:
+            given.setdefault("runs", None)  # The time is the budget, whatever a scenario declares.
         return cls(by, given)
 
     def applied(self, own: Policy | None) -> Policy | None:
@@ -174,15 +178,15 @@ class PolicyOptions:
         given = {key: value for key, value in self.given.items() if key in _taken_by(make)}
         if not given and name == _name_of(own):
             return own
-        is_related = own is not None and any({name, _name_of(own)} <= each for each in _FAMILIES)
+        is_related = _is_sample(own) or any({name, _name_of(own)} <= each for each in _FAMILIES)
         if name == _name_of(own) and own is not None:
             kept = _arguments(own)
         else:
             kept = {"seed": 1, **(_arguments(own, unless_default=True) if is_related else {})}
         parameters = signature(make).parameters
         kept |= (displaced := self._displaced(own))
-        made = make(**{**{key: kept[key] for key in kept if key in parameters}, **given})
-        if type(made) is type(own) and isinstance(made, Simulated):
+        made: Any = make(**{**{key: kept[key] for key in kept if key in parameters}, **given})
+        if type(made) is type(own) and make.__module__.startswith("happysim."):
             # A suite also sets fields that are not parameters.
             others = {each.name for each in fields(made)}.difference(parameters)
             made = replace(made, **{key: displaced.get(key, getattr(own, key)) for key in others})
@@ -190,27 +194,37 @@ class PolicyOptions:
 
     def _displaced(self, own: Policy | None) -> dict[str, Any]:
         """Return the changes to the policy `own` without which a given option would not apply."""
-        taken = self._taken(own)
-        return {
-            name: value
-            for option, (name, value) in _DISPLACES.items()
-            if option in taken and hasattr(own, name)
-        }
+        changes = (each for name in self._taken(own) for each in _DISPLACES.get(name, {}).items())
+        return {name: value for name, value in changes if hasattr(own, name)}
 
     def for_default(self, own: Policy | None) -> Policy | None:
         """Return a scenario's policy `own` with these options applied; `--by` is only a default.
 
         If the scenario declares another policy than `--by` names, `own` is returned unchanged.
         """
-        is_other = own is not None and self.by not in (None, _name_of(own))
-        return own if is_other else self.applied(own)
+        return own if "by" in self.unused(own) else self.applied(own)
+
+    @property
+    def flags(self) -> list[str]:
+        """The given options that can change a result or its cost."""
+        return [n for n, e in self.given.items() if e is not None and (n, e) != _ONE_WORKER]
+
+    def unused(self, own: Policy | None) -> list[str]:
+        """Return the options that `for_default` does not apply to the policy `own`."""
+        if own is not None and not _is_sample(own) and self.by not in (None, _name_of(own)):
+            return ["by", *self.flags]
+        return [name for name in self.flags if name not in ("seed", *self._taken(own))]
+
+    def noted(self, report: Report, policy: Policy | None, unused: Sequence[str] = ()) -> Report:
+        """Return the `report` of `policy` with notes on its ignored and `unused` options."""
+        return with_ignored(report, Bounds(by=policy or Portfolio()), self.flags, unused)
 
     def check_used(self, declared: Sequence[Policy | None]) -> None:
         """Raise `UsageError` for an option that changes the policy of none of the scenarios."""
         taken = {name for own in declared for name in self._taken(own)}
         # A seed is harmless: an exhaustive search has the same result for all of them.
-        for name in self.given if declared else ():
-            if name not in taken and name != "seed" and (name, self.given[name]) != _ONE_WORKER:
+        for name in self.flags if declared else ():
+            if name not in taken and name != "seed":
                 names = " or ".join(sorted({_name_of(own) for own in declared}))
                 raise UsageError(
                     f"--{name} needs --by {_fitting(name)}, but the policy here is {names}; "
@@ -220,6 +234,8 @@ class PolicyOptions:
     def _name_for(self, own: Policy | None) -> str:
         """Return the name of the policy to use for a scenario that declares the policy `own`."""
         name = _name_of(own)
+        if self.by is None and "runs" in self.given and _is_sample(own):
+            return "guided"
         if self.by is None and name in ("portfolio", "dfs"):
             lacking = (self.given.keys() & _OF_BFS).difference(_taken_by(POLICIES[name]))
             return "bfs" if lacking else name
@@ -275,6 +291,11 @@ def _argument_text(value: object) -> str:
         texts = [f"{each.name}={_argument_text(getattr(value, each.name))}" for each in shown]
         return f"{name.lower() if isinstance(value, At | Randomly) else name}({', '.join(texts)})"
     return repr(value)
+
+
+def _is_sample(policy: Policy | None) -> bool:
+    """Return whether `policy` is the default one, as a suite's search for stuck clusters."""
+    return _name_of(policy) == "portfolio" and getattr(policy, "is_sample", False)
 
 
 def _name_of(policy: Policy | None) -> str:

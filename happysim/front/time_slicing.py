@@ -104,5 +104,5 @@ def _is_as_long(given: Policy | None, declared: Policy | None) -> bool:
     first, second = (Portfolio() if each is None else each for each in (given, declared))
     if type(first) is not type(second) or not is_dataclass(first):
         return first is second
-    names = {each.name for each in fields(first)} - {"seed", "workers"}
+    names = {each.name for each in fields(first)} - {"seed", "workers", "is_sample"}
     return all(getattr(first, name) == getattr(second, name) for name in names)

@@ -15,6 +15,8 @@ class NoteKind(enum.Enum):
     """How the result was obtained, such as the run that found a counterexample."""
     HINT = "hint"
     """Advice on making the search smaller. It says nothing against the verdict."""
+    IGNORED = "ignored"
+    """An option had no effect on this verdict. `detail` is its name. Strict mode accepts it."""
     ASSUMPTION = "assumption"
     """Something was held fixed, as the scenario asks. Strict mode accepts it."""
     APPROXIMATION = "approximation"

@@ -23,11 +23,12 @@ from happysim.sandbox.intercept import patched
 from happysim.sandbox.watchdog import Hang, OutOfBudget, Watchdog, interruptible
 from happysim.search.checked_search import Progress
 from happysim.search.coverage import coverage_of, handlers_run, tracing_handlers
+from happysim.search.engines import with_ignored
 from happysim.search.external_nodes import audited, errors_traced, external_nodes_used
 from happysim.search.jobs import search
 from happysim.search.stopped_clocks import StoppedClocks
 from happysim.search.strategies.bfs import Bfs
-from happysim.search.strategies.portfolio import Portfolio
+from happysim.search.strategies.portfolio import Portfolio, after_memory
 from happysim.search.timing.early_timers import with_timer_note
 from happysim.search.vacuity.notes import is_certain, starts_of, with_vacuity_notes
 from happysim.search.vacuity.required import with_inconclusive
@@ -302,8 +303,10 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     report = _with_clocks_checked(report, vars(subject).get("worlds"))
     if report.stopped == "memory":
         _FILLED_MEMORY.append(subject)
+    kept = {e: getattr(bounds, e) for e in ("max_worlds", "memory_mib", "within", "history")}
+    report = after_memory(report, bounds, partial(explore, subject, progress=progress, **kept))
     _warn_if_dropped(report.verdicts.values())
-    return report
+    return with_ignored(report, bounds)
 
 
 def _with_clocks_checked(report: Report, worlds: dict[str, World] | None) -> Report:

@@ -13,12 +13,14 @@ from happysim.model.note import NoteKind, as_notes
 from happysim.model.program_control import WrongMerge
 from happysim.model.uncaught import Uncaught
 from happysim.search.checked_search import Progress
+from happysim.search.engines import ADVERSARY, engine_for
 from happysim.search.exhaustive import OBJECTS_PER_COLLECTION
 from happysim.search.initial_states import initial_violations
 from happysim.search.liveness.dispatch import Job, jobs_for, merged, sharing_time
 from happysim.search.liveness.recovery_runs import with_undecided_recoveries
 from happysim.search.programs.adversarial import adversarial
 from happysim.search.programs.sampling import with_samples
+from happysim.search.strategies.guided import as_asked
 from happysim.search.timing.strategy import under_timing
 from happysim.search.vacuity.required import with_more_work
 from happysim.search.vacuity.witnesses import Witnesses
@@ -67,8 +69,8 @@ def search(
 
     If it `may_go_on`, a suite's scenario that lacks evidence gets more work.
     """
-    began, given = time.perf_counter(), bounds
-    if capabilities(bounds.by).uses_tables and scenario.tables.declared.programs:
+    began, given, bounds = time.perf_counter(), bounds, as_asked(bounds)
+    if engine_for(scenario, bounds.by) is ADVERSARY:
         bounds = adversarial(bounds)
     # Rounds, samples and audits make many objects between the searches, too.
     with rare_collection(OBJECTS_PER_COLLECTION if capabilities(bounds.by).uses_tables else 0):

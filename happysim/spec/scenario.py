@@ -74,6 +74,11 @@ class Bounds:
     samples: int | None = None
     all_crashes: bool = False
 
+    @property
+    def has_time_limit(self) -> bool:
+        """True if `seconds` is the user's limit, and not only a time slice."""
+        return self.seconds is not None and not isinstance(self.seconds, Turn)
+
     def seeing_messages(self, tables: Tables) -> Bounds:
         """For the engine: return the bounds for a search that reads the messages in flight."""
         # On a duplicating network, every message stays in flight, ignored or not.

@@ -133,13 +133,11 @@ def search_simulated(
         return _explore(properties, policy, None)
 
     if steps_max is None:
-        most = None if declared.seconds is None else _RUNS_MAX
-        report = simulate(most)
-        if can.has_fixed_runs and not any(each.broken for each in report.verdicts.values()):
-            # A trace of an earlier release comes from runs whose seeds count up.
-            by = can.for_replay(most) if can.for_replay else None
-            if isinstance(by, Simulated) and by.runs > 1 and by.seed not in DEFAULT_SEEDS:
-                report = _explore(properties, replace(by, counts_up=True), None)
+        report, by = simulate(most := None if declared.seconds is None else _RUNS_MAX), declared.by
+        # A trace of an earlier release comes from runs whose seeds count up.
+        is_drawn = can.has_fixed_runs and hasattr(by, "counts_up") and by.seed not in DEFAULT_SEEDS
+        if is_drawn and by.runs > 1 and not any(each.broken for each in report.verdicts.values()):
+            report = _explore(properties, replace(by.for_replay(most), counts_up=True), None)
         return _results(report, properties)
     report = simulate(1)
     runs = min(_RUNS_MAX, steps_max // (report.steps or 1) - 1)

@@ -8,11 +8,28 @@ from dataclasses import replace
 
 import pytest
 
-from happysim import at, bfs, dfs, guided, pct, portfolio, simulated, smt, swarm, uniform
+from happysim import (
+    Timing,
+    at,
+    bfs,
+    dfs,
+    explore,
+    guided,
+    pct,
+    portfolio,
+    simulated,
+    smt,
+    suites,
+    swarm,
+    uniform,
+)
 from happysim.faults import Crash
+from happysim.front.cli import parser
 from happysim.front.policy_options import PolicyOptions, policy_text
 from happysim.spec.policy import POLICIES
+from happysim.spec.witness import DefaultWork
 
+LAN = Timing(latency=(0, 0.01))
 FAULTS = [at(1, Crash("a"), lasting=1)]
 TIMED = {"seed": 7, "runs": 3, "until": 9, "faults": FAULTS, "core": "all", "keep_going": True}
 DRAWN = {**TIMED, "menu": (), "arguments": {"name": ["a"]}, "loss_max": 0.1, "calm": None}
@@ -163,3 +180,33 @@ def far(world):
     assert "shrinking the counterexample" in out
     in_table, in_diagram = re.findall(r"Broken \((in \d+ steps, with a cycle of \d+)", out)
     assert in_table == in_diagram
+
+
+def test_an_option_that_only_some_scenarios_take_gets_a_note(project):
+    project.count("p.py", MODEL)
+    said = project.run("check", "p.py::twice", "p.py::small", "--runs", "3", "--max-depth", "9")
+    assert said.code == 0
+    assert "the option runs is ignored by the search of states (for small)" in said.out
+    assert "the option max_depth is ignored by simulations (for twice)" in said.out
+
+
+@pytest.mark.parametrize(("is_of_liveness", "timing"), [(True, None), (True, LAN), (False, LAN)])
+def test_runs_replaces_a_suites_limit_on_states(is_of_liveness, timing):
+    budgeted = (each for each in suites.paxos(timing=timing) if each.scenario.bounds.max_worlds)
+    prop = next(each for each in budgeted if each.is_of_liveness == is_of_liveness)
+    prop.scenario.function.happysim_bounds = replace(
+        prop.scenario.bounds, max_worlds=DefaultWork(2)
+    )
+    by = PolicyOptions(None, {"runs": 4, "workers": 1}).applied(prop.scenario.bounds.by)
+    report = explore(prop.scenario, prop, by=by)
+    assert (report.stopped, report.runs) == ("runs", 4)
+
+
+def test_by_guided_with_seconds_drops_the_declared_runs():
+    def applied(*options):
+        chosen = PolicyOptions.of(parser().parse_args(["check", *options]))
+        return chosen.applied(replace(guided(runs=3), is_sample=True))
+
+    assert applied("--by", "guided", "--seconds", "9") == guided()
+    assert applied("--by", "guided", "--seconds", "9", "--runs", "5") == guided(runs=5)
+    assert applied("--seconds", "9", "--seed", "2") == replace(guided(2, 3), is_sample=True)

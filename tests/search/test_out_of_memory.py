@@ -145,3 +145,55 @@ def test_searches_stop_below_an_rlimit_and_leave_room_for_the_next(limit, tmp_pa
     command = [sys.executable, "limited.py", *limit, f"[{', '.join(searches)}]"]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert (done.stdout.split(), done.stderr) == (["memory"] * len(searches) + ["worlds"], "")
+
+
+FILLING = """
+import asyncio, sys
+from happysim import *
+from happysim.kernel.memory import used_mib
+
+class Counter(Node):
+    count: int = 0
+
+    @action
+    def step(self, host):
+        self.count = (self.count + 1) % 40
+
+class Hoarder:
+    async def run(self):
+        self.seen = []
+        async def note(number):
+            for _ in range(6):
+                await asyncio.to_thread(int)
+                self.seen.append(number)
+        await asyncio.gather(*map(note, range(6)))
+
+class Content:
+    def __call__(self, world, name):
+        return True
+
+    def is_hot(self):
+        return False
+
+def counters():
+    return World.of(*(Counter(f"n{number}") for number in range(10)))
+
+prop = {
+    "safety": always(counters)(lambda world: world["n0"].count < 40),
+    "liveness": monitor(counters)(Content),
+    "programs": always(World.of(program("a", Hoarder())))(lambda world: True),
+}[sys.argv[1]]
+limits = {"by": portfolio(workers=1), "memory_mib": used_mib() + 60}
+first = explore(prop.scenario, prop, **limits)
+assert first.stopped == "memory", first[prop]
+report = explore(prop.scenario, prop, seconds=2 * first.seconds + 3, **limits)
+assert report.stopped == "seconds" and report.runs > first.runs, report[prop]
+assert any("the memory budget ran out" in note for note in report[prop].notes), report[prop].notes
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", ["safety", "liveness", "programs"])
+def test_the_runs_go_on_until_the_time_limit_if_the_search_fills_the_memory(kind, tmp_path):
+    (script := tmp_path / "filling.py").write_text(FILLING)
+    subprocess.run([sys.executable, script, kind], check=True, timeout=600)

@@ -116,7 +116,7 @@ def _check(options: argparse.Namespace, console: Console) -> int:
     others = UnusedCodeWarnings(wanted)
     results.try_first_steps()
     for search, report in interleave([each for each in searches if each.is_pending]):
-        search.report = others.applied(report)
+        search.report = others.applied(chosen.noted(report, search.policy))
         if any(each.report is None and not each.is_skipped for each in searches):
             results.on_end(search, search.report)
     return results.conclude(skipped)

@@ -50,6 +50,11 @@ def search_settings(config: pytest.Config) -> tuple[PolicyOptions, dict[str, Any
         raise pytest.UsageError(f"happysim settings: {where}{error}") from error
 
 
+def unused_limits(limits: dict[str, Any], used: dict[str, Any]) -> list[str]:
+    """Return the names of those `limits` in whose place a test has `used` its own."""
+    return [name for name, value in limits.items() if value not in (None, used.get(name))]
+
+
 def _arguments(name: str, value: object) -> list[str]:
     """Return the command-line arguments for the setting `name`."""
     option, text = f"--{name.replace('_', '-')}", str(value)

@@ -14,7 +14,7 @@ import pytest
 from happysim.content.plain_text import plain
 from happysim.errors import HappysimError
 from happysim.front.plugin.failure_reports import FailureReports, Searched, key_of
-from happysim.front.plugin.settings import search_settings
+from happysim.front.plugin.settings import search_settings, unused_limits
 from happysim.front.plugin.terminal import has_terminal, reporter_of
 from happysim.front.policy_options import group_by_policy, policy_text
 from happysim.front.reporting.replay_text import verdict_of
@@ -136,6 +136,8 @@ class _GroupSearch:
         report = preflight(scenario_copy, properties, options) or explore_for(
             turn, scenario_copy, properties, by=policy, progress=log, **options
         )
+        unused = shared.chosen.unused(declared.by) + unused_limits(shared.budgets, options)
+        report = shared.chosen.noted(report, policy, unused)
         scenario_copy.renew()  # The report is kept until pytest ends; the cached steps need not be.
         return report
 

@@ -16,7 +16,7 @@ from happysim.front.reporting.reporter import Reporter, not_checked, warned
 from happysim.front.reporting.rows import Row, is_warning
 from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.totals import Outcome, totals
-from happysim.front.reporting.verdict_lines import verdict_lines
+from happysim.front.reporting.verdict_lines import ignored_lines, verdict_lines
 
 _REPORTER = pytest.StashKey[Reporter]()
 
@@ -81,7 +81,8 @@ def summarize(terminal: Any, reports: Sequence[Any]) -> None:
         terminal.section("verdicts" if reporter.is_verbose else "happysim warnings")
         for line in lines:
             terminal.line(line)
-    for line in screen.wrapped(f"happysim: {totals(outcomes, *more)}"):
+    last = screen.wrapped(f"happysim: {totals(outcomes, *more)}")
+    for line in (*ignored_lines(rows, screen), *last):
         terminal.line(line)
 
 

@@ -170,7 +170,7 @@ class Reporter:
             lines = [*screen.wrapped(f"{verdict.of.name}: {verdict}", 0, "red")]
             lines += screen.wrapped("not drawn: interrupted")
         for note in dict.fromkeys(verdict.notes if verdict.broken else ()):
-            lines += screen.wrapped(f"note: {note}")
+            lines += screen.wrapped(f"note: {note}") if note.kind is not NoteKind.IGNORED else ()
         lines += [screen.styled(f"property: {place}")] if place else []
         # Not wrapped, so that the command can be copied.
         lines += [screen.styled(saved)] if saved else []

@@ -82,7 +82,8 @@ def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -
         said = first_line_of(verdict.reason)
         if is_failure and place:
             said = f"{place}: {said}" if said else f"property: {place}"
-        return replace(row, details=(said,) if said else ())
+        own = tuple(each for each in verdict.notes if each.kind is NoteKind.IGNORED)
+        return replace(row, details=(said,) if said else (), own=own)
     details = [verdict.reason] if isinstance(verdict, Unknown) else []
     if isinstance(verdict, Holds) and len(verdict.bounds) > _BOUNDS_MAX:
         details.append(f"within {verdict.bounds}")

@@ -12,6 +12,7 @@ from happysim.front.reporting.rows import Row, count_of
 from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.suite_summary import SuiteSummary
 from happysim.front.reporting.totals import Outcome, totals
+from happysim.front.reporting.verdict_lines import ignored_lines
 from happysim.spec.report import Report
 from happysim.spec.verdict import Holds
 
@@ -68,6 +69,7 @@ class Summary:
         reporter.verdicts(self.listed)
         reporter.write(self._file_lines(reporter.screen) if self.by_file else ())
         self.suites.show(reporter)
+        reporter.write(ignored_lines(self.rows, reporter.screen))
 
     def _file_lines(self, screen: Screen) -> Iterator[str]:
         for home, rows in self.files.items():

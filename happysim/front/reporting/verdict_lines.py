@@ -33,6 +33,14 @@ def verdict_lines(rows: Sequence[Row], screen: Screen, is_verbose: bool = False)
                 yield from note_lines(shared, screen, is_verbose, whose=f" ({whose} above)")
 
 
+def ignored_lines(rows: Sequence[Row], screen: Screen) -> Iterator[str]:
+    """Yield one note for each option that had no effect on some of `rows`."""
+    for note in dict.fromkeys(e for row in rows for e in row.own if e.kind is NoteKind.IGNORED):
+        first, *more = (row.name for row in rows if note in row.own)
+        others = f" and {len(more)} more" if more else ""
+        yield from screen.wrapped(f"note: {note} (for {first}{others})")
+
+
 def _width(screen: Screen) -> int:
     return min(screen.width or COLUMNS, COLUMNS)
 

@@ -155,7 +155,7 @@ class _TemporalPolicy:
             is_whole = search.exploration.stopped == "runs"
             marks = search.marks_in_runs if is_whole else ASKED | HOT
             warnings = [*search.never_waited(marks, in_runs(search.runs)), *limitations]
-            return search.conclude(verdict, *warnings)
+            return replace(search.conclude(verdict, *warnings), runs=search.runs)
         if not self.how.is_exhaustive:
             report: Report = guided.report(search, progress)
             search.check_monitor_class()
@@ -171,10 +171,13 @@ def _at_random(search: TemporalSearch, how: LivenessSearch) -> Unknown:
     """Make the runs of `how`. Return the `Unknown` to report if they found nothing."""
     done, most, policy = search.exploration, search.bounds.max_worlds, how.runs
     guided = DeadStateRuns(search, how.monitors) if seeks_dead_states(search, how) else None
+    counted = guided if getattr(how.monitors, "counts_timed_runs", False) else None
     with _until_interrupted(search):
         while search.should_continue() and search.runs < policy.runs:
             steps = search.random_run(policy, needs_proof=False)
             for _ in guided.advance(_WORK_PER_STEP * (done.steps + steps)) if guided else ():
+                if counted and counted.runs >= policy.runs:
+                    done.stopped = "runs"
                 if not search.should_continue():
                     break
             done.steps, done.depth = done.steps + steps, max(done.depth, steps + 1)
@@ -184,6 +187,7 @@ def _at_random(search: TemporalSearch, how: LivenessSearch) -> Unknown:
     done.stopped = done.stopped or "runs"
     timed = f" and {guided.summary}" if guided else ""
     result = f"no violation in {search.runs:,} random runs{timed}"
+    search.runs = max(search.runs, counted.runs if counted else 0)
     return Unknown(search.prop, reason=after_runs(result, done.stopped, runs=search.runs))
 
 

@@ -9,7 +9,8 @@ from typing import Any
 
 from happysim.errors import HappysimError, ScenarioError
 from happysim.model.node import ON_LINKS
-from happysim.spec.scenario import Bounds, Scenario, Turn
+from happysim.search.engines import ADVERSARY
+from happysim.spec.scenario import Bounds, Scenario
 
 # The steps of all runs if nothing else limits them.
 _STEPS = 100_000
@@ -26,17 +27,15 @@ def adversarial(bounds: Bounds) -> Bounds:
     """
     from happysim.sim.adversary.program_runs import Adversarial  # noqa: PLC0415 - seldom needed
 
-    by = vars(bounds.by)
-    if "seed" not in by or bounds.within is not None:
+    own = ADVERSARY.arguments(bounds.by)
+    if "seed" not in own or bounds.within is not None:
         raise ScenarioError(
             "programs in a world with timing= or cuts= run in virtual time, and their states are "
             "not searched; use the default strategy, guided() or swarm(), without within="
         )
-    seconds = min(filter(None, (bounds.seconds, by.get("seconds"))), default=None)
-    has_limit = by.get("runs") or by.get("seconds") or (seconds and not isinstance(seconds, Turn))
-    own = {name: by[name] for name in ("seed", "runs", "workers", "executor") if by.get(name)}
+    has_limit = "runs" in own or bounds.has_time_limit
     own = {"runs": 10**9, **own, "steps_max": bounds.max_worlds or (inf if has_limit else _STEPS)}
-    return replace(bounds, by=Adversarial(checks_each=True, **own), seconds=seconds)
+    return replace(bounds, by=Adversarial(checks_each=True, **own))
 
 
 class AdversarialRuns:

@@ -18,16 +18,18 @@ from happysim.search.guided.guided_search import GuidedSearch, Options, explored
 from happysim.search.liveness.dispatch import explore_in_jobs, has_liveness
 from happysim.search.runs.random_runs import check_counts, check_seed
 from happysim.search.strategies.uniform import uniform
-from happysim.spec.policy import LivenessSearch, announcer_of, register_policy
+from happysim.spec.policy import LivenessSearch, announcer_of, capabilities, register_policy
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
-from happysim.spec.scenario import Bounds, Scenario, Turn
+from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.stop_reason import after_runs
 from happysim.spec.verdict import Unknown, Verdict
+from happysim.spec.witness import DefaultWork
 from happysim.worlds.world import World
 
 # The limits of a search that was given none.
 _RUNS, _QUIET_RUNS = 50_000, 2_000
+_ENDLESS = 10**9
 _RUNS_PER_TICK = 64
 # The seconds that workers get to return their results after the time limit.
 _PATIENCE = 2.0
@@ -42,6 +44,10 @@ class Guided:
     novelty: Callable[[World], Any] | None = None
     workers: int | None = field(default=None, compare=False)
     executor: Any = field(default=None, compare=False, repr=False)
+    # Whether a suite's `max_worlds` is its budget, also if there is a time limit.
+    is_sample: bool = field(default=False, kw_only=True, repr=False)
+    # Whether `runs` also limits the runs of the search for dead states, of which there are more.
+    counts_timed_runs: bool = field(default=False, kw_only=True, repr=False)
 
     # See `Capabilities`.
     uses_tables: ClassVar[bool] = True
@@ -108,11 +114,24 @@ class Guided:
         return replace(search.report(explored, verdicts), runs=runs.runs, handlers=runs.handlers)
 
     def _limits(self, bounds: Bounds) -> Limits:
-        has_time_limit = bounds.seconds is not None and not isinstance(bounds.seconds, Turn)
-        if self.runs is None and bounds.max_worlds is None and not has_time_limit:
+        if self.runs is None and bounds.max_worlds is None and not bounds.has_time_limit:
             return Limits(runs=_RUNS, quiet_runs=_QUIET_RUNS)
-        none = Limits()
-        return Limits(bounds.max_worlds or none.steps, self.runs or none.runs)
+        return Limits(bounds.max_worlds or Limits().steps, self.runs or Limits().runs)
+
+
+def as_asked(bounds: Bounds) -> Bounds:
+    """Return `bounds` without a suite's `max_worlds`, if the user has set the budget of the runs.
+
+    That is their number or, for `guided()` without one, the time limit.
+    """
+    by = bounds.by
+    if isinstance(by, Guided) and by.runs is None and not by.is_sample and bounds.has_time_limit:
+        by = replace(by, runs=_ENDLESS)
+    has_runs = capabilities(by).is_sampling and type(getattr(by, "runs", None)) is int
+    if not has_runs or not isinstance(bounds.max_worlds, DefaultWork):
+        return replace(bounds, by=by)
+    by = replace(by, counts_timed_runs=True) if isinstance(by, Guided) else by
+    return replace(bounds, by=by, max_worlds=None)
 
 
 def _run(runs: GuidedSearch, progress: Progress | None) -> str:
@@ -163,7 +182,8 @@ def guided(
     Args:
         seed: The same seed gives the same result on every machine, kernel and number of workers.
         runs: The most runs. If neither this, `seconds` nor `max_worlds` is given, the search ends
-            after 50,000 runs, or once 2,000 in a row have seen nothing new.
+            after 50,000 runs, or once 2,000 in a row have seen nothing new. With `seconds` and
+            without `runs`, the runs take all of that time.
         novelty: A function of the state, whose result is any value that a field can hold. A state
             that gives a new result is new, and is preferred for restarts. Keep the results few, as
             in `lambda world: tuple(len(each.log) for each in world.nodes(Server))`.

@@ -11,7 +11,9 @@ from dataclasses import dataclass, field, fields, replace
 from typing import Any, ClassVar
 
 from happysim.cluster.executors import check_executor
+from happysim.content.prng import Random
 from happysim.errors import ScenarioError
+from happysim.model.note import NoteKind, info
 from happysim.search.interleaved.interleaving import Interleaving
 from happysim.search.interleaved.unknown import with_coverage_text
 from happysim.search.liveness.dispatch import explore_in_jobs, has_liveness
@@ -21,8 +23,8 @@ from happysim.search.runs.sampler import HEAD_START
 from happysim.search.strategies.bfs import TOO_COARSE, Bfs, report_of
 from happysim.search.strategies.guided import Guided
 from happysim.search.strategies.uniform import uniform
-from happysim.spec.policy import LivenessSearch, register_policy
-from happysim.spec.property import Property
+from happysim.spec.policy import LivenessSearch, capabilities, register_policy
+from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.stop_reason import STOPPED
@@ -40,6 +42,8 @@ class Portfolio(Bfs):
     seed: int = 1
     head_start: int = HEAD_START
     workers: int | None = field(default=None, compare=False)
+    # Whether it is a suite's search for stuck clusters, which `--runs` turns into `guided()`.
+    is_sample: bool = field(default=False, kw_only=True, repr=False)
 
     has_all_searches: ClassVar[bool] = True  # See `Capabilities`.
 
@@ -119,6 +123,35 @@ class Portfolio(Bfs):
         return replace(bounds, seconds=min(self.seconds, bounds.seconds or math.inf))
 
 
+def after_memory(report: Report, bounds: Bounds, explore: Callable[..., Report]) -> Report:
+    """Give the rest of the time to guided runs, if the default strategy has filled the memory.
+
+    `explore` is `happysim.explore` for the scenario of `report`. It frees the memory first.
+    """
+    by, first = bounds.by, report.verdicts
+    seed, workers, executor = (getattr(by, each, None) for each in ("seed", "workers", "executor"))
+    while (
+        report.stopped == "memory" and bounds.has_time_limit and capabilities(by).has_all_searches
+    ):
+        asked = [prop for prop in first if prop.sort is not Sort.NO_RAISE and report[prop].unknown]
+        has_raised = any(p.sort is Sort.NO_RAISE and e.broken for p, e in report.verdicts.items())
+        if (left := (bounds.seconds or 0) - report.seconds) <= 0 or not asked or has_raised:
+            break
+        seed = Random(seed or 0, "after memory").below(1 << 31)
+        more = explore(*asked, by=Guided(seed, workers=workers, executor=executor), seconds=left)
+        if not more.runs and more.stopped == "memory":
+            break
+        verdicts = {p: e for p, e in report.verdicts.items() if p.sort is not Sort.NO_RAISE}
+        for prop, verdict in more.verdicts.items():
+            notes = [each for each in verdict.notes if each.kind is not NoteKind.IGNORED]
+            if isinstance(before := first.get(prop), Unknown) and verdict.unknown:
+                notes.append(info(f"before these runs, {before.reason}"))
+            verdicts[prop] = replace(verdict, notes=(*notes,))
+        runs, took = report.runs + more.runs, report.seconds + more.seconds
+        report = replace(report, verdicts=verdicts, stopped=more.stopped, runs=runs, seconds=took)
+    return report
+
+
 @register_policy
 def portfolio(
     seconds: float | None = None,
@@ -156,7 +189,7 @@ def portfolio(
 
     Args:
         seconds: A wall-clock limit. When it is reached, the verdict is `Unknown` and says what was
-            covered.
+            covered. If the memory runs out first, guided runs get the rest of the time.
         seed: Seeds the guided and the random runs.
         workers: The number of processes for the runs; by default one per CPU. They start once the
             runs have taken a few seconds.

@@ -28,6 +28,7 @@ from happysim.model.choice import Choice
 from happysim.model.note import info
 from happysim.sandbox.watchdog import interruptible
 from happysim.search.checked_search import CheckedSearch, Progress
+from happysim.search.engines import TIMED_RUNS, subject_of
 from happysim.search.liveness.dispatch import Job
 from happysim.search.liveness.stalls import Violation, shortest
 from happysim.search.liveness.walk import Lasso
@@ -45,7 +46,7 @@ from happysim.spec.liveness.stall import Suspicion
 from happysim.spec.policy import Policy, announcer_of, capabilities
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.report import Report
-from happysim.spec.scenario import Bounds, Scenario, Turn
+from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.stop_reason import after_runs
 from happysim.spec.verdict import Broken, Course, Unknown, Verdict
 
@@ -60,7 +61,7 @@ _PATIENCE = 2.0
 
 def under_timing(scenario: Scenario, job: Job, chosen: Policy) -> Job:
     """Return `job` such that it obeys the timing of `scenario`. `chosen` is the user's strategy."""
-    if capabilities(chosen).is_timed or scenario.loose or scenario.tables.declared.timing is None:
+    if capabilities(chosen).is_timed or subject_of(scenario) != "timed_nodes":
         return job
     return Job(job.properties, replace(job.bounds, by=UnderTiming(job.bounds.by, chosen)))
 
@@ -93,20 +94,18 @@ class TimedCheck:
     ) -> None:
         self.search, self._progress, chosen = search, progress, policy.chosen
         self.verdicts: dict[Property, Verdict] = {}
-        can, seed, bounds = capabilities(chosen), getattr(chosen, "seed", 1), search.bounds
+        can, own, bounds = capabilities(chosen), TIMED_RUNS.arguments(chosen), search.bounds
         is_default = can.has_all_searches
         self.untimed = Untimed(search, policy.untimed, is_default, is_alone=not can.uses_tables)
         self.proofs: list[Search] = [] if can.is_sampling else [self.untimed]
         if can.uses_tables and not can.is_sampling:
             self.proofs.append(Zones(search, is_alone=not is_default))
-        self.runs = timed_runs(search, seed) if is_default or can.is_sampling else []
+        self.runs = timed_runs(search, own.get("seed", 1)) if is_default or can.is_sampling else []
         self._side = SideRuns(search, chosen)
         self._replay = cast("Replay", chosen) if can.has_schedule else None
-        has_limit = bounds.max_worlds or (bounds.seconds and not isinstance(bounds.seconds, Turn))
+        has_limit = bounds.max_worlds or bounds.has_time_limit or "runs" in own
         self._work_max = math.inf if has_limit else _WORK_OF_RUNS
-        self._runs_max = getattr(chosen, "runs", None) or (
-            _RUNS if can.is_sampling and not has_limit else math.inf
-        )
+        self._runs_max = own.get("runs", _RUNS if can.is_sampling and not has_limit else math.inf)
         self._deadline = search.began + (bounds.seconds or math.inf)
         self._ticks, self._suspicions = 0, dict[Property, Suspicion | None]()
 

@@ -382,7 +382,8 @@ def _cost(by: Policy | None) -> int:
     which have the default strategy. Simulations cost the most.
     """
     can = capabilities(by)
-    return 3 if can.is_timed else 2 if by is None else 1 if can.is_sampling else 0
+    is_late = by is None or getattr(by, "is_sample", False)
+    return 3 if can.is_timed else 1 if can.is_sampling else 2 if is_late else 0
 
 
 def check_count(suite: str, name: str, count: object, low: int, high: int | None) -> None:

@@ -16,6 +16,7 @@ from happysim.model.script import Script, TimedOut, call, sleep
 from happysim.protocols.cluster_client import ClusterClient
 from happysim.protocols.multi_leader import NotYet
 from happysim.protocols.raft import ChangeRefused
+from happysim.search.strategies.portfolio import Portfolio
 from happysim.spec.liveness.fairness import eventual_synchrony
 from happysim.spec.liveness.properties import eventually_always
 from happysim.suites.protocols.checks import checks_of
@@ -119,8 +120,8 @@ def recovery_case(
     faults: Faults,
 ) -> Case:
     """Return the search for states of `make(faults)` in which the liveness `checks` fail."""
-    states = environment.runs(_STATES)
-    return Case(name, lambda: make(faults), checks, max_worlds=states, unknown_passes=True)
+    by, states = Portfolio(is_sample=True), environment.runs(_STATES)
+    return Case(name, lambda: make(faults), checks, by, max_worlds=states, unknown_passes=True)
 
 
 def lasting(begun: float, ended: float | None) -> float:

@@ -10,7 +10,7 @@ from typing import Any
 
 from happysim.errors import ScenarioError
 from happysim.model.timing import Timing
-from happysim.search.strategies.guided import guided
+from happysim.search.strategies.guided import Guided
 from happysim.spec.policy import capabilities
 from happysim.suites.names import server_names
 from happysim.suites.suite import Case
@@ -76,7 +76,7 @@ def timed_cases(
     for case in cases:
         timed = replace(case, make=checked(with_timing(case.make, timing)))
         if any(case is each for each in searches):
-            by = guided(runs=runs, workers=1)
+            by = Guided(runs=runs, workers=1, is_sample=True)
             timed = replace(timed, by=by, max_depth=None, max_worlds=steps // len(searches))
         yield from _by_clocks(suite, timed, case.make, timing)
 

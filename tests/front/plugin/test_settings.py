@@ -158,3 +158,13 @@ def test_a_value_of_the_wrong_type_is_named(
     project.write("pytest.toml", f"[pytest]\nhappysim_{line}\n")
     result = run("-c", "pytest.toml")
     pytest.LineMatcher(result.outlines + result.errlines).fnmatch_lines([f"*{error}"])
+
+
+def test_a_setting_without_effect_gets_a_note(project: Project, run: Runner) -> None:
+    project.count("properties/p.py", PROPERTIES)
+    result = run("-o", "happysim_max_worlds=50", "-o", "happysim_steps=9", "--happysim-strict")
+    result.assert_outcomes(passed=2)
+    said = " ".join(result.stdout.str().split())
+    why = "is ignored in favor of the test's own strategy and bounds"
+    assert f"max_worlds {why} (for over)" in said
+    assert f"steps {why} (for small and 1 more)" in said

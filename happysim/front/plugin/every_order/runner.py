@@ -25,11 +25,12 @@ from happysim.front.plugin.every_order.inside_runs import (
 from happysim.front.plugin.every_order.replay_host import host_of
 from happysim.front.plugin.every_order.search import CheckedTest, DiffersFromStock, Search
 from happysim.front.plugin.every_order.summary import Extent, Result, conclude
-from happysim.front.plugin.settings import search_settings
+from happysim.front.plugin.settings import search_settings, unused_limits
 from happysim.front.policy_options import policy_text
 from happysim.front.pytest_plugin import FAILURE, MARK
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.programs.errors import ProgramError
+from happysim.search.engines import ignored
 
 _UNSUPPORTED = (ProgramError, DeterminismError, NotReproduced)
 # Each example of a Hypothesis test gets the state budget of `--every-order` divided by this.
@@ -40,12 +41,13 @@ _EXAMPLES_LEFT = Result(Extent.SAMPLED, "the time ran out before its last exampl
 def check_test(item: pytest.Function) -> None:
     """Search all schedules of the test `item`, and fail it with the shortest that raises."""
     mark = item.get_closest_marker(MARK)
+    chosen, budgets = search_settings(item.config)
     if mark is None:
+        unused = [*chosen.flags, *(["by"] if chosen.by else [])]
         test = CheckedTest(item, order_options.of_flag(item.config), is_marked=False)
     else:
-        chosen, budgets = search_settings(item.config)
         options = budgets | order_options.of_mark(mark)
-        policy = chosen.for_default(options.get("by"))
+        policy, unused = chosen.for_default(options.get("by")), chosen.unused(options.get("by"))
         if policy is not None and policy is not options.get("by"):
             item.user_properties.append(("policy", f"{item.name}: by={policy_text(policy)}"))
         test = CheckedTest(item, {**options, "by": policy}, is_marked=True)
@@ -62,8 +64,9 @@ def check_test(item: pytest.Function) -> None:
         pytest.fail(error_as_text(error), pytrace=False)
     if error is not None:
         result = Result(Extent.UNSUPPORTED, error_as_text(error))
+    notes = (*result.notes, *map(ignored, unused + unused_limits(budgets, test.options)))
     try:
-        conclude(item, result, test.is_marked)
+        conclude(item, result._replace(notes=notes), test.is_marked)
     except pytest.fail.Exception as failed:
         if isinstance(error, DiffersFromStock):
             error.failure.attach_to(failed)

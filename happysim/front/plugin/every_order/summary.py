@@ -106,7 +106,7 @@ def record(item: pytest.Item, result: Result, outcome: Outcome | None = None) ->
         outcome or _OUTCOMES[result.extent],
         result.headline or headline,
         details=tuple(result.reason.splitlines()[:1]),
-        own=tuple(each for each in result.notes if each.kind.fails_strict),
+        own=tuple(e for e in result.notes if e.kind.fails_strict or e.kind is NoteKind.IGNORED),
         shared=tuple(assumed),
     ).dumps()
 

@@ -1,0 +1,197 @@
+"""Every option either has its effect or gets a note, for every kind of subject and property."""
+
+import asyncio
+import re
+from inspect import signature
+from itertools import product
+from pathlib import Path
+
+import pytest
+
+from happysim import (
+    HappysimError,
+    Node,
+    Timing,
+    World,
+    always,
+    bfs,
+    check,
+    eventually,
+    explore,
+    guided,
+    monitor,
+    on,
+    program,
+    uniform,
+)
+from happysim.front import policy_options
+from happysim.model.note import NoteKind
+from happysim.search import engines
+from happysim.spec.policy import POLICIES
+from happysim.spec.report import Report
+from happysim.spec.scenario import Bounds
+from happysim.spec.verdict import Unknown
+from properties.support.sizes import sized
+
+
+class Ticker(Node):
+    count: int = 0
+
+    def on_start(self, host):
+        host.set_timer("tick", seconds=(1, 2))
+
+    @on.timer("tick")
+    def tick(self, host):
+        self.count += 1
+        if self.count < 6:
+            host.set_timer("tick", seconds=(1, 2))
+
+
+class Sleeper:
+    count = 0
+
+    async def run(self):
+        while self.count < 6:
+            await asyncio.sleep(1)
+            self.count += 1
+
+
+def tickers(subject):
+    timing = Timing(latency=(0, 0.1)) if subject.startswith("timed") else None
+    node = Ticker("a") if subject.endswith("nodes") else program("a", Sleeper())
+    return World.of(node, timing=timing)
+
+
+def count_in(world):
+    return getattr(world["a"], "app", world["a"]).count
+
+
+def property_of(subject, kind):
+    if kind == "safety":
+        return always(tickers, subject=subject)(lambda world: count_in(world) >= 0)
+    if kind == "liveness":
+        return eventually(tickers, subject=subject)(lambda world: count_in(world) > 4)
+
+    @monitor(tickers, subject=subject)
+    class Counts:
+        def __call__(self, world, name):
+            return True
+
+    return Counts
+
+
+def noted(verdict):
+    return {each.detail for each in verdict.notes if each.kind is NoteKind.IGNORED}
+
+
+SUBJECTS, KINDS = (
+    ("nodes", "timed_nodes", "programs", "timed_programs"),
+    ("safety", "monitor", "liveness"),
+)
+NAMES = "portfolio", "bfs", "dfs", "guided", "uniform", "pct", "delays", "simulated", "swarm"
+BOUNDS = {"max_depth": 2, "max_worlds": 2, "within": bool, "samples": 2, "coverage": True}
+EXHAUSTIVE = {"memory", "reduce", "deepening", "disk", "spill_mib", "checkpoint", "every", "resume"}
+
+
+def expected_notes(name, subject, kind):
+    """Return the options that have no effect, if the strategy `name` has them."""
+    if name in ("simulated", "swarm"):
+        return {"max_depth", "max_worlds", "within", "samples"}
+    is_search = name in ("portfolio", "bfs", "dfs")
+    if subject == "timed_programs":
+        return {"max_depth", "within", "samples", "steps", "depth", "novelty", *EXHAUSTIVE}
+    if is_search:
+        return set() if kind == "safety" or name == "portfolio" else {"executor", *EXHAUSTIVE}
+    if subject == "timed_nodes":
+        return {"max_depth", "samples", "steps", "depth", "novelty"}
+    if name == "guided":
+        is_guided = subject == "nodes" and kind != "liveness"
+        return {"max_depth", "samples" if is_guided else "novelty"}
+    return {"max_depth"} if kind == "safety" else {"max_depth", "workers"}
+
+
+@pytest.mark.parametrize(("subject", "kind"), [*product(SUBJECTS, KINDS)])
+def test_every_option_is_obeyed_or_noted(subject, kind):
+    prop = property_of(subject, kind)
+    report = Report(prop.scenario, {prop: Unknown(prop, reason="")}, 1, 1, 1, 0.0, False)
+    for name in NAMES:
+        own = {*signature(POLICIES[name]).parameters}
+        flags = {*own, *policy_options._PARAMETERS}
+        bounds = Bounds(by=POLICIES[name](), **BOUNDS)
+        lacking = {each for each in flags if each != "seed" and not hasattr(bounds.by, each)}
+        wanted = expected_notes(name, subject, kind) & {*flags, *BOUNDS} | lacking
+        assert noted(engines.with_ignored(report, bounds, flags)[prop]) == wanted, name
+
+
+def observed(prop, by, **bounds):
+    report = explore(prop.scenario, prop, by=by, **bounds)
+    return report[prop], (report.worlds, report.steps, report.runs, str(report[prop]))
+
+
+@pytest.mark.parametrize("name", sized(["guided", "uniform", "simulated"], NAMES))
+@pytest.mark.parametrize(("subject", "kind"), [*product(SUBJECTS, KINDS)])
+def test_an_option_has_a_note_if_and_only_if_it_changes_nothing(subject, kind, name):
+    prop, make = property_of(subject, kind), POLICIES[name]
+    taken = signature(make).parameters
+    usual = {each: value for each, value in {"runs": 3, "workers": 1}.items() if each in taken}
+    limit = {"max_worlds": 300} if name == "portfolio" else {}
+    try:
+        verdict, before = observed(prop, make(**usual), **limit)
+    except HappysimError:
+        assert (subject, name) in {("timed_programs", "bfs"), ("timed_programs", "dfs")}
+        return
+    assert not noted(verdict)
+    changes = {"runs": 5, "steps": 2, "max_depth": 2, "max_worlds": 2}
+    changes["within"] = lambda world: count_in(world) < 2
+    if kind == "liveness" and not subject.startswith("timed"):
+        del changes["steps"]  # After them, a run goes on fairly until it reaches the goal.
+    for option in (each for each in changes if each in taken or each in BOUNDS):
+        change = {option: changes[option]}
+        own, bounds = (change, {}) if option in taken else ({}, change)
+        try:
+            verdict, after = observed(prop, make(**usual | own), **limit | bounds)
+        except HappysimError:
+            assert (subject, option) == ("timed_programs", "within")
+            continue
+        assert noted(verdict) == ({option} if after == before else set()), option
+
+
+def test_a_counterexample_has_the_note_too():
+    prop = always(tickers, subject="timed_nodes")(lambda world: count_in(world) < 4)
+    verdict = check(prop, by=uniform(runs=3, steps=2))
+    assert verdict.broken
+    assert "the option steps is ignored by timed runs" in verdict.notes
+
+
+def test_the_bounds_of_a_users_strategy_get_no_note():
+    class Mine:
+        is_timed = True
+
+        def explore(self, scenario, properties, bounds, progress=None):
+            return bfs().explore(scenario, properties, bounds, progress)
+
+    assert not noted(check(property_of("nodes", "safety"), by=Mine(), max_depth=2))
+
+
+@pytest.mark.parametrize(("subject", "kind"), [("programs", "safety"), ("nodes", "liveness")])
+def test_guided_runs_without_a_number_take_all_of_the_time(subject, kind, monkeypatch):
+    monkeypatch.setattr(uniform, "__defaults__", (1, 2, 100))
+    prop = property_of(subject, kind)
+    assert explore(prop.scenario, prop, by=guided(workers=1), seconds=0.2).stopped == "seconds"
+
+
+def test_the_manual_has_the_table():
+    def cell(words):
+        return ", ".join(each.replace("_", " ") for each in words.split()) or "any"
+
+    def options(words):
+        return ", ".join("its arguments" if e == "own" else f"`{e}`" for e in words.split())
+
+    manual = (Path(__file__).parents[2] / "docs" / "strategies.md").read_text()
+    rows = re.findall(
+        r"^\| (.*) \|$", manual.partition("## Options")[2].partition("\n## ")[0], re.M
+    )
+    assert [each.split(" | ") for each in rows[1:]] == [
+        [*map(cell, (e.strategies, e.subjects, e.kinds)), e.name, options(e.obeys)]
+        for e in engines.ENGINES[:-1]
+    ]
