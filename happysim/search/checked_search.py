@@ -20,6 +20,7 @@ from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Broken, Holds, Verdict
+from happysim.spec.witness import is_companion
 
 Progress = Callable[[Exploration], None]
 
@@ -126,7 +127,8 @@ class CheckedSearch:
 
         `start` names the initial state, and `shortest` says that no shorter schedule does so.
         """
-        if finding.reason not in (self.scenario.errors or ()):
+        is_evidence = is_companion(prop) and not schedule  # See `LiveWalks`.
+        if not is_evidence and finding.reason not in (self.scenario.errors or ()):
             confirm_violation(prop, self.starts[start], schedule)
         if self.scenario.errors is not None:
             # A replay must record these errors too.

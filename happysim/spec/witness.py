@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from happysim.worlds.world import World
 
@@ -50,6 +50,11 @@ NO_EVIDENCE = "no evidence"
 def witnesses_of(function: object) -> tuple[Witness, ...]:
     """Return the witnesses that the function of a property has declared."""
     return getattr(function, "happysim_witnesses", ())
+
+
+def is_companion(prop: Any) -> bool:
+    """Return whether `prop` is the hidden `reachable` property that looks for a witness."""
+    return hasattr(prop.function, "happysim_is_companion")
 
 
 def in_runs(runs: int) -> str:

@@ -1,5 +1,6 @@
 """Each scenario of `suites.server_lock` catches a lock whose bug needs it, and passes its twin."""
 
+from dataclasses import replace
 from typing import NamedTuple
 
 import pytest
@@ -104,3 +105,13 @@ def test_runs_count_their_handovers(kind, has_handovers) -> None:
     member = locks.suite(kind, "sync")["mutual_exclusion[late_release]"]
     evidence = explore(member.scenario, member, max_worlds=50).evidence
     assert (evidence.counts["handovers"] > 0) == has_handovers
+
+
+@pytest.mark.parametrize("seed", [1, *(pytest.param(each, marks=slow) for each in (2, 3, 4))])
+@pytest.mark.parametrize(
+    ("scenario", "wanted"), [("dead_holder", "takeovers"), ("lost_replies", "drops")]
+)
+def test_two_runs_show_what_a_scenario_with_a_fault_is_for(scenario, wanted, seed) -> None:
+    member = locks.suite(locks.Lease, "sync")[f"never_stuck[{scenario}]"]
+    by = replace(member.scenario.bounds.by, runs=2, seed=seed)
+    assert explore(member.scenario, member, by=by).evidence.counts.get(wanted)

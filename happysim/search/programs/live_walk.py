@@ -25,6 +25,8 @@ from happysim.search.property_checker import Finding, PropertyChecker, is_decide
 from happysim.search.runs.lazy_walk import events_in, moves_of
 from happysim.search.runs.walk import Enabled
 from happysim.spec.evidence import RunObserver, Seen, sometimes_of
+from happysim.spec.suite import is_of_suite
+from happysim.spec.witness import is_companion
 from happysim.worlds.tables.rows import Move
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
@@ -150,6 +152,7 @@ class LiveWalker:
         too large to enumerate. The properties whose indexes are in `skip` are not checked.
         """
         search, starts = self.search, self._starts()
+        look = getattr(guide, "look", None)  # A guide may want to see each state.
         guide, properties = (recorder := ScriptRecorder(guide)), search.properties
         # A checker's cache refers to earlier states, and those of a live run end with the run.
         checker = PropertyChecker(
@@ -168,6 +171,8 @@ class LiveWalker:
                 enabled = walk.enabled()
                 if walk.is_over or not should_continue(len(walk.schedule)):
                     break
+                if look is not None:
+                    look(walk.world)
                 event = enabled[0]
                 if enabled[1:] or not _is_own(event[0]):
                     had_choice = True
@@ -247,13 +252,27 @@ class LiveWalks:
         walked = self.walker.walk(policy.guide(random), start, sample, limit.__gt__, skip)
         self.worlds, self.steps = self.worlds + walked.steps + 1, self.steps + walked.steps
         self.depth, self.seen = max(self.depth, walked.steps + 1), walked.seen
-        if walked.suspect is not None:
+        if walked.suspect is not None and not self._takes_as_evidence(walked.suspect):
             self.walker.confirm(walked.suspect, self.note)
         asked = search.properties[:-1]
         if asked and is_decided(asked, checker.findings, search.tables):
             self.stopped = "done"
         elif self.worlds == most:
             self.stopped = "worlds"
+
+    def _takes_as_evidence(self, suspect: Suspect) -> bool:
+        """Note the findings of `suspect` if all are only a suite's evidence. Return whether so.
+
+        Those accuse nobody and need no schedule, and a replay can cost more than all runs together.
+        """
+        search = self.walker.search
+        found = [search.properties[at] for at in suspect.found]
+        are_reached = all(map(is_companion, found)) and not any(suspect.found.values())
+        if not (are_reached and is_of_suite(search.scenario)):
+            return False
+        search.checker.findings.update(dict.fromkeys(found, Finding(0, "")))
+        self.note(suspect.script.start, [])
+        return True
 
 
 def _is_own(choice: Choice) -> bool:

@@ -100,6 +100,10 @@ class Rules:
     def _has_outcome(self, world: World) -> bool:
         return self._was_held(world) or self._elects(world) is not True
 
+    def first_holds(self, world: World) -> bool:
+        """Return whether the first contender holds the lock."""
+        return self._is_holder(world[NAMES[0]])
+
     def awaits_leader(self, world: World) -> bool:
         """Return whether the timer's first span still lasts, or no worker has held the lock yet."""
         return not (_count(world[TIMER], "passed") and self._was_held(world))

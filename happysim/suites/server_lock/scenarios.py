@@ -28,6 +28,7 @@ class Row:
         needs: What the user must pass to get this scenario, or "" if that is given.
         latency: The most seconds that a request takes, unless its server has a latency of its own.
         within: Whether a run is still worth its steps.
+        is_ripe: Whether its fault would now show what the scenario is for.
     """
 
     name: str
@@ -40,6 +41,7 @@ class Row:
     needs: str = ""
     latency: float = 0.0
     within: Callable[[World], bool] | None = None
+    is_ripe: Callable[[World], bool] | None = None
     exhaustive: bool = False
 
 
@@ -55,7 +57,9 @@ def rows(rules: Rules, *, is_lock: bool, expiry: float | None, pauses: bool) -> 
     usual = deadline if is_lock else [4 * unit]
     death = Faults(crashes=1, restarts=0, crashable=NAMES[:1] if is_lock else NAMES)
     crash, stall = Faults(crashes=1, crashable=NAMES[:2]), Faults(pauses=1, pause_max=3 * unit)
-    is_open = None if is_lock else rules.is_worth_running
+    dying: dict[str, Any] = (
+        {"is_ripe": rules.first_holds} if is_lock else {"within": rules.is_worth_running}
+    )
 
     of_lock, of_worker = ("", "worker= and holds=") if is_lock else ("acquire= and release=", "")
     of_lease = of_lock or ("" if expiry else "expiry=")
@@ -95,8 +99,12 @@ def rows(rules: Rules, *, is_lock: bool, expiry: float | None, pauses: bool) -> 
         Row("late_release", 200, safety, too_late, usual, needs=of_lease),
         # With some latency, the lease can lapse between two requests of a release.
         Row("release_at_expiry", 800, safety, on_time, usual, latency=beat / 4, needs=of_lease),
-        Row("dead_holder_latecomers", 1200, progress, late, deadline, death, needs=of_lock),
-        Row("dead_holder", 1500, progress, waiting, deadline, death, within=is_open),
+        Row(
+            "dead_holder_latecomers", 1200, progress, late, deadline, death, needs=of_lock, **dying
+        ),
+        Row("dead_holder", 1500, progress, waiting, deadline, death, **dying),
         Row("restarts", 1500, safety, twice, usual, crash, needs=of_worker),
-        Row("lost_replies", 1200, after_loss, twice, usual, Faults(drops=1)),
+        Row(
+            "lost_replies", 1200, after_loss, twice, usual, Faults(drops=1), is_ripe=lambda _: True
+        ),
     ]

@@ -110,7 +110,7 @@ def server_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
         checks = {each.name: partial(rules.stated, each) for each in checked}
         most = environment.runs(row.steps)
         runs = LockRuns(1, most, row.steps, scenario=row.name, has_pauses=row.faults.pauses > 0)
-        by = bfs() if row.exhaustive else runs
+        by = bfs() if row.exhaustive else replace(runs, is_ripe=row.is_ripe)
         limits: dict[str, Any] = {"within": row.within, "max_worlds": most, "unknown_passes": True}
         return Case(row.name, lambda: world(row), checks, by, left_out=left_out, **limits)
 
