@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from itertools import chain, pairwise
+from itertools import pairwise
 from typing import Any
 
 from happysim.content.strong_components import components
@@ -22,6 +22,8 @@ from happysim.worlds.tables.tables import Tables
 # trend.
 _STATES_MAX, _STATES_MIN = 20_000, 20
 _PARTS = 4
+# The suggested bound on the messages in flight.
+_IN_FLIGHT_MAX = 5
 
 
 def growth_in(scenario: Scenario, properties: Sequence[Property] = ()) -> str:
@@ -66,15 +68,26 @@ def _grown(kind: str, field: str, is_length: bool, most: int) -> str:
 
 
 def _growth(scenario: Scenario, tables: Tables) -> str:
-    for kind, field, is_length, most in _growing_fields(tables):
+    fields = _growing_fields(tables)
+    causes, limits = [_grown(*each) for each in fields[:1]], []
+    for kind, field, is_length, most in fields:
         value = f"len(each.{field})" if is_length else f"each.{field}"
-        home = scenario.function.__name__
-        where = f" above `def {home}`" if home.isidentifier() else ""
-        return (
-            f"{_grown(kind, field, is_length, most)}; if it is unbounded, "
-            f"write @bounded(within=lambda world: all({value} <= {_bound(most)} "
-            f"for each in world.nodes({kind}))){where}"
-        )
+        limits.append(f"all({value} <= {_bound(most)} for each in world.nodes({kind}))")
+    # Unlike the growth of a field, this is certain.
+    if resent := next(_unbounded_sends(scenario, tables), None):
+        choice, text = resent
+        why = f"`{choice}` can send {text} any number of times before it arrives"
+        causes.insert(0, f"{why}, and each copy in flight is a new state")
+        at_first = max(len(each.in_flight) for each in scenario.worlds.values())
+        limits.insert(0, f"len(world.in_flight) <= {max(_IN_FLIGHT_MAX, at_first + 1)}")
+    if limits:
+        advice = _advice(scenario, " and ".join(limits))
+        # Duplicates would also reorder messages, which an ordered or causal network rules out.
+        if not fields and tables.network.kind == "unordered":
+            advice += (
+                ", or World.of(..., network=duplicating()), where one copy stands for any number"
+            )
+        return f"{'; '.join(causes)}; {advice if resent else f'if it is unbounded, {advice}'}"
     for process, states in _in_order(tables):
         asked = [len(each.answers) for each in states if isinstance(each, ScriptState)]
         if _grows(asked):
@@ -88,18 +101,16 @@ def _growth(scenario: Scenario, tables: Tables) -> str:
             "new state; if it is unbounded, set it only up to a limit, or write "
             "@bounded(max_depth=20)"
         )
-    if scenario.bounds.within is None and tables.network.kind != "duplicating":
-        # Duplicates would also reorder messages, which an ordered or causal network rules out.
-        other = (
-            ", or World.of(..., network=duplicating()), where one copy stands for any number"
-        ) * (tables.network.kind == "unordered")
-        for choice, text in _unbounded_sends(tables):
-            return (
-                f"`{choice}` can send {text} any number of times before it arrives, and each "
-                "copy in flight is a new state; write "
-                f"@bounded(within=lambda world: len(world.in_flight) <= 5){other}"
-            )
     return ""
+
+
+def _advice(scenario: Scenario, condition: str) -> str:
+    """Say how to limit the search of `scenario` to the states that satisfy `condition`."""
+    home = scenario.function.__name__
+    if scenario.bounds.within is not None:
+        return f"extend the scenario's within= by `and {condition}`"
+    where = f" above `def {home}`" if home.isidentifier() else ""
+    return f"write @bounded(within=lambda world: {condition}){where}"
 
 
 def _in_order(tables: Tables) -> Iterator[tuple[Process, list[Any]]]:
@@ -126,11 +137,17 @@ def _growing_timers(tables: Tables) -> Iterator[tuple[str, str]]:
         yield from ((process.name, timer) for timer, each in sizes.items() if _grows(each))
 
 
-def _unbounded_sends(tables: Tables) -> Iterator[tuple[Choice, str]]:
+def _unbounded_sends(scenario: Scenario, tables: Tables) -> Iterator[tuple[Choice, str]]:
     """Yield each step that can send a message forever, with the text of that message.
 
-    Those are the steps on a cycle of a node's local states in which it receives nothing.
+    Those are the steps on a cycle of a node's local states in which it receives nothing. A
+    `within` that reads the receiver's messages is taken to bound them.
     """
+    reads: list[tuple[Any, ...]] = []
+    if within := scenario.bounds.within:
+        within(next(iter(scenario.worlds.values())).watched(reads))
+    if tables.network.kind == "duplicating" or any(key[0] == "all" for key in reads):
+        return
     for slot, numbering in enumerate(tables.states):
         own = [
             (before, effect)
@@ -143,18 +160,19 @@ def _unbounded_sends(tables: Tables) -> Iterator[tuple[Choice, str]]:
         place = components(after)
         for before, effect in own:
             if place[before] == place[effect.state]:
-                batches = [effect.own, *(tables.batches.values[each] for _, each in effect.sends)]
-                for sent in chain(*batches):
-                    yield effect.choice, tables.envelopes.values[sent].text
+                batches = [(to, tables.batches.values[each]) for to, each in effect.sends]
+                for to, batch in (slot, effect.own), *batches:
+                    for sent in batch if ("inbox", to) not in reads else ():
+                        yield effect.choice, tables.envelopes.values[sent].text
 
 
-def _growing_fields(tables: Tables) -> Iterator[tuple[str, str, bool, int]]:
-    """Yield the node fields that keep growing during the search, the largest first.
+def _growing_fields(tables: Tables) -> list[tuple[str, str, bool, int]]:
+    """Return the node fields that keep growing during the search, the largest first.
 
     Each is its class, its name, whether its size is a length or else its value, and the largest
     size.
     """
-    found = []
+    found: dict[tuple[str, str, bool], int] = {}
     for process, visited in _in_order(tables):
         if not isinstance(process, NodeProcess):
             continue
@@ -163,8 +181,9 @@ def _growing_fields(tables: Tables) -> Iterator[tuple[str, str, bool, int]]:
             measured = [_measure(each.fields[at]) for each in states if not each.version]
             sizes = [size for size, _ in measured]
             if _grows(sizes):
-                found.append((process.kind.__name__, name, measured[-1][1], max(sizes)))
-    yield from sorted(found, key=lambda each: -each[3])
+                key = process.kind.__name__, name, measured[-1][1]
+                found[key] = max(found.get(key, 0), *sizes)
+    return [(*key, found[key]) for key in sorted(found, key=lambda key: -found[key])]
 
 
 def _measure(value: Any) -> tuple[int, bool]:

@@ -23,6 +23,9 @@ from happysim.trace.file.normalize_lines import lines_of
 from happysim.trace.file.parser import loads
 from happysim.trace.file.project_settings import project_of
 
+# The default folder of traces. It is a cache, so it ignores itself in git.
+_IGNORED = ".happysim"
+
 
 def saved(prop: str, folder: Path) -> list[Path]:
     """Return the traces below `folder` that are named after `prop`, or one of its old names.
@@ -128,7 +131,10 @@ def _write(path: Path, text: str, may_replace: bool) -> Path:
     # Write a temporary file and rename it, so that an interruption leaves no partial trace.
     part = path.with_name(f"{path.name}.{os.getpid()}.part")
     try:
+        new = [each for each in path.parents if each.name == _IGNORED and not each.exists()]
         path.parent.mkdir(parents=True, exist_ok=True)
+        for folder in new:
+            (folder / ".gitignore").write_bytes(b"*\n")
         if path.exists() and not may_replace:
             if path.read_bytes() == content:
                 return path

@@ -139,7 +139,9 @@ class Resender(Node):
 def test_a_message_that_piles_up_is_named_and_either_remedy_ends_the_search() -> None:
     said = why(World.of(Resender("a")))
     assert said.startswith("`fire a again` can send Ask() any number of times")
-    line = re.search(r"@(bounded\(.*\)), or World.of\(..., network=duplicating", said)
+    line = re.search(
+        r"@(bounded\(.*\)) above `def \w+`, or World.of\(..., network=duplicating", said
+    )
     assert line
     for mended in (
         eval(line[1])(lambda: World.of(Resender("a"))),
@@ -150,9 +152,29 @@ def test_a_message_that_piles_up_is_named_and_either_remedy_ends_the_search() ->
         assert why(mended) == ""
 
 
+def test_the_advice_bounds_everything_that_grows() -> None:
+    def three() -> World:
+        return World.of(Resender("a"), Clock("clock"), Log("log"))
+
+    said = why(three, 12_000)
+    assert said.startswith("`fire a again` can send Ask()")
+    line = re.search(r"@(bounded\(.*\)) above", said)
+    assert line
+    assert explore(eval(line[1])(three), max_worlds=5000).complete
+
+
+def test_a_message_that_piles_up_is_named_unless_within_reads_the_messages() -> None:
+    def limited(within: Any) -> Any:
+        return bounded(within=within)(lambda: World.of(Resender("a")))
+
+    said = why(limited(lambda world: world["a"].is_up), 100)
+    assert "extend the scenario's within= by `and len(world.in_flight) <= 5`" in said
+    assert why(limited(lambda world: len(world.in_flight) <= 500), 100) == ""
+
+
 def test_an_ordered_network_is_not_told_to_duplicate() -> None:
     said = why(World.of(Resender("a"), network=ordered()), 100)
-    assert said.endswith("len(world.in_flight) <= 5); bugs beyond a bound are not found")
+    assert "len(world.in_flight) <= 5)" in said
     assert "duplicating" not in said
 
 

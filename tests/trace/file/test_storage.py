@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from happysim.front.discovery.source_files import TRACE_FOLDER
 from happysim.trace.file.format import TraceError, dumps
 from happysim.trace.file.parser import loads
 from happysim.trace.file.storage import is_trace, read, save
@@ -47,6 +48,13 @@ def test_a_trace_is_read_as_editors_leave_it(tmp_path: Path, encoding: str) -> N
     path.write_bytes(TEXT.replace("\n", " \r\n").encode(encoding))
     assert is_trace(path)
     assert read(path) == loads(TEXT)
+
+
+def test_only_the_default_folder_ignores_itself_in_git(tmp_path: Path) -> None:
+    for name in TRACE_FOLDER, "traces":
+        save(loads(TEXT), tmp_path / name)
+    found = {each.parent.name: each.read_text() for each in tmp_path.rglob(".gitignore")}
+    assert found == {TRACE_FOLDER: "*\n"}
 
 
 def test_a_saved_trace_is_found_by_its_property_and_its_content(tmp_path: Path) -> None:
