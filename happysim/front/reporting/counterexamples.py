@@ -26,11 +26,13 @@ from happysim.trace.render.cluster_steps import cluster_of
 from happysim.trace.render.dependencies import fields_read
 from happysim.trace.render.diagram import diagram
 from happysim.trace.render.outline import Outline, outline_of
-from happysim.trace.render.timed_facts import facts_of, readable
+from happysim.trace.render.timed_facts import readable
 
 # The most lines of a diagram with its conclusion. With all else that a command prints about a
-# failure, they are at most 100; under a `Timing` and for a cluster of programs, at most 80.
-DIAGRAM_LINES_MAX, _TIMED_LINES_MAX = 80, 58
+# failure, they are at most 100.
+DIAGRAM_LINES_MAX, _REPORT_LINES_MAX = 80, 100
+# A run of up to so many steps is folded only if it does not fit.
+_SHORT_MAX = 40
 # The most steps that are drawn of a run that is not minimal, and the least of any run.
 _STEPS_MAX, _STEPS_MIN = 30, 5
 # More routine steps than this are folded if time passes in them.
@@ -66,7 +68,8 @@ def show(verdict: Verdict | Run, *, fold: bool = True, **look: Any) -> str:
     if isinstance(verdict, Run):
         with patched(), children_stopped():
             return diagram(verdict, fold=fold, **look)
-    return drawing(verdict, is_whole=not fold, fold=fold, **look)
+    spare = _REPORT_LINES_MAX - DIAGRAM_LINES_MAX
+    return drawing(verdict, is_whole=not fold, spare=spare, fold=fold, **look)
 
 
 @patched()
@@ -76,13 +79,15 @@ def drawing(
     *,
     is_whole: bool,
     lines: int = DIAGRAM_LINES_MAX,
+    spare: int = 0,
     reason: str = "",
     render: Callable[..., str] = diagram,
     **look: Any,
 ) -> str:
     """Draw `verdict` with the options `look` of `diagram`, in at most `lines` unless `is_whole`.
 
-    A `reason` replaces that of the violation. The last call of `render` draws the chosen steps.
+    A short run may take `spare` more lines if that shows all of it. A `reason` replaces that of the
+    violation. The last call of `render` draws the chosen steps.
     """
     if not isinstance(verdict, Broken | Holds) or verdict.schedule is None:
         whole = [each for each in verdict.notes if getattr(each, "detail", None) is Suite]
@@ -121,14 +126,15 @@ def drawing(
 
     if is_whole:
         return draw()
-    if cluster_of(run) or (facts_of(run) and not is_stuck):
-        lines = min(lines, _TIMED_LINES_MAX)
     # The routine steps of an untimed run were not shrunk away, so they are needed.
     needed = range(0 if is_timed(verdict) else dead, 0, -1)
     is_minimal = needed and (verdict.holds or verdict.minimal or verdict.shortest)
+    room = lines
     most = lines if is_minimal or (has_programs and not cluster_of(run)) else _STEPS_MAX
-    is_short = len(run.schedule) <= min(len(needed) + _ROUTINE_MAX, most)
-    if is_short and not cluster_of(run) and _height(text := draw()) <= lines:
+    is_short = len(run.schedule) <= min(len(needed) + _ROUTINE_MAX, most) and not cluster_of(run)
+    if dead == len(run.schedule) <= _SHORT_MAX:
+        is_short, most, room = True, _SHORT_MAX, lines + spare
+    if is_short and _height(text := draw()) <= room:
         return text
     return _cut(_folded(run, outline(), needed, most, draw, lines), lines)
 

@@ -6,6 +6,7 @@ import enum
 import re
 from collections.abc import Container, Iterator, Sequence
 from dataclasses import dataclass, replace
+from itertools import chain
 from typing import NamedTuple
 
 from happysim.content.snapshots.snapshot import displayed
@@ -204,7 +205,7 @@ class _Programs:
             late = cluster.late.get(number, "")
             notes = [re.sub(r"^(\w+\.)+", "", each) for each in self._values_read(number, ())]
             made = self._caption(number, number, cluster.texts.get(number, ""), notes)
-            yield replace(made, suffix=late, late=bool(late), is_whole=False)
+            yield replace(made, suffix=late, late=bool(late), is_whole=False, kept=len(notes))
             return
         if number not in self._observed:
             yield self._unobserved(number)
@@ -218,7 +219,10 @@ class _Programs:
         if not is_whole:
             effects = [line.strip() for line, style in text.details if style in ("note", "fault")]
             text = text._replace(notes=(*text.notes[bool(first.origin) :], *effects), details=())
-        notes = [*text.notes]
+        # In a row that is cut short, the values that the property reads come first and stay whole.
+        read = () if is_whole else (self._values_read(each.number, ()) for each in group)
+        kept = [*dict.fromkeys(chain.from_iterable(read))]
+        notes = [*kept, *(note for note in text.notes if not _repeats(note, kept))]
         for each in group:
             notes += self._values_read(each.number, text.paths)
             before, after = _around(self._run, each.number)
@@ -232,7 +236,9 @@ class _Programs:
             event = "reply"
         caption = self._caption(first.number, number, event, [*dict.fromkeys(notes)])
         suffix = picks_text(first.step)
-        yield replace(caption, suffix=suffix, details=text.details, is_whole=is_whole)
+        yield replace(
+            caption, suffix=suffix, details=text.details, is_whole=is_whole, kept=len(kept)
+        )
 
     def _is_reply_shown(self, reply: Observed) -> bool:
         """Return whether the diagram already shows a server's `reply` beside its request."""
@@ -285,6 +291,12 @@ class _Programs:
         states = states_of(before, columns), states_of(after or latest, columns)
         texts = time + event, "", tuple(notes)
         return Caption(last, drawn, *texts, *states, False, is_whole=True, folded=last - first)
+
+
+def _repeats(note: str, values: Sequence[str]) -> bool:
+    """Return whether `note` has the name and the value of one of `values`, each `path = value`."""
+    parts = (each.partition(" = ") for each in values)
+    return any(note.endswith(f" {e}") and name.rpartition(".")[2] in note for name, _, e in parts)
 
 
 def _event(choice: Choice, before: World) -> str:

@@ -73,15 +73,17 @@ _Key = tuple[Any, ...]
 
 def dependencies_of(
     run: Run, prop: Property, is_stuck: bool, dead: int
-) -> tuple[list[int], set[int], set[str]]:
+) -> tuple[list[int], set[int], set[str], list[int]]:
     """Return the steps that the violation of `prop` in `run` depends on, the most important first.
 
-    The other results are the routine steps, and the paths that `prop` reads. `is_stuck` says that
-    the run fails by missing a goal, and `dead` is the number of the step at which it fails.
+    The other results are the routine steps, the paths that `prop` reads, and the steps that change
+    those. `is_stuck` says that the run fails by missing a goal, and `dead` is the number of the
+    step at which it fails.
     """
     graph, keys = _Graph(run, is_stuck), _keys_read(run, prop)
     fields = {field for key in keys if key[0] == "field" for field in _field_of(run.world, key)}
     fields.update(_named(prop, [path for some in graph.writers.values() for path in some]))
+    goal = [n for e in graph.writers.values() for path in fields for n in e.get(path, ())]
     last = run.schedule[-1]
     is_timed = last.at is not None
     # A run whose last step only lets time pass has missed a deadline.
@@ -92,7 +94,6 @@ def dependencies_of(
     if is_timed and not is_stuck:
         roots += [(distance + extra[number], number) for distance, number in graph.meanwhile(keys)]
     elif is_stuck:
-        goal = [n for e in graph.writers.values() for path in fields for n in e.get(path, ())]
         # Steps after the last change of the goal's fields only tidy up.
         settled = max(goal, default=0) if max(goal, default=0) > dead else len(run.schedule)
         extra = [far + _ANY * (number > settled) for number, far in enumerate(extra)]
@@ -118,7 +119,7 @@ def dependencies_of(
     named -= {name for n in ranked for e in [run.schedule[n - 1]] for name in (e.node, e.source)}
     # A process that the failure names needs a step, or it would have no column.
     ranked |= {number: None for name, number in latest.items() if name in named}
-    return [*ranked], routine, fields
+    return [*ranked], routine, fields, goal
 
 
 def _named(prop: Property, paths: Iterable[str]) -> list[str]:

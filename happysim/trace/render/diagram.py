@@ -295,7 +295,8 @@ class _Diagram:
             event = f"{route}: {event}"
         texts = self._wrapped(event, room)
         if not caption.is_whole:
-            texts = self._cut(texts, _BRIEF_ROWS_MAX if self.is_brief else _EVENT_ROWS_MAX, room)
+            is_brief = self.is_brief and choice.kind is not Kind.ACT
+            texts = self._cut(texts, _BRIEF_ROWS_MAX if is_brief else _EVENT_ROWS_MAX, room)
         lines: list[list[Span]] = [[(each, style)] for each in texts]
         style = "late" if caption.late and not style else style
         if cells(texts[-1] + caption.suffix) <= room:
@@ -325,7 +326,7 @@ class _Diagram:
                     end = f", {self.glyphs.dots}"
                     return [*lines[:-1], lines[-1] + end * (cells(lines[-1] + end) <= room)]
                 lines, is_open = [*lines, clip(note, room, self.glyphs.dots)], True
-            elif len(lines) >= _NOTE_ROWS_MAX and not caption.is_whole:
+            elif len(lines) >= _NOTE_ROWS_MAX and at >= caption.kept and not caption.is_whole:
                 return [*lines, f"(+{len(notes) - at} more)"]
             else:
                 lines += self._wrapped(note, room)

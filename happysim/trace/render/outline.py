@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from itertools import chain
 from typing import NamedTuple
 
+from happysim.model.choice import Choice, Kind
 from happysim.model.program_step import StepKind
 from happysim.search.schedule import Run
 from happysim.spec.property import Property
@@ -13,11 +15,13 @@ from happysim.trace.render.dependencies import dependencies_of
 from happysim.trace.render.folding import repetitions
 from happysim.trace.render.program_captions import drawn_as
 from happysim.trace.render.program_steps import steps_of
-from happysim.trace.render.timed_facts import facts_of
+from happysim.trace.render.timed_facts import facts_of, senders_of
 from happysim.trace.render.values_read import changes_read
 
 # Of a longer run of programs, only so many of the last steps are ranked, and so many faults.
 _PROGRAM_STEPS_MAX, _PROGRAM_FAULTS_MAX = 200, 10
+# So many changes of what the property reads, actions and faults are folded last.
+_CHANGES_KEPT, _ACTIONS_KEPT, _FAULTS_KEPT = 10, 5, 10
 
 
 class Outline(NamedTuple):
@@ -44,12 +48,39 @@ def outline_of(run: Run, prop: Property, dead: int | None = None) -> Outline:
     is_stuck = prop.is_of_liveness or run.stall is not None
     if cluster := cluster_of(run):
         carrying = {n for n, e in cluster.steps.items() if e and e.kind is StepKind.TRANSPORT}
-        return Outline(cluster.ranked, carrying - {len(run.schedule)}, ())
+        changing = [number for number in cluster.ranked if cluster.changes.get(number)]
+        ranked = _cause_first(run, cluster.ranked, changing, ())
+        return Outline(ranked, carrying - {*ranked}, ())
     if run.world.tables.has_programs and (is_stuck or not facts_of(run)):
         return _of_programs(run)
-    return Outline(
-        *dependencies_of(run, prop, is_stuck, len(run.schedule) if dead is None else dead)
-    )
+    end = len(run.schedule) if dead is None else dead
+    ranked, routine, fields, changing = dependencies_of(run, prop, is_stuck, end)
+    if not is_stuck:
+        changing += [number for number, each in changes_read(run, None).items() if each]
+        ranked = _cause_first(run, ranked, changing, routine)
+    return Outline(ranked, routine, fields)
+
+
+def _cause_first(
+    run: Run, ranked: list[int], changing: Collection[int], routine: Collection[int]
+) -> list[int]:
+    """Move the last of the steps `changing`, and the last actions, to the front of `ranked`.
+
+    An action comes with the first delivery of a message that it sent. Only the last step and the
+    first faults stay ahead of them.
+    """
+    senders, actions = senders_of(run), []
+    for number, choice in enumerate(run.schedule, 1):
+        if choice.kind is Kind.ACT and number not in routine:
+            actions.append([number, senders.index(number) + 1] if number in senders else [number])
+    faults = [number for number in ranked[:_FAULTS_KEPT] if _is_fault(run.schedule[number - 1])]
+    last = sorted({*changing}, reverse=True)[:_CHANGES_KEPT]
+    kept = chain(ranked[:1], faults, last, *actions[::-1][:_ACTIONS_KEPT], ranked)
+    return [*dict.fromkeys(kept)]
+
+
+def _is_fault(choice: Choice) -> bool:
+    return choice.is_fault or choice.kind.is_timed
 
 
 def _of_programs(run: Run) -> Outline:
@@ -62,7 +93,7 @@ def _of_programs(run: Run) -> Outline:
     routine = {number for each in cycles for number in each}
     pairs = zip(run.schedule, steps, strict=True)
     drawn = (drawn_as(choice, step) if step else choice for choice, step in pairs)
-    faults = [at for at, choice in enumerate(drawn, 1) if choice.is_fault or choice.kind.is_timed]
+    faults = [at for at, choice in enumerate(drawn, 1) if _is_fault(choice)]
     latest = [each for each in range(count, 0, -1) if each not in routine][:_PROGRAM_STEPS_MAX]
     read = filter(changes_read(run, {*latest}).get, latest)
     ranked = dict.fromkeys([count, *faults[:_PROGRAM_FAULTS_MAX], *read, *latest])

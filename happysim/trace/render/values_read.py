@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Container
 from contextlib import suppress
+from itertools import product
+from typing import Any
 
 from happysim.content.styled_text import clip
 from happysim.errors import ScenarioError
@@ -12,12 +14,24 @@ from happysim.search.schedule import Run
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.trace.render.program_steps import local_of, programs_in, servers_in
 from happysim.worlds.past import pasts_of
+from happysim.worlds.world import World
 
 _OF_ONE_STATE = (Sort.ALWAYS, Sort.REACHABLE, Sort.QUIESCENT, Sort.EVENTUALLY)
 # The results of the property's server queries are shown only in longer runs than this, where they
 # point to the steps that matter.
 _SHORT_RUN = 24
 _QUERY_MAX, _QUERIES_MAX = 300, 10
+
+
+class _WithProgram(World):
+    """The state `last`, but with the program `name` as it is in the state `earlier`."""
+
+    def __init__(self, last: World, name: str, earlier: World) -> None:
+        super().__init__(last.tables, last.cells, last.ledger, last.history_number)
+        self._name, self._earlier = name, earlier
+
+    def __getitem__(self, name: str) -> Any:
+        return self._earlier[name] if name == self._name else super().__getitem__(name)
 
 
 def changes_read(run: Run, shown: Container[int] | None) -> dict[int, list[tuple[str, str, str]]]:
@@ -34,6 +48,12 @@ def changes_read(run: Run, shown: Container[int] | None) -> dict[int, list[tuple
     with programs.reading() as read:
         for number in numbers:
             _evaluate(prop, run, number)
+        # An `and` or an `all` reaches some programs only once the others are as at the end.
+        states = sorted({*numbers, *(number - 1 for number in numbers)})
+        for name, at in product(names, states) if prop.sort in _OF_ONE_STATE else ():
+            if (name, local_of(run.worlds[at], name).name) not in read:
+                with suppress(PropertyError, ScenarioError):
+                    prop.judge(_WithProgram(run.world, name, run.worlds[at]))
     found: dict[int, list[tuple[str, str, str]]] = {}
     last: dict[tuple[str, str], str] = {}
     for number in numbers:

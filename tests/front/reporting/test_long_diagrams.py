@@ -128,7 +128,13 @@ class NeverSprings:
 @pytest.mark.parametrize("prop", [never_springs, NeverSprings])
 def test_a_violation_is_traced_through_the_fields_that_handlers_read(prop) -> None:
     # Ten ticks come before each timer of the sender and its message. Painting is irrelevant.
-    assert numbers_in(show(check(prop, by=simulated()), ascii=True)) == [0, 11, 12, 35, 36]
+    assert numbers_in(show(check(prop, by=simulated()), ascii=True, lines=15)) == [
+        0,
+        11,
+        12,
+        35,
+        36,
+    ]
 
 
 @message
