@@ -244,7 +244,8 @@ class PropertyItem(pytest.Function):
         self.stash[ROW] = row.dumps()
         reporter = reporter_of(self.config)
         if not passes:
-            raise PropertyFailure(text or _described(row, report, reporter))
+            why = self._searches.grown.get(str(report.scenario), "") if verdict.unknown else ""
+            raise PropertyFailure(text or _described(row, report, reporter, why))
         is_witness = isinstance(verdict, Holds) and verdict.schedule is not None
         if is_witness and self.config.getoption("happysim_witnesses"):
             assert isinstance(verdict, Holds)
@@ -276,10 +277,13 @@ def _is_installed(fixture: Any) -> bool:
     return code is not None and is_installed(code.co_filename)
 
 
-def _described(row: Row, report: Report, reporter: Reporter) -> str:
-    """Return the failure message for the verdict in `row`, which has no counterexample."""
+def _described(row: Row, report: Report, reporter: Reporter, growth: str) -> str:
+    """Return the failure message for the verdict in `row`, which has no counterexample.
+
+    `growth` says why its search cannot end, if that is known.
+    """
     screen = reporter.screen
-    details = (*row.details, f"scenario: {report.scenario}")
+    details = filter(None, (*row.details, growth, f"scenario: {report.scenario}"))
     lines = [screen.styled(f"{row.name}: {row.headline}")]
     lines += [line for detail in details for line in screen.wrapped(detail, 2)]
     lines += note_lines((*row.own, *row.shared), screen, reporter.is_verbose, indent=2)

@@ -19,7 +19,7 @@ from happysim.front.plugin.terminal import has_terminal, reporter_of
 from happysim.front.policy_options import group_by_policy, policy_text
 from happysim.front.reporting.replay_text import verdict_of
 from happysim.front.reporting.search_listener import SearchListener
-from happysim.front.reporting.state_growth import growth_in
+from happysim.front.reporting.state_growth import OUT_OF_BUDGET, growth_in
 from happysim.front.time_slicing import explore_for, interleave
 from happysim.front.unused_code_warnings import UnusedCodeWarnings
 from happysim.search.check import group_by_scenario, preflight
@@ -77,7 +77,7 @@ class _Turn:
     def growth(self) -> str:
         title, grown = str(self.scenario_copy), self.shared.grown
         why = "" if title in grown else growth_in(self.scenario_copy, self.properties)
-        grown.update([title] if why else [])
+        grown.update({title: plain(why)} if why else {})
         return why and plain(f"{title}: {why}")
 
 
@@ -138,6 +138,8 @@ class _GroupSearch:
         )
         unused = shared.chosen.unused(declared.by) + unused_limits(shared.budgets, options)
         report = shared.chosen.noted(report, policy, unused)
+        if report.stopped in OUT_OF_BUDGET and not declared.unknown_passes:
+            log.events.growth()  # The failure of each test will show it.
         scenario_copy.renew()  # The report is kept until pytest ends; the cached steps need not be.
         return report
 
@@ -158,8 +160,8 @@ class SharedSearches:
         # The violations whose tests will end the session, because of -x or --maxfail.
         self.fatal: dict[Property, Broken] = {}
         self._pending: dict[Property, Broken] = {}
-        # The scenarios whose unbounded growth has been reported.
-        self.grown: set[str] = set()
+        # By the title of a scenario: what keeps growing in it, once that is known.
+        self.grown: dict[str, str] = {}
         self._scenarios: dict[Path, str] = {}
         self._by_fixtures: dict[frozenset[str], list[_Group]] = {}
         self._others = UnusedCodeWarnings(

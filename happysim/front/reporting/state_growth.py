@@ -24,6 +24,8 @@ _STATES_MAX, _STATES_MIN = 20_000, 20
 _PARTS = 4
 # The suggested bound on the messages in flight.
 _IN_FLIGHT_MAX = 5
+# The values of `Report.stopped` that an infinite state space can cause.
+OUT_OF_BUDGET = ("seconds", "memory", "worlds")
 
 
 def growth_in(scenario: Scenario, properties: Sequence[Property] = ()) -> str:
