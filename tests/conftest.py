@@ -14,6 +14,7 @@ from hypothesis.internal.conjecture import providers
 
 import happysim
 from happysim.cluster import forked_workers
+from happysim.front.policy_options import load_policies
 from properties.support.sizes import sized
 from tests.quality import bugs
 
@@ -30,6 +31,9 @@ settings.load_profile("happysim")
 # Hypothesis draws some values from the constants of the project's code. Finding them takes seconds.
 if sized(True, False):
     providers.is_local_module_file = lambda path: False
+
+# Some tests are parametrized by all policies.
+load_policies()
 
 # With the default threshold, garbage collection takes a tenth of the test time.
 gc.set_threshold(500_000)

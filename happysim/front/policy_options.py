@@ -10,6 +10,7 @@ from inspect import signature
 from math import inf
 from typing import Any, get_args
 
+from happysim._lazy import imported
 from happysim.front.options import UsageError, count, positive
 from happysim.search.check import group_by_scenario
 from happysim.search.engines import with_ignored
@@ -21,10 +22,6 @@ from happysim.search.strategies.guided import guided  # noqa: F401
 from happysim.search.strategies.pct import pct  # noqa: F401
 from happysim.search.strategies.portfolio import Portfolio, portfolio  # noqa: F401
 from happysim.search.strategies.uniform import uniform  # noqa: F401
-from happysim.sim.nemesis import At, Randomly
-from happysim.sim.simulated_strategy import simulated  # noqa: F401
-from happysim.sim.swarm import swarm  # noqa: F401
-from happysim.smt.prove import smt  # noqa: F401
 from happysim.spec.policy import POLICIES, Policy, capabilities
 from happysim.spec.property import Property
 from happysim.spec.report import Report
@@ -97,8 +94,15 @@ _DISPLACES: dict[str, dict[str, Any]] = {
 }
 
 
+def load_policies() -> None:
+    """Register the policies that are slow to import, and that most scenarios do not use."""
+    for module in ("sim.simulated_strategy", "sim.swarm", "smt.prove"):
+        imported(f"happysim.{module}")
+
+
 def add_search(command: argparse.ArgumentParser) -> None:
     """Add the options that select the search strategy and its bounds."""
+    load_policies()
     names = "{" + ",".join(sorted(POLICIES)) + "}"
     add = command.add_argument_group("search strategy").add_argument
     add("--by", metavar=names, help="search strategy (default: the scenario's, or portfolio)")
@@ -130,7 +134,7 @@ def add_search(command: argparse.ArgumentParser) -> None:
 def budgets_of(options: argparse.Namespace) -> dict[str, Any]:
     """Return the keywords of `explore` that bound a search."""
     names = ("max_depth", "max_worlds", "seconds", "memory_mib")
-    return {name: getattr(options, name) for name in names}
+    return {name: getattr(options, name, None) for name in names}
 
 
 @dataclass(frozen=True)
@@ -289,6 +293,8 @@ def _argument_text(value: object) -> str:
         name = type(value).__name__
         shown = [each for each in fields(value) if getattr(value, each.name) != each.default]
         texts = [f"{each.name}={_argument_text(getattr(value, each.name))}" for each in shown]
+        from happysim.sim.nemesis import At, Randomly  # noqa: PLC0415
+
         return f"{name.lower() if isinstance(value, At | Randomly) else name}({', '.join(texts)})"
     return repr(value)
 
