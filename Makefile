@@ -82,13 +82,14 @@ lock: $(NEEDS) ## Pin the development dependencies of pyproject.toml
 		--output-file $(LOCK) pyproject.toml
 
 # The scripts left out here have their own targets.
-NOT_BENCHMARKS := verification mutation hazards corpus%
+NOT_BENCHMARKS := sampled verification mutation hazards corpus%
 BENCHMARKS := $(filter-out $(NOT_BENCHMARKS),$(sort $(basename $(notdir $(wildcard benchmarks/*.py)))))
 
 # The arguments of each script for `make bench`. With SIZE=full there are none, and it takes hours.
 SIZE ?= small
 small_clusters := --runs 20
 small_consistency := 2000
+small_cores := jobs nodes --for 3s
 small_counterexamples := raft/VoteNotSynced lock/NeverExpires
 small_explore := --quick
 small_find := --sets prefixed other stuck --first 3 --seconds 3

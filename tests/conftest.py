@@ -46,8 +46,9 @@ _IS_WORKER = "PYTEST_XDIST_WORKER" in os.environ
 if _IS_WORKER:
     # xdist already uses every CPU. Tests that need several workers set the number themselves.
     forked_workers.processors = lambda: 1
-    # Its thread, which `threading` does not count, would make each worker a new interpreter.
-    forked_workers.can_fork = lambda: sys.platform == "linux" and threading.active_count() == 1
+# The thread of xdist or of NumPy, which `threading` does not count, would make each worker a new
+# interpreter.
+forked_workers.can_fork = lambda: sys.platform == "linux" and threading.active_count() == 1
 
 _INSTALLED = "built-in", "frozen", sys.prefix, sys.base_prefix, happysim.__path__[0]
 

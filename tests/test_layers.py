@@ -84,7 +84,7 @@ ARROWS = {
 ORDERS = {
     "sandbox": [
         "clock_log cpython descriptors determinism elf_imports entropy_log forking log_text "
-        "other_tools ownership",
+        "other_tools ownership signals",
         "patching waits",
         "intercept internal_errors",
         "debugger finalizers open_files",
@@ -138,7 +138,7 @@ ORDERS = {
     "front": [
         "options reporting time_slicing",
         "debugging discovery hypothesis_strategies policy_options unused_code_warnings web",
-        "reproduction",
+        "long_checks reproduction",
         "commands pytest_plugin",
         "cli plugin",
     ],
@@ -156,6 +156,7 @@ OFFERED = {
     ("happysim.spec.property", "happysim.spec.linearizable"),
     ("happysim.spec.determinism.scenario_sandbox", "happysim.programs.servers.scenario_guard"),
     ("happysim.suites.crdts.suite", "happysim.front.hypothesis_strategies"),
+    ("happysim.search.check", "happysim.search.several_searches"),
     ("happysim.search.programs.adversarial", "happysim.sim.adversary.program_runs"),
     ("happysim.search.runs.mixed_runs", "happysim.sim.declared_swarm"),
     ("happysim.search.timing.searches", "happysim.sim.adversary.runs"),
@@ -200,7 +201,11 @@ OPTIONAL = {
 # Parts that a small check does not need. A function may import them, but only along the arrows, and
 # never one that runs inside a user's step, where the sandbox would see the import.
 DEFERRED = tuple(
-    f"{PACKAGE}.{each}." for each in ("search.distributed", "sim", "smt", "trace.timed")
+    f"{PACKAGE}.{each}."
+    for each in (
+        *("search.distributed", "sim", "smt", "trace.timed"),
+        *("cluster.job_pool", "search.long_check", "front.plugin.long_session"),
+    )
 )
 FUNCTIONS = ast.FunctionDef, ast.AsyncFunctionDef, ast.Lambda
 REMEDY = (

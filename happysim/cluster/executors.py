@@ -113,6 +113,10 @@ class Workers:
         self._open.add(task)
         return task
 
+    def is_ready(self, task: Task) -> bool:
+        """Return whether `task` has ended, or can no longer end without a call of `result`."""
+        return task.future is None or task.future.done()
+
     def result(self, task: Task) -> Any:
         """Wait for `task`, and return its result or raise its exception."""
         found = self._wait(task)
@@ -184,6 +188,9 @@ class _DaskWorkers(Workers):
         workers = self._executor.scheduler_info()["workers"]
         limits = [each["memory_limit"] for at, each in workers.items() if at in self._threads]
         return min((_SHARE_OF_MEMORY * each / 2**20 for each in limits if each), default=None)
+
+    def is_ready(self, task: Task) -> bool:
+        return super().is_ready(task) or not self._threads.keys() & task.workers
 
     def everywhere(self, function: Callable[..., None], *arguments: Any) -> None:
         if self._executor.status == "running":

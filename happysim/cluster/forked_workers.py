@@ -44,7 +44,7 @@ from happysim.sandbox.watchdog import (
     without_thread,
 )
 
-__all__ = ["processors", "results"]
+__all__ = ["can_fork", "processors", "results"]
 
 _T = TypeVar("_T")
 _LOG = logging.getLogger("happysim")
@@ -63,6 +63,9 @@ class LocalWorker(Protocol):
 
     def receive(self, seconds: float) -> Any:
         """Return its next message. Raises `TimeoutError`, or `EOFError` if the process has died."""
+
+    def interrupt(self) -> bool:
+        """Send it SIGTERM, and return whether that was possible."""
 
     def stop(self) -> int | None:
         """Kill the process if it is alive, wait for it, and return its exit code."""
@@ -92,7 +95,7 @@ def results(
     With `is_serial`, each job continues the one before it, so one process beside this makes all.
     """
     size = min(count, workers or processors()) if count >= worthwhile else 1
-    if size < 2 or multiprocessing.parent_process() or _is_traced() or are_files_faked():
+    if size < 2 or must_stay_here():
         yield map(job, range(count))
         return
     size = 1 if is_serial else size
@@ -104,6 +107,11 @@ def results(
         else:
             made = _without_fork(job, portable or job, agree, count, size, workers is not None)
             yield stack.enter_context(closing(made))
+
+
+def must_stay_here() -> bool:
+    """Return whether this process starts no workers, because it is one or they would be wrong."""
+    return bool(multiprocessing.parent_process()) or _is_traced() or are_files_faked()
 
 
 def _is_traced() -> bool:
@@ -136,7 +144,7 @@ def _fork_all(
     stack: ExitStack, job: Callable[[int], Any], numbers: range, size: int
 ) -> list[LocalWorker]:
     try:
-        return _started(stack, lambda some: _ForkedWorker(job, some), numbers, size)
+        return _started(stack, lambda some: ForkedWorker(job, some), numbers, size)
     except OSError:  # A limit on processes, open files or memory.
         return []
 
@@ -212,7 +220,7 @@ def _next_of(worker: LocalWorker) -> Any:
     return Ended("worker", f"it made a run ({how})")
 
 
-class _ForkedWorker:
+class ForkedWorker:
     """A forked process that calls `job` on each of `numbers`; see `LocalWorker`."""
 
     def __init__(self, job: Callable[[int], Any], numbers: range) -> None:
@@ -227,6 +235,10 @@ class _ForkedWorker:
         if not self._pipe.poll(seconds):
             raise TimeoutError
         return self._pipe.recv()
+
+    def interrupt(self) -> bool:
+        self._process.terminate()
+        return True
 
     def stop(self) -> int | None:
         self._process.kill()  # it needs no cleanup, and may be in an infinite loop

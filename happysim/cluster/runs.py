@@ -22,6 +22,10 @@ _T = TypeVar("_T")
 _BATCH_SECONDS = 0.5
 _BATCHES_PER_WORKER = 3
 _SHIPMENTS_KEPT = 4
+WHY_DIFFERENT = (
+    "Workers import your modules from their current files, and use their own installed libraries; "
+    "pass anything that you changed at run time as an argument of the scenario"
+)
 # Jobs by name: those that this process started (for a thread pool), and those it received.
 _OWN: dict[str, Callable[[int], Any]] = {}
 _SHIPPED: dict[str, Shipment] = {}
@@ -67,9 +71,7 @@ def _checked(
             if isinstance(made, Raised) or not agree(here, made):
                 how = f"raised {made}" if isinstance(made, Raised) else "behaved differently"
                 raise ClusterError(
-                    f"run {number} {how} on a worker, unlike in this process. Workers import your "
-                    "modules from their current files, and use their own installed libraries; "
-                    "pass anything that you changed at run time as an argument of the scenario"
+                    f"run {number} {how} on a worker, unlike in this process. {WHY_DIFFERENT}"
                 )
         yield made
 
@@ -82,7 +84,7 @@ def _in_order(workers: Workers, name: str, data: bytes, count: int) -> Iterator[
     with_job = width
 
     def submit(job: bytes | None, numbers: range) -> Task:
-        return workers.submit(_run_batch, name, job, numbers, budget_left())
+        return workers.submit(run_batch, name, job, numbers, budget_left())
 
     def wait_for(task: Task) -> Any:
         with interruptible(PATIENCE):
@@ -104,7 +106,7 @@ def _in_order(workers: Workers, name: str, data: bytes, count: int) -> Iterator[
         yield from results
 
 
-def _run_batch(
+def run_batch(
     name: str, data: bytes | None, numbers: range, budget: Budget
 ) -> tuple[list[Any], float] | None:
     """Run the job `name` for each of `numbers`, and return the results and the seconds taken.

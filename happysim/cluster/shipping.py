@@ -11,12 +11,15 @@ import marshal
 import pickle
 import sys
 import zlib
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from contextlib import contextmanager
+from contextvars import ContextVar
+from functools import cache
 from importlib.abc import Loader
 from importlib.machinery import ModuleSpec
 from pathlib import Path
-from types import CodeType, ModuleType
+from pkgutil import resolve_name
+from types import CodeType, FunctionType, ModuleType, NoneType
 from typing import Any, NamedTuple
 
 from happysim.cluster.errors import ClusterError
@@ -24,6 +27,9 @@ from happysim.cluster.executors import INSTALL
 from happysim.sandbox.ownership import is_installed
 
 _NOT_SHIPPED = {"happysim", "happysimulator", "__main__", "__mp_main__", *sys.stdlib_module_names}
+_CACHED: Any = type(cache(len))
+_NAMED = type, ModuleType, FunctionType, NoneType, _CACHED
+_BY_IDENTITY: Any = object.__hash__, ContextVar.__hash__
 
 
 class _Source(NamedTuple):
@@ -46,9 +52,14 @@ def packed(job: Any, without: Any) -> bytes:
         def reducer_override(self, value: Any) -> Any:
             if type(value) is CodeType:  # cloudpickle would drop its file, which verdicts name.
                 return marshal.loads, (marshal.dumps(value),)
+            if type(value) is _CACHED and "<" in value.__qualname__:
+                return cache, (value.__wrapped__,)
+            if id(value) in singletons:
+                return resolve_name, (singletons[id(value)],)
             return (type(None), ()) if value is without else super().reducer_override(value)
 
-    pickled = io.BytesIO()
+    pickled, sources = io.BytesIO(), _own_sources()
+    singletons = _singletons(sources)
     try:
         Pickler(pickled).dump(job)
     except MemoryError:
@@ -58,7 +69,24 @@ def packed(job: Any, without: Any) -> bytes:
             f"the scenario and its properties cannot be sent to workers: {error}; create that "
             "object inside the scenario function"
         ) from error
-    return zlib.compress(pickle.dumps((_own_sources(), pickled.getvalue())), 1)
+    return zlib.compress(pickle.dumps((sources, pickled.getvalue())), 1)
+
+
+def _singletons(own_modules: Container[str]) -> dict[int, str]:
+    """Return "module:name" by the `id` of each global of which a worker must use its own.
+
+    These are the objects of happysim that are compared by identity, such as `duplicating()`, and
+    those in the user's `own_modules` whose class says so.
+    """
+    found = {}
+    for module in sorted(sys.modules, reverse=True):
+        is_ours, known = module.startswith("happysim."), _globals(module)
+        for name, value in known.items() if is_ours or module in own_modules else ():
+            kind = type(value)
+            is_unique = kind.__hash__ in _BY_IDENTITY and not issubclass(kind, _NAMED)
+            if (is_ours and is_unique) or getattr(kind, "happysim_is_sent_by_name", False):
+                found[id(value)] = f"{module}:{name}"
+    return found
 
 
 def _own_sources() -> dict[str, _Source]:
@@ -78,8 +106,13 @@ def _own_sources() -> dict[str, _Source]:
     return found
 
 
+def _globals(name: str) -> dict[str, Any]:
+    module = sys.modules.get(name)
+    return vars(module) if issubclass(type(module), ModuleType) else {}
+
+
 def _folders(name: str) -> list[str] | None:
-    folders = getattr(sys.modules.get(name), "__dict__", {}).get("__path__")
+    folders = _globals(name).get("__path__")
     return None if folders is None else list(folders)
 
 

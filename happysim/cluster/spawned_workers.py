@@ -97,6 +97,10 @@ class SpawnedWorker:
             raise ClusterError(f"a new interpreter cannot make the runs: {why}")
         return message
 
+    def interrupt(self) -> bool:
+        self._process.terminate()
+        return True
+
     def stop(self) -> int | None:
         process: Any = self._process
         process.kill()

@@ -8,11 +8,8 @@ from __future__ import annotations
 import argparse
 import io
 import os
-import signal
 import sys
-import threading
-from collections.abc import Collection, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Collection, Sequence
 from importlib import import_module
 from typing import NoReturn
 
@@ -24,6 +21,7 @@ from happysim.front.reporting.plain_console import PlainConsole
 from happysim.front.reporting.results import ResultStatus
 from happysim.sandbox.debugger import DebuggerQuit
 from happysim.sandbox.intercept import log_clocks
+from happysim.sandbox.signals import sigterm_as_ctrl_c
 
 # The line width if the output is a file or a pipe, which has no terminal width.
 _WIDTH_OF_FILES = 160
@@ -112,7 +110,7 @@ def _run(options: argparse.Namespace, document: Document) -> int:
         console = _Console(highlight=False, width=_WIDTH_OF_FILES)
     log_clocks()  # A module may read a clock before it imports the emulation of programs.
     try:
-        with _treated_as_ctrl_c(signal.SIGTERM):
+        with sigterm_as_ctrl_c():
             code: int = options.run(options, console)
     except KeyboardInterrupt:
         print("happysim: interrupted", file=sys.stderr)
@@ -143,20 +141,6 @@ class _Console(PlainConsole):
         """Discard further output. The command keeps its exit code."""
         self.quiet = True
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
-
-
-@contextmanager
-def _treated_as_ctrl_c(number: signal.Signals) -> Iterator[None]:
-    """Treat the signal `number` like Ctrl-C, so that the command reports its partial results."""
-    is_main = threading.current_thread() is threading.main_thread()
-    if not is_main or signal.getsignal(number) != signal.SIG_DFL:
-        yield
-        return
-    signal.signal(number, signal.default_int_handler)
-    try:
-        yield
-    finally:
-        signal.signal(number, signal.SIG_DFL)
 
 
 def parser(names: Collection[str] = _COMMANDS) -> argparse.ArgumentParser:

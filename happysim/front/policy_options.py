@@ -137,6 +137,13 @@ def budgets_of(options: argparse.Namespace) -> dict[str, Any]:
     return {name: getattr(options, name, None) for name in names}
 
 
+def words_of(options: argparse.Namespace) -> list[str]:
+    """Return those of the search `options` that decide which runs are made, as arguments."""
+    names = "by", "seed", "runs", "steps", "depth", "until", "calm", "max_depth", "max_worlds"
+    given = {name: value for name in names if (value := getattr(options, name)) is not None}
+    return [word for name, e in given.items() for word in (f"--{name.replace('_', '-')}", str(e))]
+
+
 @dataclass(frozen=True)
 class PolicyOptions:
     """The search options of a command: the strategy named by `--by`, and its `given` parameters."""

@@ -19,6 +19,7 @@ from __future__ import annotations
 import ast
 import inspect
 import sys
+import time
 from collections.abc import Generator
 from contextlib import suppress
 from importlib import import_module
@@ -49,6 +50,10 @@ FAILURE = pytest.StashKey[Any]()
 # Stashed on our items, and copied to their reports: the `Row` as JSON, or "" if there is no
 # verdict.
 ROW = pytest.StashKey[str]()
+# Stashed on the configuration: the `time.perf_counter()` at the start of pytest.
+BEGAN = pytest.StashKey[float]()
+# The user properties of an item that the summary prints, each once.
+_REMARKS = "policy", "left_out", "jobs"
 _SERVERS = frozenset({"redis", "postgres"})
 # If searches take more seconds than this, a slow kernel is mentioned.
 _LONG = 5.0
@@ -113,6 +118,19 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         type=int,
         metavar="N",
         help="use this seed for the random runs of every suite and scenario, as in a nightly job",
+    )
+    group.addoption(
+        "--happysim-for",
+        type=lambda text: _loaded("long_checks").duration(text),
+        metavar="DURATION",
+        help="after the ordinary check of the properties, give those that are only sampled fresh "
+        "seeds on all cores until DURATION has passed, such as 90s, 30m or 8h",
+    )
+    group.addoption(
+        "--happysim-job",
+        type=lambda text: _loaded("options").count(text),
+        metavar="N",
+        help="repeat only job N of such a check, with its --happysim-seed",
     )
     group.addoption(
         "--happysim-full",
@@ -308,6 +326,10 @@ def pytest_configure(config: pytest.Config) -> None:
     """Register the plugin's marks and its other hooks."""
     config.pluginmanager.register(_loaded("plugin.unchecked"))
     config.pluginmanager.register(_loaded("plugin.leftover_patches"))
+    config.stash[BEGAN] = time.perf_counter()
+    if config.getoption("happysim_for") and config.option.happysim_seed is None:
+        # The workers of xdist get these options.
+        config.option.happysim_seed = import_module("happysim.search.long_check").fresh_seed()
     # It is removed because other plugins expect plain data there.
     config.stash[_to_controller] = getattr(config, "workerinput", {}).pop("happysim_channel", None)
     config.addinivalue_line(
@@ -503,7 +525,10 @@ def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> Non
         terminalreporter.section("witnesses")
         terminalreporter.line("\n\n".join(witnesses))
     checked = [report for report, each in zip(calls, said, strict=True) if MARK in each]
-    notes = sorted({each[key] for each in said for key in ("policy", "left_out") if key in each})
+    notes = sorted({each[key] for each in said for key in _REMARKS if key in each})
+    is_idle = terminalreporter.stats.get("passed") and not any("jobs" in each for each in said)
+    if config.getoption("happysim_for") and is_idle:
+        notes.append("--happysim-for made no further runs: no property needed or had time for any")
     notes += [*_left_to_tests(config), *_every_order_summary(checked, config)]
     with_rows = [report for report in calls if hasattr(report, "happysim_row")]
     if sum(report.duration for report in with_rows) >= _LONG:

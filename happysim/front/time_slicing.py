@@ -7,12 +7,16 @@ not resumed, because a paused search would keep its memory, its watchdog and its
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+import time
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import fields, is_dataclass, replace
+from functools import partial
+from math import inf
 from typing import Any, Protocol, TypeVar
 
 from happysim.search.check import explore
 from happysim.search.strategies.portfolio import Portfolio
+from happysim.search.worker_searches import Search
 from happysim.spec.partial_samples import with_partial_samples
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property
@@ -37,11 +41,11 @@ class Pausable(Protocol):
 _Search = TypeVar("_Search", bound=Pausable)
 
 
-def interleave(searches: Sequence[_Search]) -> Iterator[tuple[_Search, Report]]:
+def interleave(searches: Sequence[_Search], until: float = inf) -> Iterator[tuple[_Search, Report]]:
     """Advance `searches` round-robin, and yield each with its report when it ends.
 
     The last one left has no limit. After Ctrl-C the others are yielded with the report of their
-    last turn, if they had one.
+    last turn, if they had one. None gets a second turn after `until`, a `time.perf_counter()`.
     """
     waiting, seconds = [*searches], FIRST_SECONDS
     last: dict[int, Report] = {}
@@ -49,7 +53,11 @@ def interleave(searches: Sequence[_Search]) -> Iterator[tuple[_Search, Report]]:
         unfinished: list[_Search] = []
         for at, search in enumerate(waiting):
             others = [*unfinished, *waiting[at + 1 :]]
-            report = search.advance(seconds if others else None)
+            if (left := until - time.perf_counter()) <= 0 and id(search) in last:
+                yield search, last[id(search)].stopped_by("seconds")
+                continue
+            turn = max(FIRST_SECONDS, min(left, seconds if others else inf))
+            report = search.advance(None if turn == inf else turn)
             if report is None:
                 continue
             if report.stopped == "turn":
@@ -71,13 +79,15 @@ def explore_for(
     *,
     by: Policy | None,
     seconds: float | None,
+    left: float = inf,
     **options: Any,
 ) -> Report:
     """Call `explore` for at most `turn` seconds; `seconds` is the search's own time limit.
 
     The report's `stopped` is "turn" if the search ran out of time and its own limits allow more. A
     policy that does not declare `can_pause`, such as a solver, ignores `turn`. So do the
-    samples that a suite declares, because they are short and would only be started again.
+    samples that a suite declares, because they are short and would only be started again. Any
+    search ends once the seconds that are `left` of a long check have passed.
     """
     can = capabilities(Portfolio() if by is None else by)
     is_budgeted = scenario.bounds.unknown_passes and scenario.bounds.max_worlds is not None
@@ -90,6 +100,8 @@ def explore_for(
     limit = min((each for each in (seconds, can.seconds_max) if each is not None), default=None)
     # The last turn gets the whole time limit, so the earlier ones add at most a third to it.
     if turn is None or not can.can_pause or (limit is not None and limit < _GROWTH * turn):
+        if left < (limit or inf):
+            seconds, limit = left if limit else Turn(left), round(left, 1)
         report = explore(scenario, *properties, by=by, seconds=seconds, **options)
     else:
         seconds = turn if limit else Turn(turn)
@@ -99,10 +111,20 @@ def explore_for(
     return with_partial_samples(report, policy or Portfolio(), limit or scenario.bounds.seconds)
 
 
+def turn_as_job(search: Search, turn: float | None, left: float) -> Callable[[], Report]:
+    """Return the job by which a worker gives `search` a turn; see `explore_for`."""
+    return partial(_explore_copy, search.alone(), turn, left)
+
+
+def _explore_copy(search: Search, turn: float | None, left: float) -> Report:
+    copy, options = replace(search.scenario, errors={}), {**search.options, "left": left}
+    return explore_for(turn, copy, search.properties, by=search.policy, **options)
+
+
 def _is_as_long(given: Policy | None, declared: Policy | None) -> bool:
     """Return whether the `given` policy is the `declared` one, but for its seed and workers."""
     first, second = (Portfolio() if each is None else each for each in (given, declared))
     if type(first) is not type(second) or not is_dataclass(first):
         return first is second
-    names = {each.name for each in fields(first)} - {"seed", "workers", "is_sample"}
+    names = {each.name for each in fields(first)} - {"seed", "workers", "executor", "is_sample"}
     return all(getattr(first, name) == getattr(second, name) for name in names)

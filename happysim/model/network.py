@@ -176,12 +176,15 @@ class _Causal(_Unordered):
     consumes_no_ops = True
 
 
-_KINDS: tuple[Delivery, ...] = (_Unordered(), _Ordered(), _Duplicating(), _Causal())
+_UNORDERED: Delivery = _Unordered()
+_ORDERED: Delivery = _Ordered()
+_DUPLICATING: Delivery = _Duplicating()
+_CAUSAL: Delivery = _Causal()
 
 
 def is_delivery(value: object) -> TypeGuard[Delivery]:
     """Return whether `value` is one of the delivery models."""
-    return value in _KINDS
+    return value in (_UNORDERED, _ORDERED, _DUPLICATING, _CAUSAL)
 
 
 def reject_causal(delivery: Delivery, what: str, instead: str) -> None:
@@ -196,7 +199,7 @@ def unordered() -> Delivery:
     Each message arrives at most once, unless `Faults` has `duplicates`. Pass the result as
     `network=` to `World.of`, or as `delivery=` to `Network`.
     """
-    return _KINDS[0]
+    return _UNORDERED
 
 
 def ordered() -> Delivery:
@@ -205,7 +208,7 @@ def ordered() -> Delivery:
     A crash breaks the node's connections and discards the messages on them, in both directions.
     Pass the result as `network=` to `World.of`, or as `delivery=` to `Network`.
     """
-    return _KINDS[1]
+    return _ORDERED
 
 
 def duplicating() -> Delivery:
@@ -214,7 +217,7 @@ def duplicating() -> Delivery:
     The messages in flight are a set, and only a drop removes one. Pass the result as `network=` to
     `World.of`, or as `delivery=` to `Network`.
     """
-    return _KINDS[2]
+    return _DUPLICATING
 
 
 def causal() -> Delivery:
@@ -230,4 +233,4 @@ def causal() -> Delivery:
 
     Pass the result as `network=` to `World.of`, or as `delivery=` to `Network`.
     """
-    return _KINDS[3]
+    return _CAUSAL

@@ -40,6 +40,8 @@ def running_in(frame: FrameType | None, home: FrameType | None) -> CurrentHandle
     while frame is not None and frame is not home:
         code = frame.f_code
         # Holding a frame of the solver would keep its terms alive, and change its results.
+        if code.co_name == "explore" and owner_of_file(code.co_filename) is Owner.PROTOCOL:
+            break  # A strategy of a suite, which is running all the time.
         if _is_user_code(code.co_filename) and not _is_of_solver(frame):
             inner = inner or frame
             call = frame, _name_of(frame)

@@ -11,6 +11,7 @@ import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
+from datetime import timedelta
 from functools import partial
 from typing import Any
 
@@ -54,7 +55,16 @@ _FIRST_DEPTH, _FIRST_STATES = 3, 1000
 
 
 @patched()
-def check(prop: Property | type | Suite, **options: Any) -> Verdict:
+def check(
+    prop: Property | type | Suite,
+    *,
+    duration: float | str | timedelta | None = None,
+    seed: int | None = None,
+    job: int | None = None,
+    workers: int | None = None,
+    executor: Any = None,
+    **options: Any,
+) -> Verdict:
     """Check one property, and return its verdict: `Holds`, `Broken` or `Unknown`.
 
     If a handler raises an exception, the verdict is `Broken` and says so. The verdict on a suite
@@ -63,18 +73,35 @@ def check(prop: Property | type | Suite, **options: Any) -> Verdict:
 
     Args:
         prop: The property, a class that is decorated with `@monitor`, or a `Suite`.
+        duration: The time for the whole check, in seconds or as in "90s" or "8h". If the ordinary
+            check has only sampled, jobs with fresh seeds go on until then, or until a violation.
+        seed: Replaces the seed of each strategy, and determines the jobs. With a `duration`, it is
+            drawn by default, and a note of the verdict has it.
+        job: Makes only the job of this number, to repeat one that a note has named with its seed.
+        workers: The number of processes; by default one per CPU. It never changes a verdict.
+        executor: Takes their place: a Dask `Client`, `"dask:ADDRESS"` or an `Executor`.
         options: The search strategy `by=` and the limits, as for `explore`.
 
     Raises:
         ProtocolError: If a node uses happysim incorrectly.
         PropertyError: If the property raises or returns an invalid value.
     """
+    named = {
+        "duration": duration,
+        "seed": seed,
+        "job": job,
+        "workers": workers,
+        "executor": executor,
+    }
+    given = {name: value for name, value in named.items() if value is not None}
     if isinstance(prop, Suite):
-        verdict = _worst_of(prop, options)
+        verdict = _worst_of(prop, options, given)
     else:
         prop = check_property(prop)
-        early = preflight(prop.scenario, [prop], options)
-        (report,) = with_inconclusive([early or explore(prop.scenario, prop, **options)])
+        report = preflight(prop.scenario, [prop], options)
+        if report is None and given:
+            (report,) = _reports_of([(prop.scenario, [prop])], options, given, prop.module)
+        (report,) = with_inconclusive([report or explore(prop.scenario, prop, **options)])
         verdict = _verdict_in(report, prop)
     _warn_if_dropped([verdict])
     return verdict
@@ -120,14 +147,19 @@ def preflight(
     raise failure
 
 
-def _worst_of(suite: Suite, options: dict[str, Any]) -> Verdict:
-    reports: list[Report] = []
+def _reports_of(groups: Any, options: Any, given: Any, home: str) -> list[Report]:
+    from happysim.search.several_searches import reports_of  # noqa: PLC0415 - it calls `explore`
+
+    return reports_of(groups, options, given, sys.modules.get(home))
+
+
+def _worst_of(suite: Suite, options: dict[str, Any], given: dict[str, Any]) -> Verdict:
     groups = group_by_scenario([*suite], options.get("by"))
     for scenario, group in groups:
         if early := preflight(scenario, group, options):
             return _verdict_in(early, group[0])
-    for scenario, group in groups:
-        reports.append(report := explore(scenario, *group, **options))
+    reports = _reports_of(groups, options, given, suite.module)
+    for report, (_, group) in zip(reports, groups, strict=False):
         first = next((prop for prop in group if report[prop].broken), group[-1])
         if (verdict := _verdict_in(report, first)).broken:
             return verdict

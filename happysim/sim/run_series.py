@@ -46,6 +46,7 @@ from happysim.spec.evidence import (
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.seen_states import note_states
 from happysim.spec.stop_reason import after_runs
 from happysim.spec.suite import advice, is_of_suite
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
@@ -198,6 +199,7 @@ class RunSeries:
             seen = observer.finish(simulation.world, simulation.struck).union(seen or ())
             if knobs.checks_liveness and any(each.sort is Sort.EVENTUALLY for each in checked):
                 seen |= recovery_from(simulation.world)
+        note_states(each.state_text() for each in simulation.nodes)
         check_hidden_state(scenario, world.tables)
         if programs:
             programs.audit()

@@ -375,11 +375,11 @@ def check_property(prop: object) -> Property:
 
 def no_handler_raises(scenario: Scenario) -> Property:
     """Return the implicit property of every scenario: no handler raises an exception."""
+    return Property(Sort.NO_RAISE, scenario, _no_raise, NO_RAISE)
 
-    def no_raise(world: World) -> bool:
-        return True
 
-    return Property(Sort.NO_RAISE, scenario, no_raise, NO_RAISE)
+def _no_raise(world: World) -> bool:
+    return True
 
 
 def __getattr__(name: str) -> Any:

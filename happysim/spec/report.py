@@ -35,6 +35,43 @@ def _with_causes(verdict: Verdict, assumed: list[Note]) -> Verdict:
 
 
 @dataclass(frozen=True)
+class JobTotals:
+    """What the jobs of a long check have added to one search; see `check(duration=...)`.
+
+    Attributes:
+        seed: The seed of the check.
+        jobs: The number of jobs.
+        runs: The number of their runs.
+        steps: The number of their steps.
+        last_new: The number of the last job that saw states which no earlier one had seen.
+        found: By the name of each property that a job has decided, the number of that job.
+    """
+
+    seed: int = 0
+    jobs: int = 0
+    runs: int = 0
+    steps: int = 0
+    last_new: int = 0
+    found: Mapping[str, int] = field(default_factory=dict)
+
+    @property
+    def has_new_states(self) -> bool:
+        """Whether the later half of the jobs still saw new states."""
+        return 2 * self.last_new > self.jobs
+
+    @property
+    def outlook(self) -> str:
+        """`has_new_states` in words."""
+        if self.has_new_states:
+            return "new states were still turning up"
+        return f"no new state turned up after job {self.last_new:,}"
+
+    def __str__(self) -> str:
+        jobs = "1 job" if self.jobs == 1 else f"{self.jobs:,} jobs"
+        return f"{jobs}, {self.runs:,} runs, {self.steps:,} steps; {self.outlook}"
+
+
+@dataclass(frozen=True)
 class Report:
     """The verdicts and statistics of one search. `report[prop]` is the verdict on a property.
 
@@ -69,6 +106,7 @@ class Report:
         held_fixed: For programs and adopted objects, the nondeterminism that was not varied.
         is_simulated: True if the runs were in virtual time.
         evidence: What happened in the runs of a suite's scenario or of programs, or None.
+        jobs: What the jobs of a long check have added, or None.
     """
 
     scenario: Scenario
@@ -94,6 +132,7 @@ class Report:
     held_fixed: tuple[str, ...] = ()
     is_simulated: bool = False
     evidence: Evidence | None = None
+    jobs: JobTotals | None = None
 
     def __post_init__(self) -> None:
         notes = as_notes(self.warnings, NoteKind.WARNING)

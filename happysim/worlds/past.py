@@ -50,6 +50,9 @@ class Past(Generic[_T]):
         programs: Whether `update` is also given each program, as `world[name]` returns it.
     """
 
+    # A property on a worker reads the global of that worker's module, and not a copy.
+    happysim_is_sent_by_name = True
+
     def __init__(
         self,
         initial: _T,

@@ -3,7 +3,11 @@
 from __future__ import annotations
 
 import argparse
+import math
+from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from rich.console import Console
 
@@ -12,13 +16,24 @@ from happysim.front.commands.check_results import CheckResults
 from happysim.front.commands.scenario_search import ScenarioSearch
 from happysim.front.discovery.property_files import collect_properties, expectations, parse_target
 from happysim.front.discovery.source_files import FOLDER, TRACE_FOLDER
-from happysim.front.options import EXIT_CODES
+from happysim.front.long_checks import (
+    HELP_FOR,
+    HELP_JOB,
+    common_name,
+    duration,
+    long_check,
+    repeat_line,
+    run_jobs,
+    summary_lines,
+)
+from happysim.front.options import EXIT_CODES, count
 from happysim.front.policy_options import (
     PolicyOptions,
     add_search,
     budgets_of,
     check_shared,
     group_by_policy,
+    words_of,
 )
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.json_output import add_json
@@ -26,6 +41,11 @@ from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.screen import Screen
 from happysim.front.time_slicing import interleave
 from happysim.front.unused_code_warnings import UnusedCodeWarnings
+from happysim.search.worker_searches import SearchesAhead
+
+if TYPE_CHECKING:
+    from happysim.search.long_check import LongCheck, Series
+    from happysim.search.seeded_jobs import Job
 
 
 def add_arguments(check: argparse.ArgumentParser) -> None:
@@ -84,12 +104,20 @@ def add_arguments(check: argparse.ArgumentParser) -> None:
         action="store_true",
         help="list the messages, timers, actions, faults and branches that never happened",
     )
+    add("--for", dest="duration", type=duration, metavar="DURATION", help=HELP_FOR)
+    add("--job", type=count, metavar="N", help=HELP_JOB)
     add_json(check)
     add_search(check)
     check.set_defaults(run=_check)
 
 
 def _check(options: argparse.Namespace, console: Console) -> int:
+    long = None
+    if options.duration or options.job:
+        long = long_check(
+            options.duration, options.job, options.seed, options.workers, options.executor
+        )
+        options.seed = long.seed
     budgets = {**budgets_of(options), "coverage": options.coverage}
     errors: list[str] = []
     found = collect_properties(
@@ -107,16 +135,57 @@ def _check(options: argparse.Namespace, console: Console) -> int:
     homes = {prop: path for path, prop in found}
     folder = options.save or Path(TRACE_FOLDER)
     reporter = Reporter(Screen.of(console), folder, options.verbose, options.full)
-    results = CheckResults(options, reporter, homes, expected, errors)
+    ahead = SearchesAhead(options.workers, options.executor)
+    results = CheckResults(options, reporter, homes, expected, errors, ahead)
     searches = results.searches = [
         ScenarioSearch(results, number, scenario, group, homes[group[0]], budgets, policy)
         for number, (scenario, group, policy) in enumerate(groups)
     ]
     reporter.write(dict.fromkeys(plain(each.policy_note) for each in searches if each.policy_note))
-    others = UnusedCodeWarnings(wanted)
+    others, until = UnusedCodeWarnings(wanted), math.inf
+    if long is not None:
+        reporter.write([] if long.job else [f"seed: {long.seed}"])
+        results.deadline, until = long.deadline, long.ordinary_end(e.arguments for e in searches)
     results.try_first_steps()
-    for search, report in interleave([each for each in searches if each.is_pending]):
-        search.report = others.applied(chosen.noted(report, search.policy))
-        if any(each.report is None and not each.is_skipped for each in searches):
-            results.on_end(search, search.report)
-    return results.conclude(skipped)
+    pending = [] if options.job else [each for each in searches if each.is_pending]
+    with closing(ahead):
+        for search, report in interleave(pending, until):
+            search.report = others.applied(chosen.noted(report, search.policy))
+            if any(each.report is None and not each.is_skipped for each in searches):
+                results.on_end(search, search.report)
+    for each in pending if results.is_interrupted else ():
+        each.report = each.report or each.advance(None)  # A worker may have begun it.
+    is_stopped = results.is_interrupted or any(each.is_interrupted for each in searches)
+    return results.conclude(skipped, () if long is None or is_stopped else _go_on(long, results))
+
+
+def _go_on(long: LongCheck, results: CheckResults) -> list[str]:
+    """Run the jobs of `long`, and show each new failure. Return the lines of their summary."""
+    searches = {
+        long.series(each.arguments, each.report): each
+        for each in results.searches
+        if each.report is not None or (long.job and each.is_pending)
+    }
+
+    def keep_reports() -> None:
+        for series, search in searches.items():
+            search.report = series.report
+
+    def show(series: Series, job: Job | None) -> None:
+        search = searches[series]
+        results.on_report(search, replace(series.report, stopped=None), search.scenario)
+        if series.error is not None:
+            results.on_error(search, series.error)
+        elif job and series.has_failed_in(job):
+            name = common_name(series.search)
+            names = [name] if name else [each.name for each in search.properties]
+            words = ["happysim", "check", *(f"{search.path}::{each}" for each in names)]
+            words += [*words_of(results.options), "--job", str(job.number)]
+            results.reporter.write([repeat_line(words)])
+
+    keep_reports()  # So that no failure waits for the rest of its suite.
+    run_jobs(long, [*searches], results.reporter, show)
+    keep_reports()
+    if long.is_interrupted:
+        results.on_interrupt()
+    return summary_lines(long, [*searches], results.reporter)

@@ -11,7 +11,7 @@ from happysim.front.reporting.json_output import Document, Fields, verdict_field
 from happysim.front.reporting.reporter import Shown
 from happysim.front.reporting.results import PropertyResult, ResultStatus, error_behind
 from happysim.spec.property import Property
-from happysim.spec.report import Report
+from happysim.spec.report import JobTotals, Report
 from happysim.spec.suite import left_out_of
 
 Unchecked = Literal["skipped", "error", "interrupted"]
@@ -52,6 +52,7 @@ def add_result(
             "stopped": report.stopped,
             "violated": verdict.of.name if verdict.broken and not is_error else None,
             "evidence": evidence_fields(result.prop, report),
+            "jobs": report.jobs and _job_fields(report.jobs, verdict.of),
         },
     )
 
@@ -79,4 +80,10 @@ def _details(prop: Property, mark: Expectation | None) -> Fields:
         "stopped": None,
         "violated": None,
         "evidence": None,
+        "jobs": None,
     }
+
+
+def _job_fields(totals: JobTotals, prop: Property) -> Fields:
+    counts = {name: getattr(totals, name) for name in ("seed", "jobs", "runs", "steps")}
+    return {**counts, "new_states": totals.has_new_states, "found_by": totals.found.get(prop.name)}

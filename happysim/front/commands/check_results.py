@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import math
 import sys
 import time
 from collections.abc import Hashable, Sequence
@@ -37,6 +38,7 @@ from happysim.front.reporting.summary import Summary
 from happysim.front.reporting.totals import Outcome
 from happysim.kernel.switch import kernel, slower_kernel
 from happysim.search.vacuity.required import with_inconclusive
+from happysim.search.worker_searches import SearchesAhead
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
@@ -67,6 +69,9 @@ class CheckResults:
     homes: dict[Property, Path]
     expected: dict[Property, Expectation]
     errors: list[str]
+    ahead: SearchesAhead
+    # When the time for the whole command is up, as a `time.perf_counter()`.
+    deadline: float = math.inf
     searches: Sequence[ScenarioSearch] = ()
     # Each run that was shown, and whether it is known to be shortest.
     shown: dict[_Key, tuple[Shown, bool]] = field(default_factory=dict)
@@ -96,6 +101,11 @@ class CheckResults:
         `scenario_copy` is the copy of the scenario that this slice searches.
         """
         return SearchListener(progress, _Turn(self, search, scenario_copy), self.began)
+
+    @property
+    def seconds_left(self) -> float:
+        """The seconds until the `deadline`, and a few more than 0 after it."""
+        return max(1e-9, self.deadline - time.perf_counter())
 
     @property
     def is_interrupted(self) -> bool:
@@ -289,8 +299,8 @@ class CheckResults:
         }
         return replace(report, verdicts={**report.verdicts, **shown})
 
-    def conclude(self, skipped: Sequence[Property]) -> int:
-        """Report the verdicts, the errors and the totals. Return the exit code."""
+    def conclude(self, skipped: Sequence[Property], of_jobs: Sequence[str] = ()) -> int:
+        """Report the verdicts, the lines `of_jobs`, errors and totals. Return the exit code."""
         summary = Summary(self.options.summary, self.reporter.is_verbose)
         searches, codes, reports = self.searches, set[int](), []
         for search in searches:
@@ -317,6 +327,7 @@ class CheckResults:
             summary.add_skipped(Row(str(home), prop.name, Outcome.SKIPPED, str(mark)))
             add_unchecked(self.options.document, prop, home, "skipped", mark)
         summary.show(self.reporter)
+        self.reporter.write(of_jobs)
         interrupted = self.is_interrupted or any(each.is_interrupted for each in searches)
         self._report_rest(summary.rows, reports, interrupted)
         if self.errors or self.traced_errors:

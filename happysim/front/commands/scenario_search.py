@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable
+from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from pathlib import Path
 from typing import Any, Protocol
 
+from happysim.front.discovery.property_files import import_file
 from happysim.front.policy_options import loses_faults, policy_text
 from happysim.front.reporting.failure_group import group_key
 from happysim.front.reporting.progress import ProgressLog
 from happysim.front.reporting.search_listener import SearchListener
-from happysim.front.time_slicing import explore_for
+from happysim.front.time_slicing import explore_for, turn_as_job
 from happysim.search.check import preflight
+from happysim.search.worker_searches import Search, SearchesAhead
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property
 from happysim.spec.report import Report
@@ -26,6 +29,13 @@ class Observer(Protocol):
 
     A turn searches `scenario_copy`, which records the errors of handlers instead of raising them.
     """
+
+    searches: Sequence[ScenarioSearch]
+    ahead: SearchesAhead
+
+    @property
+    def seconds_left(self) -> float:
+        """The seconds that are left of the time for the whole command, or infinity."""
 
     @property
     def is_interrupted(self) -> bool:
@@ -52,7 +62,7 @@ class Observer(Protocol):
         """Record the `error` that has ended `search`."""
 
 
-@dataclass
+@dataclass(eq=False)
 class ScenarioSearch:
     """The search of one scenario. It runs in time slices, which alternate with other searches."""
 
@@ -77,6 +87,21 @@ class ScenarioSearch:
     @property
     def is_of_suite(self) -> bool:
         return all(each.is_in_suite for each in self.properties)
+
+    @cached_property
+    def arguments(self) -> Search:
+        """What it searches, and how."""
+        options = {
+            **self.budgets,
+            "seconds": self.budgets["seconds"] or self.scenario.bounds.seconds,
+        }
+        scenario, home = replace(self.scenario, errors={}), import_file(self.path, Path.cwd())
+        return Search(scenario, self.properties, self.policy, options, home)
+
+    @property
+    def _suits_workers(self) -> bool:
+        is_twofold = loses_faults(self.scenario.bounds.by, self.policy)
+        return self.is_of_suite and not (is_twofold or self.budgets["coverage"])
 
     @property
     def is_pending(self) -> bool:
@@ -136,7 +161,8 @@ class ScenarioSearch:
         try:
             with self.observer.progress_of(self) as progress:
                 listener = self.observer.listener_of(self, scenario_copy, progress)
-                report = self._explore(seconds, listener, scenario_copy)
+                report = self._of_worker(seconds, progress)
+                report = report or self._explore(seconds, listener, scenario_copy)
                 report = self._last_report = self._with_violations(report)
             self.observer.on_report(self, report, scenario_copy)
         except KeyboardInterrupt:  # Outside the search itself, as while the scenario is built.
@@ -156,6 +182,8 @@ class ScenarioSearch:
         return replace(report, verdicts=dict((by_key | self._violations).values()))
 
     def _known_at_interrupt(self) -> Report | None:
+        if (report := self.observer.ahead.so_far(self)) is not None:
+            self._last_report = self._with_violations(report)
         report = self._last_report
         if report is None and self._violations:
             unknown: dict[Property, Verdict] = {
@@ -166,6 +194,17 @@ class ScenarioSearch:
             return report
         return self._with_violations(report).stopped_by("interrupt")
 
+    def _of_worker(self, turn: float | None, progress: ProgressLog) -> Report | None:
+        """Return the report of a worker on this turn, or None if it is to be made here."""
+        observer = self.observer
+        later = [e for e in observer.searches[self.number :] if e.is_pending and e._suits_workers]
+        if self not in later:
+            return None
+        observer.ahead.tick = lambda: progress.update(lambda lasted: f"on a worker, {lasted:.0f} s")
+        return observer.ahead.report(
+            later, lambda each: turn_as_job(each.arguments, turn, observer.seconds_left)
+        )
+
     def _explore(
         self, turn: float | None, progress: SearchListener, scenario_copy: Scenario
     ) -> Report:
@@ -175,8 +214,8 @@ class ScenarioSearch:
         afterwards.
         """
         declared = self.scenario.bounds
-        options = {**self.budgets, "progress": progress}
-        options["seconds"] = self.budgets["seconds"] or declared.seconds
+        options = {**self.arguments.options, "progress": progress}
+        options["left"] = self.observer.seconds_left
         report = explore_for(turn, scenario_copy, self.properties, by=self.policy, **options)
         if report.stopped in ("turn", "interrupt") or not loses_faults(declared.by, self.policy):
             return report

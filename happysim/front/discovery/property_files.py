@@ -273,7 +273,15 @@ def _names_of(prop: Property) -> list[str]:
     names = [prop.name, (prop.case_of or prop).name]
     if prop.is_in_suite:
         names += [invariant_of(prop.name), invariant_of(prop.name).rpartition(".")[0]]
+        names.append(scenario_name_of(prop))
     return names
+
+
+def scenario_name_of(prop: Property) -> str:
+    """Return the name of all members in the scenario of `prop`, as in `raft[3_nodes]`, or ""."""
+    invariant = invariant_of(prop.name)
+    name = invariant.rpartition(".")[0] + prop.name.removeprefix(invariant)
+    return name if prop.is_in_suite else ""
 
 
 def expectations(found: list[tuple[Path, Property]], root: Path) -> dict[Property, Expectation]:

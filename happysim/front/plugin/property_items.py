@@ -16,7 +16,7 @@ import pytest
 
 from happysim.errors import HappysimError
 from happysim.front.discovery.property_cases import argument_names, with_arguments
-from happysim.front.discovery.property_files import import_file, properties_in
+from happysim.front.discovery.property_files import import_file, properties_in, scenario_name_of
 from happysim.front.plugin.every_order.replay_host import host_of
 from happysim.front.plugin.property_host import origin_of
 from happysim.front.plugin.shared_searches import SharedSearches, searches_of
@@ -204,6 +204,14 @@ class PropertyItem(pytest.Function):
         marks = (e for e in self.iter_markers() if fixtures and e.name not in _BUILT_IN_MARKS)
         return frozenset([*map(repr, self._cases.items()), *fixtures, *map(repr, marks)])
 
+    @property
+    def has_own_fixtures(self) -> bool:
+        """Whether a fixture is set up for this test alone."""
+        known = self._fixtureinfo.name2fixturedefs
+        return any(
+            e.scope == "function" for name in known.keys() - self.arguments for e in known[name]
+        )
+
     def runtest(self) -> None:
         """Check the property. The properties of one scenario share a search."""
         self.stash[FAILURE], self.stash[ROW] = None, ""
@@ -226,6 +234,11 @@ class PropertyItem(pytest.Function):
         ]
         if report.evidence and str(report.evidence):
             self.user_properties.append(("evidence", str(report.evidence)))
+        if report.jobs:
+            title = scenario_name_of(self.prop) or self.prop.scenario
+            self.user_properties.append(
+                ("jobs", f"{title}, seed {report.jobs.seed}: {report.jobs}")
+            )
         if note := self._searches.policy_note(self.prop.scenario):
             self.user_properties.append(("policy", note))
         if left_out := left_out_of(self.prop.scenario):
@@ -237,6 +250,7 @@ class PropertyItem(pytest.Function):
         if isinstance(verdict, Broken) and verdict.schedule is not None and not passes:
             failures, peers = self._searches.failures, self._searches.peers(self)
             text = failures.message(verdict, (self, report), peers)
+            text = "\n".join(filter(None, [text, self._searches.repeat_lines.get(self.prop)]))
             result = replace(result, verdict=failures.shown(verdict, (self, report)).verdict)
             self.stash[FAILURE] = result.verdict
         place = "" if passes else place_of(self.prop, self.path)

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import math
+import time
 from collections.abc import Hashable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 from types import TracebackType
@@ -20,10 +22,11 @@ from happysim.front.policy_options import group_by_policy, policy_text
 from happysim.front.reporting.replay_text import verdict_of
 from happysim.front.reporting.search_listener import SearchListener
 from happysim.front.reporting.state_growth import OUT_OF_BUDGET, growth_in
-from happysim.front.time_slicing import explore_for, interleave
+from happysim.front.time_slicing import explore_for, interleave, turn_as_job
 from happysim.front.unused_code_warnings import UnusedCodeWarnings
 from happysim.search.check import group_by_scenario, preflight
 from happysim.search.vacuity.required import missing_in, peers_of, with_inconclusive
+from happysim.search.worker_searches import Search, SearchesAhead
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
@@ -48,6 +51,14 @@ class PropertyTest(Protocol):
     arguments: dict[str, Any]
     path: Path
     fixturenames: list[str]
+
+    @property
+    def module(self) -> Any:
+        """The module of the test."""
+
+    @property
+    def has_own_fixtures(self) -> bool:
+        """Whether a fixture is set up for this test alone."""
 
     @property
     def variant(self) -> frozenset[str]:
@@ -87,7 +98,26 @@ class _GroupSearch:
 
     shared: SharedSearches
     scenario: Scenario
-    properties: list[Property]
+    properties: list[Property] = field(hash=False)
+
+    @property
+    def items(self) -> list[PropertyTest]:
+        """The tests of its properties."""
+        return [self.shared.items[each] for each in self.properties]
+
+    def arguments(self) -> Search:
+        """Return what it searches, and how. The scenario's bounds override pytest's settings."""
+        declared = self.scenario.bounds
+        options = {"seconds": declared.seconds} | {
+            name: value
+            for name, value in self.shared.budgets.items()
+            if value is not None and getattr(declared, name) is None
+        }
+        policy, copy = (
+            self.shared.chosen.for_default(declared.by),
+            replace(self.scenario, errors={}),
+        )
+        return Search(copy, self.properties, policy, options, self.items[0].module)
 
     def advance(self, seconds: float | None) -> Report | None:
         """Search for `seconds`, or to the end if None. On an error, store it and return None."""
@@ -116,27 +146,37 @@ class _GroupSearch:
     def _explore(
         self, properties: list[Property], turn: float | None, known: dict[Property, Broken]
     ) -> Report:
-        """Search `properties` for `turn` seconds. The scenario's bounds override pytest's settings.
+        """Search `properties` for `turn` seconds.
 
         `known` are the violations from saved traces. If the search takes long, they are printed
         early like those that it finds.
         """
-        shared, declared = self.shared, self.scenario.bounds
-        scenario_copy = replace(self.scenario, errors={})
-        options = {"seconds": declared.seconds} | {
-            name: value
-            for name, value in shared.budgets.items()
-            if value is not None and getattr(declared, name) is None
-        }
-        policy = shared.chosen.for_default(declared.by)
+        shared, declared, search = self.shared, self.scenario.bounds, self.arguments()
+        scenario_copy, policy, options = search.scenario, search.policy, search.options
         progress = reporter_of(shared.session.config).screen.progress(str(scenario_copy))
         log = SearchListener(progress, _Turn(shared, scenario_copy, self.properties))
         for prop in known:
             log.found(prop, partial(known.__getitem__, prop))
-        report = preflight(scenario_copy, properties, options) or explore_for(
-            turn, scenario_copy, properties, by=policy, progress=log, **options
+        report = preflight(scenario_copy, properties, options)
+        if report is None and not known and self in shared.for_workers:
+            later = [e for e in shared.for_workers if id(e.properties[0]) not in shared.reports]
+            shared.ahead.tick = lambda: progress.update(
+                lambda lasted: f"on a worker, {lasted:.0f} s"
+            )
+            report = shared.ahead.report(
+                later[later.index(self) :],
+                lambda each: turn_as_job(each.arguments(), turn, shared.seconds_left),
+            )
+        report = report or explore_for(
+            turn,
+            scenario_copy,
+            properties,
+            by=policy,
+            progress=log,
+            left=shared.seconds_left,
+            **options,
         )
-        unused = shared.chosen.unused(declared.by) + unused_limits(shared.budgets, options)
+        unused = shared.chosen.unused(declared.by) + unused_limits(shared.budgets, {**options})
         report = shared.chosen.noted(report, policy, unused)
         if report.stopped in OUT_OF_BUDGET and not declared.unknown_passes:
             log.events.growth()  # The failure of each test will show it.
@@ -164,9 +204,22 @@ class SharedSearches:
         self.grown: dict[str, str] = {}
         self._scenarios: dict[Path, str] = {}
         self._by_fixtures: dict[frozenset[str], list[_Group]] = {}
+        self.items = {each.prop: each for each in session.items if _is_property_test(each)}
+        # The searches of the current suite, which the workers of `ahead` may make.
+        self.for_workers: list[_GroupSearch] = []
+        self.ahead = SearchesAhead(*map(self.chosen.given.get, ("workers", "executor")))
+        session.config.add_cleanup(self.ahead.close)
+        # Under `--happysim-for`: the end of the current share of the time, and the commands that
+        # repeat the failures.
+        self._deadline, self.repeat_lines = math.inf, dict[Property, str]()
         self._others = UnusedCodeWarnings(
             each.prop for each in session.items if _is_property_test(each)
         )
+
+    @property
+    def seconds_left(self) -> float:
+        """The seconds until the current searches must end, and a few more than 0 after that."""
+        return max(1e-9, self._deadline - time.perf_counter())
 
     def report(self, item: PropertyTest) -> Report:
         """Return the report on the property of `item`. Re-raises an error of the search."""
@@ -219,17 +272,60 @@ class SharedSearches:
             groups.sort(key=lambda group: item.prop not in group[1])
             if not has_terminal(self.session.config):
                 del groups[1:]  # Their results would not be shown, and another worker may run them.
-            for search, made in interleave([_GroupSearch(self, *group) for group in groups]):
-                if self.fatal:
-                    break
-                whole = self._others.applied(made)
-                self.reports.update((id(prop), whole) for prop in search.properties)
-                if id(item.prop) in self.reports:
-                    break
-                # Its own test runs only after the awaited search has ended.
-                self.announce_all(search.properties, made)
-                if self.fatal:
-                    break
+            searches = [_GroupSearch(self, *group) for group in groups]
+            self._choose_for_workers(item, searches)
+            if self.session.config.option.happysim_for or self.session.config.option.happysim_job:
+                self._search_for_long(searches)
+            else:
+                self._search_until(item.prop, searches, math.inf)
+
+    def _search_until(
+        self, awaited: Property | None, searches: list[_GroupSearch], until: float
+    ) -> None:
+        """Let `searches` take turns until all end, or that of `awaited`; see `interleave`."""
+        for search, made in interleave(searches, until):
+            if self.fatal:
+                break
+            whole = self._others.applied(made)
+            self.reports.update((id(prop), whole) for prop in search.properties)
+            if id(awaited) in self.reports:
+                break
+            # Its own test runs only after the awaited search has ended.
+            self.announce_all(search.properties, made)
+            if self.fatal:
+                break
+
+    def _choose_for_workers(self, item: PropertyTest, searches: list[_GroupSearch]) -> None:
+        """Let workers make the `searches` of the suite of `item`, unless they outlast a fixture."""
+        if searches[0] not in self.for_workers:
+            self.ahead.close()
+            is_safe = item.prop.is_in_suite and not item.has_own_fixtures
+            alike = (each for each in searches if key_of(each.items[0]) == key_of(item))
+            self.for_workers = [*alike] if is_safe else []
+
+    def _search_for_long(self, searches: list[_GroupSearch]) -> None:
+        """Make `searches`, and then their jobs, in their share of the session's time."""
+        from happysim.front.plugin.long_session import go_on, share_of  # noqa: PLC0415 - seldom needed
+
+        tests = [each for each in self.items.values() if not _is_left_out(each)]
+        numbers = search_numbers(tests)  # type: ignore[arg-type]
+        left = {numbers[each.nodeid] for each in tests if id(each.prop) not in self.reports}
+        counts = len(searches), len(left), len({*numbers.values()})
+        check = share_of(self.session.config, self.chosen.given, *counts)
+        self._deadline, until = check.deadline, check.ordinary_end(e.arguments() for e in searches)
+        self._search_until(None, [] if check.job else searches, until)
+        self.ahead.close()
+        every = {
+            check.series(each.arguments(), report): each.items
+            for each in searches
+            if not isinstance(report := self.reports.get(id(each.properties[0])), Exception)
+        }
+        if not self.fatal:
+            self.repeat_lines |= go_on(check, every, self.failures)
+        for series in () if self.fatal else every:
+            if series.error is not None:
+                self.tracebacks[id(series.error)] = series.error.__traceback__
+            self.reports |= {id(e): series.error or series.report for e in series.search.properties}
 
     def _report_before_exit(self, item: PropertyTest) -> Report:
         """Return the report for `item` if `-x` or `--maxfail` is about to end the session.

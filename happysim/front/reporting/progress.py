@@ -19,7 +19,8 @@ from happysim.kernel.memory import used_mib
 from happysim.sandbox.debugger import PROMPT
 
 _EVERY_SECONDS = 0.2
-_FIRST_SECONDS = 5.0
+# The seconds before the first line of a log, and the most between two.
+_FIRST_SECONDS, _SILENCE_MAX = 5.0, 300.0
 
 
 class ProgressLog:
@@ -51,7 +52,7 @@ class ProgressLog:
         """Log `describe(seconds elapsed)` if the next line is due."""
         seconds = time.perf_counter() - self.began
         if seconds >= self.next:
-            self.next = 2 * seconds
+            self.next = seconds + min(seconds, _SILENCE_MAX)
             self.write(f"{self.title}: {describe(seconds)}; Ctrl-C stops with partial results")
 
     @contextmanager

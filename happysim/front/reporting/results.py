@@ -103,7 +103,7 @@ def result_of(prop: Property, report: Report, *, strict: bool = False) -> Proper
         # A scenario can allow a partial search, but not one that has checked nothing.
         part = partial_sample_of(verdict)
         is_empty = not (report.worlds or report.runs) or (part is not None and part.is_empty)
-        is_empty &= all(note.detail is not LEFT_OUT for note in verdict.notes)
+        is_empty &= all(note.detail != LEFT_OUT for note in verdict.notes)
         if not passes or report.stopped == "interrupt" or is_empty:
             logged = (note for note in report.notes if note.kind is NoteKind.UNHANDLED)
             text = "; ".join((str(verdict), *logged))

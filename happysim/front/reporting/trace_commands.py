@@ -42,9 +42,9 @@ class Origin(NamedTuple):
         """Return the shell command `happysim VERB` for the trace at `path`."""
         if self.folder in (None, self.here or Path.cwd()):
             name = self.shown(path)
-            return _quoted(["happysim", *verb, *self.words, "./" * name.startswith("-") + name])
-        there = _quoted(["happysim", *verb, *self.words, str(path.absolute())])
-        return f"{_quoted(['cd', str(self.folder)])} && {there}"
+            return quoted(["happysim", *verb, *self.words, "./" * name.startswith("-") + name])
+        there = quoted(["happysim", *verb, *self.words, str(path.absolute())])
+        return f"{quoted(['cd', str(self.folder)])} && {there}"
 
     def replay_line(self, path: Path) -> str:
         """Return the line with the command that replays the trace at `path`."""
@@ -75,5 +75,6 @@ def saved_trace(verdict: Broken | Holds, folder: Path, origin: Origin) -> Saved:
     return Saved(path, text, origin.command(path, "shrink"))
 
 
-def _quoted(words: Sequence[str]) -> str:
+def quoted(words: Sequence[str]) -> str:
+    """Return the shell command with these `words`."""
     return subprocess.list2cmdline(words) if sys.platform == "win32" else shlex.join(words)

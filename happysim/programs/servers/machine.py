@@ -177,6 +177,10 @@ class Machine:
         self._known: dict[str, State] = {}
         self._initial: dict[int, State] = {}
 
+    def __getstate__(self) -> dict[str, object]:
+        """Pickle without the cached states, which belong to this process's server."""
+        return {**vars(self), "_known": {}, "_initial": {}}
+
     def empty(self, now: int) -> State:
         """Return the state of a new server at the time `now`."""
         return self._known.setdefault(f"empty {now}", State(f"empty {now}", now, Survey(None)))

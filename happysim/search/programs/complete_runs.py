@@ -33,6 +33,7 @@ from happysim.search.programs.run_script import RunScript
 from happysim.spec.evidence import count_run
 from happysim.spec.property import Property
 from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.seen_states import note_states
 from happysim.spec.suite import is_of_suite
 from happysim.spec.verdict import Verdict
 
@@ -185,6 +186,7 @@ class CompleteRuns:
     def _take(self, result: _Result) -> None:
         steps, has_ended, had_choice, suspect, seen = result.walked
         count_run(self.search.bounds, seen if is_of_suite(self.search.scenario) else None)
+        note_states([f"{steps} {[*result.seen.sites.values()]}"])  # It keeps no real states.
         self.length = max(self.length, steps * has_ended)
         self.had_choice |= had_choice
         self.runs, self.work = self.runs + 1, self.work + steps + _START_WORK

@@ -37,6 +37,8 @@ class Picker:
     """
 
     has_ended = False
+    # Set with a pick after which a run for safety properties is not worth going on.
+    is_over = False
 
     def pick(self, enabled: Sequence[Enabled]) -> int:
         """Return the index of the next choice in `enabled`."""
@@ -174,7 +176,7 @@ class PlainWalks:
             moving = any(isinstance(move, Move) and not move.cost for _, _, move in enabled)
             if not moving and self.checker.judges_quiescence:
                 self.conclude(self.checker.quiescent(0, world.numbers))
-            if self.stopped or taken == policy.steps:
+            if self.stopped or taken == policy.steps or getattr(picker, "is_over", False):
                 return
             after = self.advance(world, enabled, picker)
             if after is None:

@@ -21,6 +21,8 @@ SECOND = 1_000_000
 CHECK, FIELD_CHECK = 50, 16
 # A step of a guided run whose handler call and checks are cached.
 GUIDED_STEP = 15
+# A step of a run of programs.
+PROGRAM_STEP = 200
 # A handler call of a guided run costs this many of a search, because its result is examined too.
 GUIDED_CALL = 1.5
 # A search or a random run visits this many states for one unit, if their steps are cached.

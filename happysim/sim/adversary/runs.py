@@ -35,6 +35,7 @@ from happysim.sim.runtime.world import LiveWorld
 from happysim.sim.step_checker import StepChecker
 from happysim.spec.evidence import RunObserver, Seen, Sometimes
 from happysim.spec.property import Property, Sort
+from happysim.spec.seen_states import note_states
 from happysim.step.local_step import FAILING
 from happysim.worlds.world import World
 
@@ -136,6 +137,7 @@ class LiveRuns:
             run.observer = None if sometimes is None else RunObserver(sometimes)
             hits = run.finish(min(_STEPS_MAX, max(1200 if is_probe else 2000, self._steps // 8)))
         self._learn(plan, run)
+        note_states(e.state_text() for e in run.adversary.nodes if not e.raised)
         seen = None
         if run.observer is not None and not any(e.raised for e in run.adversary.processes.values()):
             seen = run.observer.finish(LiveWorld(run.adversary.cluster), run.adversary.struck)

@@ -10,6 +10,7 @@ from collections import deque
 from collections.abc import Callable, Collection
 from typing import Any
 
+from happysim.content.describe import describe
 from happysim.content.freeze import Frozen, freeze, freeze_attributes, thaw, thaw_attributes
 from happysim.content.prng import Random
 from happysim.errors import (
@@ -22,7 +23,7 @@ from happysim.errors import (
 from happysim.model.actions import Action, action_name, arguments_of, chose_too_late
 from happysim.model.choice import Kind
 from happysim.model.crash_point import RETURN
-from happysim.model.program_node import ProgramNode
+from happysim.model.program_node import ProgramNode, is_program
 from happysim.model.script import Operation
 from happysim.model.timer import DataTimer
 from happysim.sim.runtime.disk import Disk, LiveDisk
@@ -171,6 +172,12 @@ class LiveNode:
     def fields(self) -> tuple[Frozen, ...]:
         """Return the frozen fields, as a search stores them."""
         return freeze_fields(self.node, self.name, self.name)
+
+    def state_text(self) -> str:
+        """Describe its state. That of a program is hidden, so its next deadline stands for it."""
+        if is_program(self.kind):
+            return f"{self.name} {sorted(self.timers.deadlines.items())}"
+        return f"{self.name} {describe((tuple, *self.fields()))}"
 
     @property
     def is_up(self) -> bool:

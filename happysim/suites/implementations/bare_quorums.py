@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from itertools import count
 from typing import Any
 
 from happysim.content.prng import Random
@@ -24,12 +25,14 @@ _HOPS = (2, 2, 2, 3, 5), (2, 3, 5, 5, 5), (5,)
 _AVOIDS, _ARRIVES = 0.7, 0.7
 # There is one such run for so many guided ones, and it has at most so many steps for each server.
 _GUIDED_RUNS, _STEPS = 16, 40
+# It also ends after so many times three rounds, because each late message makes all steps dearer.
+_CYCLES = 3
 
 
 class _Quorums(Rounds):
     def _run(self) -> Iterator[int]:
         random, server, peers, held = self._random, "", [*self._servers], list[Choice]()
-        while True:
+        for cycle in count(1):
             for hops in _HOPS:
                 reached, server = [server], random.choice([e for e in peers if e != server])
                 yield from self._request(server)
@@ -48,7 +51,7 @@ class _Quorums(Rounds):
                     yield from self._take([each] * (each in self._enabled))
                 held = self._due()
                 self._late.update(held)
-            self.has_ended = True
+            self.has_ended, self.is_over = True, cycle >= _CYCLES
             yield random.below(len(self._enabled))
 
 

@@ -1,0 +1,107 @@
+"""What `happysim check --for` and `pytest --happysim-for` share: their options and their output."""
+
+from __future__ import annotations
+
+import argparse
+import math
+import time
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from typing import TYPE_CHECKING, Any
+
+from happysim.errors import ScenarioError
+from happysim.front.discovery.property_files import cases_in, scenario_name_of
+from happysim.front.reporting.reporter import Reporter
+from happysim.front.reporting.trace_commands import quoted
+from happysim.sandbox.signals import sigterm_as_ctrl_c
+from happysim.search.worker_searches import Search
+
+if TYPE_CHECKING:
+    from happysim.search.long_check import LongCheck, Series
+    from happysim.search.seeded_jobs import Job
+
+HELP_FOR = (
+    "after the ordinary check, go on with fresh seeds on all cores until DURATION has passed, such "
+    "as 90s, 30m or 8h; only properties that are sampled get more runs"
+)
+HELP_JOB = "repeat only job N of such a check, with its seed, in this process"
+
+
+def duration(text: str) -> float:
+    """Parse a duration, and return its seconds."""
+    from happysim.search.long_check import seconds_of  # noqa: PLC0415 - for a quick start
+
+    try:
+        return seconds_of(text)
+    except ScenarioError as error:
+        raise argparse.ArgumentTypeError(str(error)) from None
+
+
+def long_check(
+    seconds: float | None, job: int | None, seed: int | None, workers: int | None, executor: Any
+) -> LongCheck:
+    """Return the check for these options, which begins now. Without a `seed`, one is drawn."""
+    from happysim.search.long_check import LongCheck, fresh_seed  # noqa: PLC0415 - as above
+
+    if seed is None:
+        seed = 1 if job else fresh_seed()
+    return LongCheck(time.perf_counter() + (seconds or math.inf), seed, workers, executor, job)
+
+
+def run_jobs(
+    check: LongCheck,
+    every: Sequence[Series],
+    reporter: Reporter,
+    show: Callable[[Series, Job | None], None],
+) -> None:
+    """Run `check` with a progress line, until the time is up or Ctrl-C.
+
+    `show` is given each series before any job, and again with each job that has changed a verdict.
+    """
+    from happysim.search.long_check import progress_text  # noqa: PLC0415 - as above
+
+    def tick() -> None:
+        if reporter.is_interrupted:
+            raise KeyboardInterrupt
+        progress.update(lambda _: progress_text(every, check.seconds_left))
+
+    try:
+        with sigterm_as_ctrl_c(), closing(check.run(every, tick)) as ended:
+            for series in () if check.job else every:
+                show(series, None)
+            with reporter.screen.progress(f"seed {check.seed}") as progress:
+                for series, job, _ in ended:
+                    if check.is_interrupted:
+                        reporter.hurry()
+                    with progress.paused():
+                        show(series, None if check.job else job)
+    except KeyboardInterrupt:
+        check.is_interrupted = True
+
+
+def common_name(search: Search) -> str:
+    """Return the name that selects exactly the properties of `search` in their suite, or ""."""
+    name = scenario_name_of(search.properties[0])
+    every = cases_in(search.home) if name and search.home else ()
+    is_whole = sum(scenario_name_of(each) == name for each in every) == len(search.properties)
+    return name if is_whole else ""
+
+
+def repeat_line(words: Sequence[str]) -> str:
+    """Return the line with the command `words`, which repeats a job."""
+    return f"find it again: {quoted(words)}"
+
+
+def summary_lines(check: LongCheck, every: Sequence[Series], reporter: Reporter) -> list[str]:
+    """Return a line for each scenario of `every` series that has had jobs, below the seed."""
+    screen, lines = reporter.screen, list[str]()
+    titles = [scenario_name_of(e.search.properties[0]) or str(e.search.scenario) for e in every]
+    for title, each in zip(titles, every, strict=True):
+        name = each.search.properties[0].name if titles.count(title) > 1 else title
+        lines += screen.wrapped(f"{name}: {each.totals}", 2) if each.totals.jobs else ()
+        if each.is_open and not each.totals.jobs:
+            why = "no time was left" if each.search.takes_jobs else "its strategy has no seed"
+            lines += screen.wrapped(f"{name}: no jobs, because {why}", 2)
+    if not lines:
+        return screen.wrapped("no further runs were made, because every property was decided")
+    return [screen.styled(f"further runs, with the seed {check.seed}", "bold"), *lines]

@@ -1,0 +1,155 @@
+"""Searches as jobs of a `JobPool`, and the scenarios of a suite that workers search in advance."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Generator, Hashable, Mapping, Sequence
+from dataclasses import dataclass, fields, is_dataclass, replace
+from types import ModuleType
+from typing import Any, Protocol, TypeVar
+
+from happysim.search.strategies.portfolio import Portfolio
+from happysim.spec.policy import Policy
+from happysim.spec.property import Property
+from happysim.spec.report import Report
+from happysim.spec.scenario import Scenario
+from happysim.spec.stop_reason import INTERRUPTED
+from happysim.spec.verdict import Unknown, Verdict
+
+
+class _OfScenario(Hashable, Protocol):
+    @property
+    def scenario(self) -> Scenario: ...
+
+
+_Key = TypeVar("_Key", bound=_OfScenario)
+_Job = Callable[[], Report]
+# No worker starts in the first seconds of a check, unless its samples have so many steps in all.
+# A run counts as `_STEPS_OF_RUN`.
+_SECONDS_ALONE, _STEPS_ALONE, _STEPS_OF_RUN = 0.5, 10_000, 10
+_IN_ONE_PROCESS = {"workers": 1, "executor": None}
+# The values of `Report.stopped` for a search that has ended at the same point on any machine.
+ENDED_BY_ITSELF = None, "done", "runs", "worlds"
+
+
+@dataclass(frozen=True, eq=False)
+class Search:
+    """The arguments of `explore`: `policy` is its `by`, and `options` are its other keywords.
+
+    A worker that was not forked imports `home`, the module of the properties, to get its patches.
+    """
+
+    scenario: Scenario
+    properties: list[Property]
+    policy: Policy | None
+    options: Mapping[str, Any]
+    home: ModuleType | None = None
+
+    @property
+    def takes_jobs(self) -> bool:
+        """Whether its strategy makes runs that depend on a seed."""
+        policy = self.alone().policy
+        return is_dataclass(policy) and hasattr(policy, "seed")
+
+    def alone(self) -> Search:
+        """Return this search with a strategy that uses no other process."""
+        return replace(self, policy=with_arguments(self.policy, self.scenario, _IN_ONE_PROCESS))
+
+    def limit(self, name: str) -> Any:
+        """Return the limit `name` of the options, or else of the scenario."""
+        return self.options.get(name) or getattr(self.scenario.bounds, name)
+
+
+def with_arguments(policy: Any, scenario: Scenario, arguments: Mapping[str, Any]) -> Any:
+    """Return `policy`, or else the strategy of `scenario`, with those `arguments` that it has."""
+    policy = policy or scenario.bounds.by or Portfolio()
+    names = {each.name for each in fields(policy)} & {*arguments} if is_dataclass(policy) else ()
+    return replace(policy, **{name: arguments[name] for name in names}) if names else policy
+
+
+def unchecked(search: Search) -> Report:
+    """Return the report on `search` before it has begun."""
+    unknown: dict[Property, Verdict] = {
+        e: Unknown(e, reason=INTERRUPTED) for e in search.properties
+    }
+    return Report(search.scenario, unknown, 0, 0, 0, 0.0, False, "runs")
+
+
+def agree(one: Report, other: Report) -> bool:
+    """Return whether two reports can be those of the same search."""
+    if one.stopped not in ENDED_BY_ITSELF or other.stopped not in ENDED_BY_ITSELF:
+        return True
+    outcomes = [(e.steps, e.runs, sum(v.broken for v in e.verdicts.values())) for e in (one, other)]
+    return outcomes[0] == outcomes[1]
+
+
+def _steps_of(scenario: Scenario) -> int:
+    """Estimate the steps of the sample that `scenario` declares, if any."""
+    bounds = scenario.bounds
+    steps = bounds.max_worlds or _STEPS_OF_RUN * (getattr(bounds.by, "runs", None) or 0)
+    return steps if bounds.unknown_passes else 0
+
+
+class SearchesAhead:
+    """Gives searches to `workers`, or to an `executor`, before they are due. Call `close` at last.
+
+    Local workers are used only if they can be forked, because then they see all patches. `tick` is
+    called while a report is awaited.
+    """
+
+    def __init__(self, workers: int | None, executor: Any) -> None:
+        self.tick: Callable[[], None] = lambda: None
+        self._workers, self._executor, self._began = workers, executor, time.perf_counter()
+        self._results: Generator[tuple[Any, Any], None, None] | None = None
+        # The searches that await a report, and the search of each job that has started.
+        self._planned: list[Hashable] = []
+        self._searches: dict[_Job, Hashable] = {}
+        self._reports: dict[Hashable, Report] = {}
+
+    def report(self, searches: Sequence[_Key], job_of: Callable[[_Key], _Job]) -> Report | None:
+        """Return the report of the first of `searches`, or None if the caller must make it.
+
+        `job_of` returns the job of any. After `KeyboardInterrupt`, ask for the reports `so_far`.
+        """
+        is_young = time.perf_counter() - self._began < _SECONDS_ALONE
+        is_small = is_young and sum(_steps_of(each.scenario) for each in searches) < _STEPS_ALONE
+        is_due = self._executor is not None or not (is_small or self._workers == 1)
+        if is_due and searches[0] not in (*self._planned, *self._reports):
+            self._plan([each for each in searches if each not in self._reports], job_of)
+        while self._results is not None and searches[0] in self._planned:
+            try:
+                self._take(*next(self._results))
+            except BaseException as error:
+                for each in getattr(error, "results", ()):
+                    self._take(*each)
+                self.close()
+                raise
+        return self.so_far(searches[0])
+
+    def so_far(self, search: Hashable) -> Report | None:
+        """Return the report that a worker has made of `search`, if any."""
+        return self._reports.pop(search, None)
+
+    def _plan(self, searches: list[_Key], job_of: Callable[[_Key], _Job]) -> None:
+        from happysim.cluster.job_pool import JobPool  # noqa: PLC0415 - a small check has no need
+
+        def started(search: _Key) -> _Job:
+            self._searches[job := job_of(search)] = search
+            return job
+
+        self.close()
+        pool = JobPool(self._workers, self._executor, agree)
+        if searches[1:] and (self._executor is not None or pool.count() > 1):
+            self._planned = [*searches]
+            self._results = pool.results(map(started, searches), lambda: self.tick())  # noqa: PLW0108
+
+    def _take(self, job: _Job, report: object) -> None:
+        self._planned.remove(search := self._searches.pop(job))
+        if isinstance(report, Report):
+            self._reports[search] = report
+
+    def close(self) -> None:
+        """Stop the workers."""
+        if self._results is not None:
+            self._results.close()
+        self._results, self._planned = None, []

@@ -1,0 +1,53 @@
+"""Dask workers that cannot see the project's folder find what a local check finds."""
+
+import os
+import subprocess
+import sys
+from importlib.util import find_spec
+from pathlib import Path
+
+import pytest
+
+from tests.front.commands.test_check_for import SUITE
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(find_spec("distributed") is None, reason="Dask is not installed"),
+]
+
+# The first worker that builds a scenario is killed. A patch in the file must reach all.
+KILLER = """
+import os, string, sys
+string.digits = "patched"
+if "distributed.worker" in sys.modules and os.getcwd() != {folder!r}:
+    try:
+        open({folder!r} + "/killed", "x").close()
+        os._exit(1)
+    except FileExistsError:
+        pass
+"""
+DRIVER = """
+import subprocess, sys
+from tests.support.dask_cluster import loopback_cluster
+
+if __name__ == "__main__":
+    with loopback_cluster(3) as client:
+        place = "--executor", f"dask:{client.scheduler.address}"
+        subprocess.run([*sys.argv[2:], *place], cwd=sys.argv[1], check=False)
+"""
+
+
+def test_the_same_failures_in_the_same_order_although_a_worker_is_killed(tmp_path):
+    (project := tmp_path / "project").mkdir()
+    rare = SUITE.replace("!= rolls)", "!= rolls or string.digits != 'patched')")
+    (project / "mine.py").write_text(KILLER.format(folder=str(project)) + rare)
+    (tmp_path / "driver.py").write_text(DRIVER)
+    command = sys.executable, "-m", "happysim", "check", "mine.py", "--for", "1h", "--seed", "3"
+    run = {"stdout": subprocess.PIPE, "text": True, "timeout": 900}
+    here = subprocess.run([*command, "--workers", "1"], cwd=project, check=False, **run)
+    assert here.returncode == 1
+    environment = {**os.environ, "PYTHONPATH": str(Path(__file__).parents[2])}
+    driver = sys.executable, tmp_path / "driver.py", project
+    there = subprocess.run([*driver, *command], env=environment, check=False, **run)
+    assert (project / "killed").exists()
+    assert there.stdout == here.stdout
