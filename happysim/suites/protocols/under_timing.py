@@ -11,6 +11,7 @@ from typing import Any
 from happysim.errors import ScenarioError
 from happysim.model.timing import Timing
 from happysim.search.strategies.guided import Guided
+from happysim.search.strategies.portfolio import Portfolio
 from happysim.spec.policy import capabilities
 from happysim.suites.names import server_names
 from happysim.suites.suite import Case
@@ -48,6 +49,7 @@ def timed_cases(
     Simulations may have up to `nodes` servers. `runs` limits those of each search.
     """
     searches = [each for each in cases if each.by and capabilities(each.by).uses_tables]
+    searches = [each for each in searches if not _seeks_dead_states(each)]
 
     @cache
     def check_names() -> None:
@@ -79,6 +81,10 @@ def timed_cases(
             by = Guided(runs=runs, workers=1, is_sample=True)
             timed = replace(timed, by=by, max_depth=None, max_worlds=steps // len(searches))
         yield from _by_clocks(suite, timed, case.make, timing)
+
+
+def _seeks_dead_states(case: Case) -> bool:
+    return isinstance(case.by, Portfolio) and case.by.is_sample
 
 
 def _by_clocks(suite: str, case: Case, make: Callable[..., Any], timing: Timing) -> Iterator[Case]:
