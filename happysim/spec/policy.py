@@ -70,6 +70,8 @@ class LivenessSearch:
             "PROPERTY was searched ...".
         monitors: A `guided()` strategy. It takes the place of `runs` for a monitor without
             `is_hot` and without fairness rules, or joins them in an exhaustive search.
+        planned: A random strategy whose runs must each be followed by a recovery. They are made if
+            an exhaustive search under `eventual_synchrony()` has decided nothing.
 
     Raises:
         ValueError: If the search is neither exhaustive nor has `runs`.
@@ -79,6 +81,7 @@ class LivenessSearch:
     runs: Any = None
     limitations: tuple[str, ...] = ()
     monitors: Any = None
+    planned: Any = None
 
     def __post_init__(self) -> None:
         if not self.is_exhaustive and self.runs is None:

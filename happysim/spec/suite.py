@@ -33,11 +33,13 @@ IDLE = "idle"
 class Startup(NamedTuple):
     """For timed runs of programs: their cluster's `timeout` in seconds, and a predicate on a world.
 
-    `is_up` is true once the cluster has worked, as after its first election or commit.
+    `is_up` is true once the cluster has worked, as after its first election or commit. Shorter
+    sleeps than `poll_seconds` may oversleep, so they are not time scales.
     """
 
     timeout: float
     is_up: Callable[[Any], object]
+    poll_seconds: float = 0.0
 
 
 class Suite:

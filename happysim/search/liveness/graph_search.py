@@ -202,6 +202,9 @@ class GraphSearch:
             bounds = replace(self.search.bounds, within=None, max_depth=None)
             work = stuck_work(self.search.tables, bounds, max(done.worlds, _LAST_TURN))
             done.stopped = None
+            for _ in range(self.how.planned.runs if self.how.planned else 0):
+                if self.search.should_continue():
+                    self.search.random_run(self.how.planned, needs_proof=True)
             self._take_turn(self.searchers[-1].started(), work)
             done.stopped = done.stopped or stopped
 

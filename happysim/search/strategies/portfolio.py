@@ -44,6 +44,8 @@ class Portfolio(Bfs):
     workers: int | None = field(default=None, compare=False)
     # Whether it is a suite's search for stuck clusters, which `--runs` turns into `guided()`.
     is_sample: bool = field(default=False, kw_only=True, repr=False)
+    # A suite's `LivenessSearch.planned`, which gets `seed`.
+    planned: Any = field(default=None, kw_only=True, repr=False)
 
     has_all_searches: ClassVar[bool] = True  # See `Capabilities`.
 
@@ -56,7 +58,8 @@ class Portfolio(Bfs):
     def liveness_search(self) -> LivenessSearch:
         """See `Capabilities`."""
         search = self._exhaustive.liveness_search
-        return replace(search, runs=uniform(self.seed), monitors=self._guided)
+        planned = self.planned and replace(self.planned, seed=self.seed)
+        return replace(search, runs=uniform(self.seed), monitors=self._guided, planned=planned)
 
     @property
     def _exhaustive(self) -> Bfs:

@@ -51,6 +51,7 @@ class Probe:
     Attributes:
         has_clients: Whether the scenario has clients.
         timeout: That of the scenario's `Startup`, or 0 if it has none.
+        poll: Likewise its `poll_seconds`.
         started: When the start was over. With a `Startup`, that is when the cluster was up, and 0
             if it never was.
         start_steps: The steps until the cluster was up, or 0.
@@ -63,6 +64,7 @@ class Probe:
     def __init__(self, scenario: Scenario) -> None:
         startup: Startup | None = getattr(scenario.function, STARTUP, None)
         self.timeout = ns_of(startup.timeout) if startup else 0
+        self.poll = ns_of(startup.poll_seconds) if startup else 0
         self.started = self.start_steps = self._silence = 0
         self._delays = {self.timeout}
         run = PacedRun(self.time_of_call if startup else None, start_of(scenario, 0)[1])

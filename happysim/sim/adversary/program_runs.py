@@ -44,7 +44,7 @@ class Draws:
         self._policy, self.probe = policy, Probe(scenario)
         probe = self.probe
         # A run in units of a poll would end before anything has happened.
-        least = min(probe.timeout, probe.started or probe.timeout) // 10
+        least = max(probe.poll, min(probe.timeout, probe.started or probe.timeout) // 10)
         scales = [each for each in probe.scales if each >= least] or probe.scales
         shares = dict.fromkeys(scales, 1.0) | {8 * scales[-1]: 0.3}
         if not probe.timeout:

@@ -13,7 +13,7 @@ from itertools import count
 from typing import Any
 
 from happysim.content.prng import Random
-from happysim.model.choice import Choice
+from happysim.model.choice import Choice, Kind
 from happysim.search.strategies.guided import Guided
 from happysim.spec.report import Report
 from happysim.suites.implementations.interrupted_rounds import InterruptedRounds, Rounds
@@ -23,8 +23,10 @@ _HOPS = (2, 2, 2, 3, 5), (2, 3, 5, 5, 5), (5,)
 # The probabilities that a phase avoids the servers of the last one, and that a late message arrives
 # between two rounds.
 _AVOIDS, _ARRIVES = 0.7, 0.7
-# There is one such run for so many guided ones, and it has at most so many steps for each server.
-_GUIDED_RUNS, _STEPS = 16, 40
+# The probability that a server of the last quorum restarts between two rounds, if one may.
+_RESTARTS = 0.7
+# There is one such run for so many guided ones.
+_GUIDED_RUNS = 16
 # It also ends after so many times three rounds, because each late message makes all steps dearer.
 _CYCLES = 3
 
@@ -51,6 +53,10 @@ class _Quorums(Rounds):
                     yield from self._take([each] * (each in self._enabled))
                 held = self._due()
                 self._late.update(held)
+                crashes = [each for each in self._of(Kind.CRASH) if each.node in reached]
+                if crashes and random.unit() < _RESTARTS:
+                    yield from self._take(crashes)
+                    yield from self._take(self._of(Kind.RESTART))
             self.has_ended, self.is_over = True, cycle >= _CYCLES
             yield random.below(len(self._enabled))
 
@@ -62,13 +68,17 @@ class _QuorumRounds(InterruptedRounds):
 
 @dataclass(frozen=True)
 class QuorumsThenGuided(Guided):
-    """Makes such runs of the `servers`, and then guided ones unless they have found a violation."""
+    """Makes such runs of the `servers`, and then guided ones unless they have found a violation.
+
+    One of the former has at most `steps_each` steps for each server.
+    """
 
     servers: tuple[str, ...] = field(default=(), repr=False)
+    steps_each: int = field(default=40, repr=False)
 
     def explore(self, *given: Any, **named: Any) -> Report:
         """See `Policy`."""
-        runs, steps = 1 + (self.runs or 0) // _GUIDED_RUNS, _STEPS * len(self.servers)
+        runs, steps = 1 + (self.runs or 0) // _GUIDED_RUNS, self.steps_each * len(self.servers)
         first = _QuorumRounds(self.seed, runs, steps, self.servers).explore(*given, **named)
         goes_on = first.stopped == "runs" and not any(e.broken for e in first.verdicts.values())
         return super().explore(*given, **named) if goes_on else first

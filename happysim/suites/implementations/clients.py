@@ -92,7 +92,8 @@ class Client:
 
     If it `chooses`, each operation begins at any server. `pause` gives its pause from the number of
     its calls so far, the next operation, and the number of failures or denials in a row. It
-    hardly waits for the responses to its first `hasty_calls`, so these overlap.
+    hardly waits for the responses to its first `hasty_calls`, so these overlap. It begins after
+    `start` seconds.
     """
 
     name: str
@@ -106,6 +107,7 @@ class Client:
     chooses: bool = False
     pause: Callable[[int, Any, int], Pause] | None = None
     hasty_calls: int = 0
+    start: float = 0.0
 
 
 @dataclass(frozen=True)
@@ -137,14 +139,18 @@ class Interface:
         def run() -> Workload:
             workload, at, outcome = client.workload(client.name), client.home, None
             last, retries = None, 0
+            # Overtime lasts several times the longest timer, so each sleep is short.
+            for _ in range(sleeps := ceil(client.start / self.timeout)):
+                yield sleep(client.start / sleeps)
             for made in count() if client.calls_max is None else range(client.calls_max):
                 try:
                     operation = workload.send(outcome)
                 except StopIteration:
                     return
                 if client.faulty_timeouts and made <= client.early_calls:
-                    # Overtime lasts several times the longest timer, so each sleep is short.
-                    for _ in range(ceil(client.faulty_timeouts / (client.early_calls + 1))):
+                    # After a late start, the first call comes before faults have stopped the work.
+                    parts = {0: 0, 1: 2}.get(made, 1) if client.start else 1
+                    for _ in range(parts * ceil(client.faulty_timeouts / (client.early_calls + 1))):
                         yield sleep(self.timeout)
                 has_failed, kind = isinstance(outcome, Failure), getattr(operation, "kind", None)
                 is_retry = kind is not None and (has_failed or kind == last == "acquire")

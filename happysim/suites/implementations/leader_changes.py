@@ -45,6 +45,17 @@ class LeaderChanges(RandomRuns):
         return _Leaders(random, self.servers)
 
 
+class FaultsAtWork(LeaderChanges):
+    """Runs in which one of the `servers` leads, and then a fault strikes.
+
+    A small search for dead states stays near the initial state, and seldom gets that far.
+    """
+
+    def picker(self, random: Random, steps: int) -> Picker:
+        """See `RandomRuns`."""
+        return _OneLeader(random, self.servers)
+
+
 class _Leaders(PlannedPicker):
     def _run(self) -> Iterator[int]:
         random, leader = self._random, ""
@@ -110,3 +121,21 @@ class _Leaders(PlannedPicker):
                     yield self._enabled.index(timer)
         yield from self._take(calls() or self._of(Kind.INVOKE))
         yield from self._take([each for each in self._due() if each.source not in self._servers])
+
+
+class _OneLeader(_Leaders):
+    """One server leads. Then it, or else another, crashes or becomes deaf or mute."""
+
+    def _run(self) -> Iterator[int]:
+        random = self._random
+        while True:
+            leader = random.choice(self._servers)
+            yield from self._term(leader, "", _LAST_CUT_OFF)
+            victim = leader if random.unit() < _LAST_CRASHES else random.choice(self._servers)
+            end = random.below(2)
+            cuts = [each for each in self._of(Kind.CUT) if each.link and each.link[end] == victim]
+            faults = random.choice([cuts, self._at(victim, Kind.CRASH)[:1]])
+            for fault in faults:
+                yield from self._take([fault] if fault in self._enabled else [])
+            self.has_ended = True
+            yield random.below(len(self._enabled))

@@ -20,7 +20,7 @@ from happysim.spec.property_decorators import eventually
 from happysim.suites.implementations.bare_quorums import QuorumsThenGuided
 from happysim.suites.implementations.clients import Client
 from happysim.suites.implementations.interrupted_rounds import InterruptedRounds
-from happysim.suites.implementations.leader_changes import LeaderChanges
+from happysim.suites.implementations.leader_changes import FaultsAtWork, LeaderChanges
 from happysim.suites.implementations.subject import Subject
 from happysim.suites.names import server_names
 from happysim.suites.protocols.checks import checks_of
@@ -33,8 +33,12 @@ _CRASHES = Faults(crashes=2, unsynced_loss=True, duplicates=1)
 _RUNS, _ROAMING_RUNS = 2000, 600
 # The quick runs of interrupted rounds, and their steps for each server.
 _INTERRUPTED_RUNS, _INTERRUPTED_STEPS = 150, 20
+# The steps of an election's run with bare majorities, for each server. Two rounds fit into them.
+_ELECTION_STEPS = 8
 # The quick runs of leader changes, and their most steps for each server.
 _LEADER_RUNS, _LEADER_STEPS = 40, 50
+# The quick runs with one leader that follow a search for dead states.
+_TERMS = 16
 # The states of a quick search: about eight steps of three servers without faults. The portfolio
 # visits so few breadth first, without any runs.
 _STATES = 30_000
@@ -48,11 +52,9 @@ def without_faults(subject: Subject, name: str) -> Case:
     """Return guided runs of racing clients, without faults."""
     size = subject.size
     clients = subject.spec.racing(size, False)
-    case: Any = _guided(subject, name, size, clients, Faults())
-    by = QuorumsThenGuided(1, case.by.runs, workers=1, servers=server_names(size))
+    case = _guided(subject, name, size, clients, Faults())
     has_rounds = subject.tested.name == "consensus" or not (clients or subject.env.timing)
-    made: Case = replace(case, by=by) if has_rounds and size > 2 else case
-    return made
+    return _with_quorums(case, size) if has_rounds else case
 
 
 def with_faults(subject: Subject, name: str, size: int = 0) -> Case:
@@ -64,6 +66,7 @@ def with_faults(subject: Subject, name: str, size: int = 0) -> Case:
 def elections(subject: Subject, name: str, size: int = 0) -> Case:
     """Like `with_faults`, without clients, whose steps would distract from bugs of elections."""
     case = _guided(subject, name, size or subject.size, (), _crashes(subject))
+    case = case if size else _with_quorums(case, subject.size, steps_each=_ELECTION_STEPS)
     return replace(case, checks=_of_elections(subject))
 
 
@@ -114,6 +117,13 @@ def _guided(
     return Case(name, make, subject.safety, by, startup=subject.startup(clients))
 
 
+def _with_quorums(case: Case, size: int, **options: Any) -> Case:
+    """Let runs with bare majorities precede the guided runs of `case`."""
+    guided: Any = case.by
+    by = QuorumsThenGuided(1, guided.runs, workers=1, servers=server_names(size), **options)
+    return replace(case, by=by) if size > 2 else case
+
+
 def _paced(client: Client) -> Client:
     """Let the adversary decide when `client` calls. More calls let it outlast a slow start."""
     return replace(client, calls_max=2 * _TIMED_CALLS, pause=lambda *_: (0, _PAUSE_MAX))
@@ -161,4 +171,7 @@ def _recovery(subject: Subject, name: str, faults: Faults) -> Case:
     make = partial(tested.world, size, subject.spec.retrying(size), True, tested.network)
     goals = goals if is_tolerated(faults, 0, 0) else {"never_stuck": goals["never_stuck"]}
     checks = checks_of(partial(eventually, fair=eventual_synchrony()), **goals)
-    return recovery_case(subject.env, name, make, checks, faults)
+    case = recovery_case(subject.env, name, make, checks, faults)
+    by: Any = case.by
+    runs = FaultsAtWork(1, subject.env.runs(_TERMS), _LEADER_STEPS * size, (*server_names(size),))
+    return case if subject.env.timing else replace(case, by=replace(by, planned=runs))

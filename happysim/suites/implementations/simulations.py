@@ -20,8 +20,8 @@ from happysim.sim.faults.network import Degrade, Echo, Partition
 from happysim.sim.faults.node import Crash
 from happysim.sim.nemesis import Randomly, at, randomly
 from happysim.sim.overtime import DefaultCalm
-from happysim.sim.simulated_strategy import Simulated
 from happysim.spec.property_decorators import eventually
+from happysim.suites.implementations.clients import Client
 from happysim.suites.implementations.leader_faults import AtLeader
 from happysim.suites.implementations.long_runs import Load
 from happysim.suites.implementations.options import Style
@@ -45,6 +45,8 @@ _LONG_CALM = 8
 _SHORT_FAULTY, _SHORT_CALM, _SHORT_RUNS, _SHORT_STEPS = 8, 32, 20, 2_000
 # The steps of a scenario whose faults last. Its runs vary more, and must wait for new leaders.
 _LASTING_STEPS = 4_000
+# The timeouts from the first calls until a cluster has worked, unless it starts slowly.
+_START = 3
 
 
 def _environment(subject: Subject) -> Environment:
@@ -73,7 +75,9 @@ def random_faults(subject: Subject, name: str) -> Case:
         return tested.world(size, subject.spec.retrying(size), True, network, faults)
 
     is_timed = subject.style is not Style.NODES
-    runs, calm = (10 * _RUNS, DefaultCalm(scale.calm)) if is_timed else (_RUNS, None)
+    # The bugs of a store or a lock show only if one of a few calls meets them.
+    runs = 3 * _RUNS if subject.spec.load and not subject.spec.proposing(1) else _RUNS
+    runs, calm = (10 * _RUNS, DefaultCalm(scale.calm)) if is_timed else (runs, None)
     by = _environment(subject).simulated(runs, scale.until, plans, calm, {"size": sizes})
     progress = checks_of(eventually, **subject.goals) if is_timed and can_heal(subject) else {}
     return Case(name, make, subject.safety | progress, by)
@@ -125,12 +129,34 @@ def _short(
     by: Any = env.simulated(_SHORT_RUNS, until * (1 if core else 2), plans)
     by = replace(by, calm=calm, core=core) if core else by
     by = by.within_steps(env.runs(_SHORT_STEPS))
-    polls = 0 if core else subject.poll_seconds
-    # Clients that save their last calls for the end of the faults need that at a fixed time.
-    startup = None if core and clients else subject.startup(clients)
+    if core:
+        # Its clients make their first calls in the first half of the faults.
+        return _in_step(subject, name, clients, checks, by, faulty / 2 + _START)
+    polls, startup = subject.poll_seconds, subject.startup(clients)
     return Case(
         name, lambda: subject.tested.lan_world(clients, faults, polls), checks, by, startup=startup
     )
+
+
+def _in_step(
+    subject: Subject,
+    name: str,
+    clients: Sequence[Client],
+    checks: Mapping[str, Check],
+    by: Any,
+    expected: float,
+) -> Case:
+    """Return runs whose `clients` must keep in step with the faults of `by`.
+
+    If a cluster of programs is not up after `expected` timeouts, both wait for it.
+    """
+    faults, startup = subject.faults(_ALL_KINDS), subject.startup(clients)
+
+    def make(start: float = 0.0) -> World:
+        return subject.tested.lan_world([replace(each, start=start) for each in clients], faults)
+
+    by = replace(by, expected_start=expected * subject.timeout) if startup and clients else by
+    return Case(name, make, checks, by, startup=startup)
 
 
 # -- faults that last ----------------------------------------------------------------------------
@@ -248,14 +274,13 @@ def _outages(subject: Subject, timeouts: float) -> Iterator[Plan]:
 
 def _long(subject: Subject, name: str, load: Load, plans: Sequence[Plan], needs: str = "") -> Case:
     """Return runs of `load`. Its goals are left out if they have `needs`."""
-    env, faults = _environment(subject), subject.faults(_ALL_KINDS)
+    env = _environment(subject)
     checks = {key: each for key, each in load.safety.items() if not isinstance(each, str)}
     if needs:
         subject.left_out[f"progress in {name}"] = needs
     else:
         checks |= checks_of(eventually, **load.goals)
-    until, runs = load.faulty * subject.timeout, env.runs(load.runs if plans else 1)
+    until, runs = load.faulty * subject.timeout, load.runs if plans else 1
     steps = env.runs(_OUTAGE_STEPS // (4 if subject.tested.has_programs else 1))
-    plans, calm = tuple(env.permitted_plans(plans)), DefaultCalm(_LONG_CALM * until)
-    by = Simulated(1, runs, until, plans, calm, "all", workers=1, steps_max=steps)
-    return Case(name, lambda: subject.tested.lan_world(load.clients, faults), checks, by)
+    by: Any = env.simulated(runs, until, plans, DefaultCalm(_LONG_CALM * until))
+    return _in_step(subject, name, load.clients, checks, replace(by, steps_max=steps), _START)

@@ -92,7 +92,7 @@ class Subject:
     def startup(self, clients: Sequence[Client]) -> Startup | None:
         """Return `Case.startup` for a scenario with `clients`."""
         goal = self.spec.is_up if clients else self.spec.has_leader or self.spec.is_up
-        return Startup(self.timeout, goal) if self.tested.has_programs else None
+        return Startup(self.timeout, goal, self.poll_seconds) if self.tested.has_programs else None
 
     def faults(self, preferred: Faults) -> Faults:
         """Return the user's faults, or `preferred` without duplicates that may do harm."""

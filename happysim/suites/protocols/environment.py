@@ -77,6 +77,8 @@ class _CyclingRuns(Simulated):
     combinations: tuple[tuple[tuple[str, Any], ...], ...] = ((),)
     # About the most steps of one run. Unlike `steps_max`, it stays if the user asks for more runs.
     run_steps: float = inf
+    # If not 0, only a start of more seconds is waited for. The scenario then gets it as `start`.
+    expected_start: float = 0.0
 
     def within_steps(self, steps: int) -> _CyclingRuns:
         """Return a copy whose runs together take about `steps` steps at most."""
@@ -91,14 +93,16 @@ class _CyclingRuns(Simulated):
         plain, count = super().drawer(scenario), len(self.combinations)
         until, calm, started = self.until, self.calm, 0.0
         # Busy programs get shorter runs. Overtime keeps a shorter fault-free period sound.
-        if self.run_steps < inf and (probe := Probe(scenario)).rate:
+        if (self.run_steps < inf or self.expected_start) and (probe := Probe(scenario)).rate:
             started = round(probe.started / NS_PER_S, 3) if probe.timeout else 0.0
+            started = started if started > self.expected_start else 0.0
             most = round(self.run_steps / probe.rate / NS_PER_S, 3)
             until = until if calm else min(until, most)
             calm = calm and DefaultCalm(min(calm, max(until, most / 2)))
 
         def knobs(number: int) -> Knobs:
             arguments = self.combinations[number * max(count, self.runs) // self.runs % count]
+            arguments += (("start", started),) if started and self.expected_start else ()
             description = ", ".join(f"{name}={value}" for name, value in arguments)
             drawn = replace(plain(number), until=started + until, calm=calm)
             if started and number % 3 < 2:  # Every third run disturbs the start.
