@@ -1,0 +1,140 @@
+"""Each scenario of the general suites catches a server whose bug needs it, and passes its twin."""
+
+from dataclasses import replace
+from typing import NamedTuple
+
+import pytest
+
+from happysim import Faults, explore
+from happysim.model.note import NoteKind
+from happysim.spec.policy import capabilities
+from happysim.suites.implementations.scenarios import ROWS
+from tests.suites import general_canaries as servers
+from tests.suites.canary_styles import STYLES, suite
+
+LOG, ELECTION, CONSENSUS = "replicated_log", "leader_election", "consensus"
+STORE, LOCK = "linearizable_store", "fenced_lock"
+TWINS = {
+    LOG: servers.Log,
+    ELECTION: servers.Log,
+    CONSENSUS: servers.Paxos,
+    STORE: servers.Store,
+    LOCK: servers.Lock,
+}
+NODES = "nodes", "timeouts", "tick", "timing"
+BY_NAME = {row.name.format(size=3): row for row in ROWS}
+# The options without which a suite lacks a scenario.
+OPTIONS = {
+    "3_nodes_given_faults": {"faults": Faults(crashes=1, unsynced_loss=True)},
+    "given_faults": {"faults": Faults(crashes=1)},
+    "permanent_cuts": {"progress_under_cuts": True},
+}
+
+
+def styles_of(scenario):
+    return [name for name, (style, _, _) in STYLES.items() if style in BY_NAME[scenario].builds]
+
+
+class Canary(NamedTuple):
+    """The servers `kind` break `invariant[scenario]`: in every style, or `only` in some."""
+
+    scenario: str
+    suite: str
+    invariant: str
+    kind: type
+    only: tuple[str, ...] = ()
+
+    @property
+    def styles(self):
+        return self.only or styles_of(self.scenario)
+
+    def member(self, kind, style, **options):
+        made = suite(self.suite, kind, style, **OPTIONS.get(self.scenario, {}), **options)
+        return made[f"{self.invariant}[{self.scenario}]"]
+
+
+CANARIES = [
+    Canary("3_nodes_elections", LOG, "single_leader_per_term", servers.ForgetsVote, NODES),
+    Canary("3_nodes_elections", LOG, "single_leader_per_term", servers.LeadsAfterRestart),
+    Canary("3_nodes", CONSENSUS, "agreement", servers.CountsOldPromises, ("nodes",)),
+    Canary("3_nodes", STORE, "linearizable", servers.ReadsItsCache),
+    Canary("3_nodes_crashes", LOCK, "fencing_monotonic", servers.ForgetsToken),
+    Canary("3_nodes_given_faults", STORE, "linearizable", servers.UnsyncedStore),
+    Canary("3_nodes_first_elections", ELECTION, "single_leader_per_term", servers.VotesTwice),
+    Canary("3_nodes_interrupted", CONSENSUS, "agreement", servers.ReusesBallot),
+    Canary("3_nodes_roaming", STORE, "linearizable", servers.NumbersAtEachServer),
+    Canary("5_nodes_elections", LOG, "single_leader_per_term", servers.ElectedByTwo),
+    Canary("5_nodes_crashes", CONSENSUS, "agreement", servers.DecidedByTwo),
+    Canary("random_faults", STORE, "linearizable", servers.FailsOpen),
+    Canary("power_losses", LOG, "logs_agree", servers.UnsyncedLog),
+    Canary("transient_faults", LOG, "replicas_catch_up", servers.NeverRecovers),
+    Canary("given_faults", LOG, "replicas_catch_up", servers.NeverRecovers),
+    Canary("permanent_crashes", LOG, "never_stuck", servers.WaitsForAll),
+    Canary("permanent_cuts", LOG, "never_stuck", servers.LeadsWhileDeaf),
+    Canary("leader_changes", LOG, "never_stuck", servers.NeverLeadsAgain),
+    Canary("leader_changes", LOG, "never_stuck", servers.WantsNewerAndLonger, ("nodes",)),
+    Canary("dead_holder", LOCK, "never_stuck", servers.RenewsOnDenial),
+    Canary("long_run", STORE, "linearizable", servers.DropsWritesWhenFull, ("nodes", "slow")),
+    Canary("long_run", LOG, "logs_agree", servers.WrapsAround),
+    Canary("long_outages", LOG, "logs_agree", servers.SkipsOldEntries),
+]
+# A quick scenario has only 3 to 11 runs of threads, which are too few for these.
+MISSED_IN_THREADS = {
+    servers.LeadsAfterRestart,
+    servers.ForgetsToken,
+    servers.ElectedByTwo,
+    servers.DecidedByTwo,
+    servers.NeverRecovers,
+}
+SAMPLE = {("3_nodes_elections", "nodes"), ("random_faults", "timed"), ("long_run", "tick")}
+
+
+def cases(name_of):
+    """Return each canary in each of its styles as parameters, but only one for each name."""
+    found = {}
+    for canary in CANARIES:
+        for style in canary.styles:
+            name = f"{canary.scenario}-{name_of(canary)}-{style}"
+            marks = () if (canary.scenario, style) in SAMPLE else pytest.mark.slow
+            found.setdefault(name, pytest.param(canary, style, id=name, marks=marks))
+    return pytest.mark.parametrize(("canary", "style"), found.values())
+
+
+@pytest.mark.parametrize("scenario", BY_NAME)
+def test_every_scenario_has_a_canary_in_each_style(scenario):
+    covered = {style for each in CANARIES if each.scenario == scenario for style in each.styles}
+    assert covered == {*styles_of(scenario)} != set()
+
+
+@cases(lambda canary: canary.kind.__name__)
+def test_a_canary_is_caught(canary, style):
+    if style == "threads" and canary.kind in MISSED_IN_THREADS:
+        pytest.xfail("the quick effort makes too few runs of threads")
+    member = canary.member(canary.kind, style)
+    assert explore(member.scenario, member).verdicts[member].broken
+
+
+@cases(lambda canary: canary.suite)
+def test_its_twin_passes_without_a_warning(canary, style):
+    member = canary.member(TWINS[canary.suite], style)
+    report = explore(member.scenario, member, **({} if style == "nodes" else less_work(member)))
+    assert not any(each.broken for each in report.verdicts.values())
+    warnings = NoteKind.VACUOUS, NoteKind.WARNING, NoteKind.UNHANDLED
+    assert not [note for note in report.verdicts[member].notes if note.kind in warnings]
+
+
+def less_work(member):
+    """Return limits for a part of the work, because a pass uses all of it in each style."""
+    bounds = member.scenario.bounds
+    if capabilities(bounds.by).is_timed:
+        return {"by": replace(bounds.by, runs=min(2, bounds.by.runs))}
+    return {"max_worlds": (bounds.max_worlds or 10_000) // 8}
+
+
+def test_under_a_timing_a_scenario_for_progress_keeps_its_search_and_its_budget():
+    timed, plain = (
+        suite(LOG, servers.Log, style)["never_stuck[transient_faults]"].scenario.bounds
+        for style in ("timing", "nodes")
+    )
+    assert capabilities(timed.by).liveness_search.is_exhaustive
+    assert timed.max_worlds == plain.max_worlds
