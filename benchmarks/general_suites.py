@@ -4,12 +4,13 @@ Each file in the folder `general_suites` has an implementation that was written 
 alone. It has the quick suite of the correct code (`CORRECT`), those of two bugs that follow public
 reports (`BUGS`), and a fixed run for each bug that shows its harm (`WITNESSES`). An accused correct
 implementation makes the exit status 1. NAME selects the files whose names contain it.
+`--for 3m` gives that long to each bug that its quick suite has missed.
 """
 
 import argparse
 import importlib
+import os
 import sys
-import time
 from pathlib import Path
 
 from happysim import check
@@ -17,18 +18,19 @@ from happysim import check
 FOLDER = Path(__file__).with_suffix("")
 
 
-def is_violated(title, make):
-    began = time.process_time()
-    verdict = check(make())
+def is_violated(title, make, **options):
+    began = sum(os.times()[:4])
+    verdict = check(make(), **options)
     outcome = f"violates {verdict.of.name}" if verdict.broken else "no violation"
-    print(f"{title:56} {time.process_time() - began:5.1f} s  {outcome}", flush=True)
+    print(f"{title:56} {sum(os.times()[:4]) - began:5.1f} CPU s  {outcome}", flush=True)
     return verdict.broken
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("name", nargs="?", default="", metavar="NAME")
-    name = parser.parse_args().name
+    parser.add_argument("--for", dest="duration")
+    name, duration = (options := parser.parse_args()).name, options.duration
     stems = [path.stem for path in sorted(FOLDER.glob("*.py")) if name in path.stem]
     if not stems:
         parser.error(f"no file in {FOLDER} has {name!r} in its name")
@@ -40,6 +42,8 @@ def main():
         for bug, make in module.BUGS.items():
             assert module.WITNESSES[bug](), f"the witness of {stem}.{bug} shows no harm"
             caught.append(is_violated(f"{stem}.{bug}", make))
+            if duration and not caught[-1]:
+                is_violated(f"  for {duration}", make, duration=duration, seed=1)
     print(f"\ncaught {sum(caught)} of {len(caught)}; accused {sum(accused)} of {len(accused)}")
     return int(any(accused))
 

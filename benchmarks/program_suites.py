@@ -20,7 +20,7 @@ sys.path.append(str(Path(__file__).parent / "implementations"))
 
 def report(title: str, suite: Any) -> None:
     began = time.process_time()
-    verdict = check(suite)
+    verdict = check(suite, workers=1)
     print(f"{title}: {time.process_time() - began:.1f} s, {verdict.of.name}: {verdict.reason}")
 
 
