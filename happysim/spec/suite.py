@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import inspect
 import sys
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import is_dataclass, replace
 from typing import Any, NamedTuple
 
@@ -35,11 +35,16 @@ class Startup(NamedTuple):
 
     `is_up` is true once the cluster has worked, as after its first election or commit. Shorter
     sleeps than `poll_seconds` may oversleep, so they are not time scales.
+
+    If `reads` are given, which are the accessors of a server, the `styled_share` of the runs is
+    of the styles `Scatter` and `Chase`.
     """
 
     timeout: float
     is_up: Callable[[Any], object]
     poll_seconds: float = 0.0
+    reads: Sequence[Callable[[Any], object]] | None = None
+    styled_share: float = 0.0
 
 
 class Suite:

@@ -49,6 +49,7 @@ class Probe:
     """The measurements of a healthy run of `scenario`. All times are in nanoseconds.
 
     Attributes:
+        startup: The scenario's `Startup`, or None.
         has_clients: Whether the scenario has clients.
         timeout: That of the scenario's `Startup`, or 0 if it has none.
         poll: Likewise its `poll_seconds`.
@@ -65,6 +66,7 @@ class Probe:
         startup: Startup | None = getattr(scenario.function, STARTUP, None)
         self.timeout = ns_of(startup.timeout) if startup else 0
         self.poll = ns_of(startup.poll_seconds) if startup else 0
+        self.startup = startup
         self.started = self.start_steps = self._silence = 0
         self._delays = {self.timeout}
         run = PacedRun(self.time_of_call if startup else None, start_of(scenario, 0)[1])

@@ -8,27 +8,22 @@ reply is late, or its link is cut before the next request, more often than all h
 Some runs instead make a few *kinds* of message slow on all links, which are signatures without the
 link. One phase of a protocol then stays half done while others complete, as a write that has
 reached a minority does during two reads. Independent delays seldom give that.
-
-The run is a `Simulation`, so it is validated, shrunk and replayed as a swarm's is.
 """
 
 from __future__ import annotations
 
 import re
-from collections import Counter
-from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any
 
 from happysim.content.random_streams import floats
 from happysim.model.declared import is_of_stream
-from happysim.sim.adversary.adversary import Effect, duration_near, one_of
-from happysim.sim.adversary.healthy_run import PacedRun
+from happysim.sim.adversary.adversary import Effect
+from happysim.sim.adversary.program_run import ProgramRun
 from happysim.sim.faults import Fault
 from happysim.sim.faults.network import Partition
 from happysim.sim.faults.node import Crash, Pause
 from happysim.sim.runtime.cluster import optional
-from happysim.sim.runtime.event_queue import NS
 from happysim.sim.runtime.route import Route
 
 _NO_LETTERS = re.compile(r"\\x..|[^A-Za-z]")
@@ -36,89 +31,32 @@ _NO_LETTERS = re.compile(r"\\x..|[^A-Za-z]")
 _KIND_LETTERS, _SLOW_KINDS, _SLOW_MESSAGES = 12, 0.3, 0.8
 
 
-class Period(NamedTuple):
-    """The part of a run that has trouble: from `begin` to `end` nanoseconds, or `steps_max` steps.
+class ProgramAdversary(ProgramRun):
+    """Follows surprising messages with delays, losses and faults."""
 
-    The programs may have ended after `busy` nanoseconds. If there are `bursts`, each client spreads
-    so many over the period, each of `calls` calls in a row. A healthy cluster is up at `started`.
-    """
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        super().__init__(*arguments, **options)
+        if self._period.begin < self._period.started:
+            self._disturb_start(self._period.started)
 
-    begin: int
-    end: int
-    busy: int
-    steps_max: int
-    calls: int = 0
-    bursts: int = 0
-    started: int = 0
-
-
-class _Route(Route):
-    """A route whose delays, losses and duplicates its `run` decides."""
-
-    run: ProgramAdversary
-
-    def _choose_path(self) -> None:
-        self._is_plain, self.fast_path = False, None
-
-    def _send_slow_path(self, message: Any, operation: Any, now: int) -> None:
-        self.run.count_request(self, message)
-        if self.link is None or self.cuts:
-            super()._send_slow_path(message, operation, now)
-            return
-        least, most = self.link.latency.min_ns, self.link.latency.max_ns
-        delays = self.run.delays_of(self, message, least) if now < self.run.faults_until else None
-        if delays == []:
-            self._lose_randomly(message, operation)
-        for number, each in enumerate([self._delay()] if delays is None else delays):
-            if number:
-                self._copied(message, operation)
-            self._depart(message, operation, now + min(max(each, least), most))
-
-
-class ProgramAdversary(PacedRun):
-    """A run within the world's timing and fault budgets, with trouble during `period`.
-
-    `scales` are the programs' durations, up to the run's unit. If it `is_lossy`, datagrams are lost
-    without a budget, so it shows neither a deadlock nor a missed goal.
-    """
-
-    def __init__(
-        self, scales: Sequence[int], period: Period, is_lossy: bool, world: Any, **rest: Any
-    ) -> None:
-        self._draw = draw = floats(rest["seed"], "adversary")
-        self._pick: Callable[[Sequence[Any]], Any] = partial(one_of, draw=draw)
-        self._duration, pick = partial(duration_near, scales, draw), self._pick
-        self._unit, self.faults_until, self._is_lossy = scales[-1], period.end, is_lossy
-        self._period, busy = period, period.busy - period.begin
-        self._declared, self._left = world.tables.declared, dict(vars(world.tables.faults))
+    def draw_style(self, world: Any) -> None:
+        """See `ProgramRun`."""
+        period, draw, pick = self._period, self._draw, self._pick
+        busy, self._left = period.busy - period.begin, dict(vars(world.tables.faults))
         # By link: what happens to its messages, by how much they lag, and until when.
         self._troubles: dict[tuple[str, str], tuple[Effect, int, int]] = {}
-        # The faults that never end, because the budget for their repair is used up.
-        self._permanent, self._seen, self._awaited = list[Fault](), dict[Any, int](), list[Any]()
-        self._quick = 1000 + scales[0] // pick((1000, 100, 10))
+        self._seen: dict[Any, int] = {}
+        self._quick = 1000 + self._least // pick((1000, 100, 10))
         # The share of the messages that are late, and the moves per unit of time.
         self._late, self._rate = pick((0, 0, 0.02, 0.1, 0.3, 0.6)), pick((1, 4, 12))
-        self._has_slow_kinds = not self._late and floats(rest["seed"], "slow kinds")() < 0.5
+        self._has_slow_kinds = not self._late and floats(self.seed, "slow kinds")() < 0.5
         self._is_slow: dict[str, bool] = {}
         self._calm_until = period.begin + busy * draw() * pick((0, 0.3, 0.7))
         # A budget is often small, so it is not always spent at the first chance.
         self._saves_until = period.begin + busy * draw() * pick((0, 0.5, 1))
         self._moves = [""] * pick((1, 3, 6))
-        # By daemon: the packets that other programs have sent it, less its answers.
-        self._unanswered = Counter[str]()
         for budget in "partitions", "cuts", "crashes", "pauses":
             self._moves += [budget] * pick((0, 3, 8)) * bool(self._left[budget])
-        # The part of the time between two bursts by which clients may be apart.
-        self._spread = pick((0, 0.1, 1)) if period.bursts else 0
-        super().__init__(self._time_of_call if period.bursts else None, world, **rest)
-        if period.begin < period.started:
-            self._disturb_start(period.started)
-        # As in a search, a run without scripts is over once only daemons without work are left.
-        programs: list[Any] = [self.processes[name] for name in self._declared.programs]
-        awaited = [each for each in programs if not each.kind.happysim_is_daemon]
-        self._awaited = awaited * (awaited != programs and len(self.nodes) == len(self.processes))
-        if is_lossy:  # A message that is late for ever keeps the run from being quiescent.
-            self.event_queue.at(2**62, lambda *_: None)
 
     def _disturb_start(self, started: int) -> None:
         """Let one node hear, or be heard, late until after `started`.
@@ -132,49 +70,12 @@ class ProgramAdversary(PacedRun):
         self._troubles |= dict.fromkeys(links, (Effect.LAG, lag, started + lag))
         self._calm_until = 0
 
-    def _time_of_call(self, made: int) -> int:
-        period = self._period
-        burst, place = divmod(made, period.calls)
-        if place:
-            return 0
-        between = (period.end - period.begin) // period.bursts
-        return period.begin + int(between * (burst + self._spread * self._draw()))
-
-    def _new_cluster(self, *arguments: Any) -> Any:
-        cluster: Any = super()._new_cluster(*arguments)
-        cluster.route_class = type("Route", (_Route,), {"run": self})
-        return cluster
-
-    def _step(self, *step: Any) -> None:
-        super()._step(*step)
-        is_over = self._awaited and all(each.node.is_done for each in self._awaited)
-        is_over = is_over and not self._unanswered.total()
-        if self.now < self.faults_until and (is_over or self.handled >= self._period.steps_max):
-            self.faults_until, self.event_queue.stopped = self.now, True
-
-    def count_request(self, route: Route, message: Any) -> None:
-        """Count `message` on `route` if it is a request to a daemon, or its answer."""
-        source, target = route.source, route.target.name
-        if getattr(message, "data", None) and {source, target} <= {*self._declared.programs}:
-            ends: list[Any] = [self.processes[source], self.processes[target]]
-            from_daemon, to_daemon = (each.kind.happysim_is_daemon for each in ends)
-            if to_daemon and not from_daemon:
-                self._unanswered[target] += 1
-            elif self._unanswered[source] and not to_daemon:
-                self._unanswered[source] -= 1
-
-    def run_with_faults(self, seconds: float) -> None:
-        """Attack, and then end each fault that the budgets let end."""
-        if self.run(self.faults_until / NS).broken is None:
-            self.use_declared_links()
-            self.nemesis.end_where(lambda fault: all(fault is not e for e in self._permanent))
-
     def _spends(self, budget: str) -> bool:
         self._left[budget] -= 1
         return bool(self._left[budget] >= 0)
 
     def delays_of(self, route: Route, message: Any, least: int) -> list[int]:
-        """Return the latency of each copy of `message`, which needs `least`. It may have none."""
+        """See `ProgramRun`."""
         now, draw, pick, ends = self.now, self._draw, self._pick, (route.source, route.target.name)
         data = getattr(message, "data", "") if {*ends} <= {*self._declared.programs} else ""
         key = ends, type(message), _NO_LETTERS.sub("", str(data)[:100])

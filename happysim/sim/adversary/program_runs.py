@@ -6,6 +6,9 @@ about as many steps.
 
 A suite says when its cluster is up. Its first run is healthy, and most others stay so until then,
 unless they have no clients: those test elections, and the first is the most contested.
+
+A suite may add runs of the styles `Scatter` and `Chase`. They lie between those of
+`ProgramAdversary`, which keep their seeds.
 """
 
 from __future__ import annotations
@@ -19,13 +22,16 @@ from happysim.content.prng import Random
 from happysim.model.latency import uniform_latency
 from happysim.model.link import Link
 from happysim.sim.adversary.healthy_run import PROBE_STEPS, STEPS_MAX, PacedRun, Probe
-from happysim.sim.adversary.program_adversary import Period, ProgramAdversary
+from happysim.sim.adversary.program_adversary import ProgramAdversary
+from happysim.sim.adversary.program_rounds import Chase, Scatter
+from happysim.sim.adversary.program_run import Period
 from happysim.sim.faults.network import Partition
 from happysim.sim.faults.node import Crash, Pause
 from happysim.sim.nemesis import Randomly
 from happysim.sim.overtime import DefaultCalm
 from happysim.sim.run_series import RunSeries
 from happysim.sim.runtime.event_queue import NS
+from happysim.sim.simulated_strategy import SEEDS
 from happysim.sim.single_run import Knobs
 from happysim.sim.swarm import Swarm
 
@@ -43,6 +49,7 @@ class Draws:
     def __init__(self, policy: Adversarial, scenario: Any) -> None:
         self._policy, self.probe = policy, Probe(scenario)
         probe = self.probe
+        self._styled_share = probe.startup.styled_share if probe.startup else 0.0
         # A run in units of a poll would end before anything has happened.
         least = max(probe.poll, min(probe.timeout, probe.started or probe.timeout) // 10)
         scales = [each for each in probe.scales if each >= least] or probe.scales
@@ -70,16 +77,32 @@ class Draws:
         steps_max = probe.start_steps + STEPS_MAX
         return Period(begin, end, end, steps_max, burst, _CALLS // burst, probe.started)
 
+    def _seed_of(self, number: int) -> int:
+        """Return the seed of run `number`. From `SEEDS` on, a seed stands for a further style."""
+        styled = int(number * self._styled_share)
+        if int((number + 1) * self._styled_share) == styled:
+            return self._policy.seed_of(number - styled)
+        return SEEDS + self._policy.seed_of(styled + 1)
+
+    def _further_style(self, random: Random) -> Callable[..., Any]:
+        reads = self.probe.startup and self.probe.startup.reads
+        return partial(Chase, reads) if random.below(3) else Scatter
+
     def __call__(self, number: int) -> Knobs:
-        declared, seed = self.probe.declared, self._policy.seed_of(number)
+        declared, seed = self.probe.declared, self._seed_of(number)
         # A series of one run repeats a run of a longer one, by its seed.
         if self.probe.timeout and number == 0 and self._policy.runs > 1:
             return self._healthy(seed)
         faults, random = declared.faults, Random(seed, "knobs")
-        unit = random.choice(self._units)
+        is_styled = bool(self._styled_share) and seed >= SEEDS
+        style = self._further_style(random) if is_styled else ProgramAdversary
+        # A shorter cut provokes no timeout.
+        longer = [each for each in self._units if 2 * each >= self.probe.timeout]
+        unit = random.choice(longer if is_styled and longer else self._units)
         scales = [*(each for each in self.probe.scales if each < unit), unit]
         period = self._period(unit, random)
-        is_lossy = bool(declared.timing and declared.timing.loses and not random.below(3))
+        may_lose = declared.timing is not None and declared.timing.loses
+        is_lossy = may_lose and random.below(3) < (2 if is_styled else 1)
         # These are only limits, for the validation and the shrinker. A rate of 1 would allow no
         # message to arrive.
         loss = 0.5 if is_lossy or faults.drops else 0.0
@@ -98,7 +121,7 @@ class Draws:
             link=lambda _: link,
             description=f"an adversary with a time scale of {unit / NS:.3g} s",
             checks_liveness=not is_lossy,
-            simulation=partial(ProgramAdversary, scales, period, is_lossy),
+            simulation=partial(style, scales, period, is_lossy),
             allowed=tuple(Randomly(e, 1, lasting_max_ns=declared.pause_max_ns) for e in kinds),
         )
 

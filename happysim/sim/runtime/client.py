@@ -99,7 +99,9 @@ class LiveClient:
             delay = request.low_ns + (int(self.draw() * span) if span else 0)
             if self.time_of_call is not None and not request.low_ns:
                 delay = min(span, max(0, self.time_of_call(self.script.number) - now))
-            self.event_queue.at(now + delay, self.wake)
+                self.event_queue.at(now + delay, self.wake_for_call, self.script.number)
+            else:
+                self.event_queue.at(now + delay, self.wake)
         elif request is not None:
             self.event_queue.at(now, self.choose if isinstance(request, Choose) else self.ask)
 
@@ -216,6 +218,16 @@ class LiveClient:
         self.aborted_step = None
         if self.observe is not None:
             self.observe(Kind.FIRE, self, "", "timeout", None)
+
+    @property
+    def may_wake(self) -> bool:
+        """Whether the script is in a sleep that may end at any time."""
+        return isinstance(self.script.request, Sleep) and not self.script.request.low_ns
+
+    def wake_for_call(self, number: int, *_: Any) -> None:
+        """End the sleep before the call `number`, unless an adversary has ended it earlier."""
+        if self.may_wake and self.script.number == number:
+            self.wake()
 
     def wake(self, *_: Any) -> None:
         """Resume the script after a sleep."""

@@ -100,14 +100,15 @@ def _origin() -> Exception:
 def if_misspelled(read: Read) -> Read:
     """Wrap `read` of a value that a new server need not have, to raise only for an unknown name."""
 
-    def tolerant(node: Any) -> None:
+    def tolerant(node: Any) -> object:
         try:
-            read(node)
+            return read(node)
         except ScenarioError as error:
             cause = error.__cause__
             is_unknown = isinstance(cause, AttributeError) and cause.obj is not None
             if is_unknown or isinstance(cause, NameError):
                 raise
+            return None
 
     return tolerant
 

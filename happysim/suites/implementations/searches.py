@@ -53,6 +53,8 @@ def without_faults(subject: Subject, name: str) -> Case:
     size = subject.size
     clients = subject.spec.racing(size, False)
     case = _guided(subject, name, size, clients, Faults())
+    if case.startup:
+        case = replace(case, startup=case.startup._replace(reads=subject.spec.reads))
     has_rounds = subject.tested.name == "consensus" or not (clients or subject.env.timing)
     return _with_quorums(case, size) if has_rounds else case
 

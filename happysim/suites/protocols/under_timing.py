@@ -25,6 +25,9 @@ _NEED_EXACT_CLOCKS = {
     "swim": ("justified_verdicts", "completeness", "accuracy"),
 }
 
+# The styles `Scatter` and `Chase` add one step to every so many of a suite's timed runs.
+_STYLED_PART = 3
+
 
 def with_timing(make: Callable[..., Any], timing: Timing) -> Callable[..., Any]:
     """Return the scenario `make`, whose worlds have `timing` without the names that they lack."""
@@ -78,13 +81,22 @@ def timed_cases(
     for case in cases:
         timed = replace(case, make=checked(with_timing(case.make, timing)))
         if any(case is each for each in searches):
-            by = Guided(runs=runs, workers=1, is_sample=True)
-            timed = replace(timed, by=by, max_depth=None, max_worlds=steps // len(searches))
+            timed = _as_runs(timed, runs, steps // len(searches), steps // _STYLED_PART)
         yield from _by_clocks(suite, timed, case.make, timing)
 
 
 def _seeks_dead_states(case: Case) -> bool:
     return isinstance(case.by, Portfolio) and case.by.is_sample
+
+
+def _as_runs(case: Case, runs: int | None, steps: int, styled_steps: int) -> Case:
+    """Return `case` as timed runs. Those of further styles get `styled_steps` in addition."""
+    if case.startup and case.startup.reads is not None:
+        share = styled_steps / (steps + styled_steps)
+        case = replace(case, startup=case.startup._replace(styled_share=share))
+        runs, steps = runs and round(runs / (1 - share)), steps + styled_steps
+    by = Guided(runs=runs, workers=1, is_sample=True)
+    return replace(case, by=by, max_depth=None, max_worlds=steps)
 
 
 def _by_clocks(suite: str, case: Case, make: Callable[..., Any], timing: Timing) -> Iterator[Case]:
