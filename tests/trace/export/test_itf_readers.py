@@ -25,7 +25,7 @@ serde = { version = "1", features = ["derive"] }
 READER = """
 #[derive(serde::Deserialize)]
 struct Picks {
-    #[serde(default, with = "itf::de::As::<itf::de::Option<itf::de::Integer>>")]
+    #[serde(default, with = "itf::de::As::<itf::de::Option<_>>")]
     litres: Option<i64>,
 }
 #[derive(serde::Deserialize)]
