@@ -197,7 +197,7 @@ class PolicyOptions:
         parameters = signature(make).parameters
         kept |= (displaced := self._displaced(own))
         made: Any = make(**{**{key: kept[key] for key in kept if key in parameters}, **given})
-        if _name_of(made) == _name_of(own) and make.__module__.startswith("happysim."):
+        if own is not None and name == _name_of(own) and make.__module__.startswith("happysim."):
             # A suite also sets fields that are not parameters.
             others = {each.name for each in fields(made)}.difference(parameters)
             made = replace(made, **{key: displaced.get(key, getattr(own, key)) for key in others})
