@@ -33,7 +33,7 @@ from happysim.front.reporting.results import (
 )
 from happysim.front.reporting.rows import Row, count_of, row_of
 from happysim.front.reporting.search_listener import SearchListener
-from happysim.front.reporting.state_growth import growth_in
+from happysim.front.reporting.state_growth import OUT_OF_BUDGET, growth_in
 from happysim.front.reporting.summary import Summary
 from happysim.front.reporting.totals import Outcome
 from happysim.kernel.switch import kernel, slower_kernel
@@ -48,7 +48,6 @@ from happysim.spec.verdict import Broken, Holds, Verdict
 # suite draws its first counterexample without waiting for a shorter one.
 _LONG = 5.0
 # The budgets that can stop a search before it is complete.
-_BUDGETS = ("seconds", "memory", "worlds")
 # A run to an exception with at most this many steps is drawn without waiting for a shorter one.
 _AT_ONCE = 10
 _GOES_ON = "the suite goes on, because other runs may violate its invariants; Ctrl-C stops"
@@ -158,7 +157,7 @@ class CheckResults:
                 is_failure = prop.sort is Sort.NO_RAISE and Sort.NO_RAISE in failures
                 self.note(search, prop, with_approximations(report[prop], report), is_failure)
             self.show_or_announce(search, goes_on=report.stopped == "turn")
-        is_cut_short = report.stopped in _BUDGETS and not search.scenario.bounds.unknown_passes
+        is_cut_short = report.stopped in OUT_OF_BUDGET and not search.scenario.bounds.unknown_passes
         if is_cut_short and (why := self.growth(search, scenario_copy)):
             _log(why)
 

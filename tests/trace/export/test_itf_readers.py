@@ -55,13 +55,21 @@ Filled.__name__ = "Filled[int]"  # As Pydantic names a generic class.
 class Tank(Node):
     level: int = 0
 
-    @action(over=[(2, None)])
-    def fill(self, host, litres, _spare):
+    @action(over=[2])
+    def fill(self, host, litres):
         host.send("tank", Filled(frozenset([litres])))
 
     @on(Filled)
     def filled(self, host, sender, filled):
         self.level += 1
+
+
+class Tap(Node):
+    is_open: bool = False
+
+    @action(over=[1])
+    def open(self, host, _turns):
+        self.is_open = True
 
 
 @always(lambda: World.of(Tank("tank"), faults=Faults(cuts=1)))
@@ -80,9 +88,12 @@ def test_itf_py_reads_every_kind_of_run(some_runs):
     reader = pytest.importorskip("itf_py", reason="needs itf-py, of the extra dev")
     traces = [reader.trace_from_json(json.loads(itf(run))) for run in some_runs]
     assert [len(each.states) for each in traces] == [len(run.worlds) for run in some_runs]
-    picks = [dict(each.values["mbt::nondetPicks"]) for each in traces[0].states]
-    assert [each["litres"].tag for each in picks] == ["None", "Some", "None"]
-    assert picks[1]["litres"].value == 2
+    picks = [each.values["mbt::nondetPicks"] for each in traces[0].states]
+    assert [each.litres.tag for each in picks] == ["None", "Some", "None"]
+    assert picks[1].litres.value == 2
+    odd = run_for(always(lambda: World.of(Tap("tap")))(lambda world: not world["tap"].is_open))
+    last = reader.trace_from_json(json.loads(itf(odd))).states[-1]
+    assert last.values["mbt::nondetPicks"]["_turns"].value == 1
 
 
 @pytest.mark.slow
