@@ -6,6 +6,7 @@ import signal
 import sys
 import threading
 from collections.abc import Generator, Iterator
+from dataclasses import replace
 
 import pytest
 from _pytest import pytester
@@ -15,6 +16,8 @@ from hypothesis.internal.conjecture import providers
 import happysim
 from happysim.cluster import forked_workers
 from happysim.front.policy_options import load_policies
+from happysim.trace import replay
+from happysim.trace.divergence.other_hash_seeds import doubt_about
 from properties.support.sizes import sized
 from tests.quality import bugs
 
@@ -34,6 +37,13 @@ if sized(True, False):
 
 # Some tests are parametrized by all policies.
 load_policies()
+
+# A passing replay of a program's trace starts a process for each hash seed. The tests of that
+# feature start their own.
+if sized(True, False):
+    replay.doubt_about = lambda trace, root: doubt_about(
+        replace(trace, hash_seeds=min(trace.hash_seeds, 1)), root
+    )
 
 # With the default threshold, garbage collection takes a tenth of the test time.
 gc.set_threshold(500_000)
