@@ -203,7 +203,7 @@ OPTIONAL = {
 DEFERRED = tuple(
     f"{PACKAGE}.{each}."
     for each in (
-        *("search.distributed", "sim", "smt", "trace.timed"),
+        *("front.reporting.plain_console", "search.distributed", "sim", "smt", "trace.timed"),
         *("cluster.job_pool", "search.long_check", "front.plugin.long_session"),
     )
 )

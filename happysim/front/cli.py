@@ -10,10 +10,9 @@ import io
 import os
 import sys
 from collections.abc import Collection, Sequence
-from importlib import import_module
 from typing import NoReturn
 
-from happysim.content.garbage_collection import rare_collection
+from happysim._lazy import imported
 from happysim.front.options import BAD_INPUT, EXIT_CODES
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.json_output import Document, reserved_stdout
@@ -44,14 +43,13 @@ _COMMANDS = {
     "list": ("listing", "list properties by scenario"),
     "doctor": ("doctor", "check the installation"),
 }
-# More than the imports of a command allocate. They make no garbage.
-_OBJECTS_OF_IMPORTS = 1_000_000
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the command in `arguments`, by default that of this process. Return the exit code."""
     words = sys.argv[1:] if arguments is None else list(arguments)
-    top = parser([each for each in words if each in _COMMANDS][:1])
+    wants_help = any(each.startswith(("-h", "--h")) for each in words)
+    top = parser([each for each in words if each in _COMMANDS][:1], wants_help)
     try:
         options = top.parse_args(words)
     except _BadUsage as error:
@@ -143,8 +141,13 @@ class _Console(PlainConsole):
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
-def parser(names: Collection[str] = _COMMANDS) -> argparse.ArgumentParser:
-    """Return the parser of the commands `names`. Its help lists the others too."""
+def parser(names: Collection[str] = _COMMANDS, for_help: bool = True) -> argparse.ArgumentParser:
+    """Return the parser of the commands `names`. Its help lists the others too.
+
+    Unless it is `for_help`, the help of its options lacks the strategies that are slow to load.
+    """
+    if names and for_help:
+        imported("happysim.front.policy_options").load_policies()
     top = _Parser(
         prog="happysim",
         description="A deterministic model checker for distributed protocols and asyncio code.",
@@ -156,8 +159,7 @@ def parser(names: Collection[str] = _COMMANDS) -> argparse.ArgumentParser:
     for name, (module, summary) in _COMMANDS.items():
         command = commands.add_parser(name, help=summary)
         if name in names:
-            with rare_collection(_OBJECTS_OF_IMPORTS):
-                import_module(f"happysim.front.commands.{module}").add_arguments(command)
+            imported(f"happysim.front.commands.{module}").add_arguments(command)
     return top
 
 

@@ -101,11 +101,13 @@ def load_policies() -> None:
 
 
 def add_search(command: argparse.ArgumentParser) -> None:
-    """Add the options that select the search strategy and its bounds."""
-    load_policies()
-    names = "{" + ",".join(sorted(POLICIES)) + "}"
+    """Add the options that select the search strategy and its bounds.
+
+    Their help names only the policies that are registered; see `load_policies`.
+    """
+    text = f"one of {', '.join(sorted(POLICIES))} (default: the scenario's, or portfolio)"
     add = command.add_argument_group("search strategy").add_argument
-    add("--by", metavar=names, help="search strategy (default: the scenario's, or portfolio)")
+    add("--by", metavar="STRATEGY", help=text)
     for name, how in _PARAMETERS.items():
         add(f"--{name}", **{**how, "help": f"{how['help']}; for {_fitting(name)}"})
     add = command.add_argument_group("bounds").add_argument
@@ -134,7 +136,7 @@ def add_search(command: argparse.ArgumentParser) -> None:
 def budgets_of(options: argparse.Namespace) -> dict[str, Any]:
     """Return the keywords of `explore` that bound a search."""
     names = ("max_depth", "max_worlds", "seconds", "memory_mib")
-    return {name: getattr(options, name, None) for name in names}
+    return {name: getattr(options, name) for name in names}
 
 
 def words_of(options: argparse.Namespace) -> list[str]:
@@ -160,6 +162,8 @@ class PolicyOptions:
         by, values = options.by, vars(options)
         given = {name: values[name] for name in _PARAMETERS if values[name] is not None}
         if by is not None and by not in POLICIES:
+            load_policies()
+        if by is not None and by not in POLICIES:
             raise UsageError(
                 f"--by {by}: no such policy; choose from {', '.join(sorted(POLICIES))}"
             )
@@ -167,6 +171,7 @@ class PolicyOptions:
             if by is None or (name, value) == _ONE_WORKER:
                 continue
             if name not in (taken := _taken_by(POLICIES[by])):
+                load_policies()
                 own = ", ".join(f"--{each}" for each in taken) or "none of these"
                 raise UsageError(f"--{name} needs --by {_fitting(name)}; --by {by} takes {own}")
         if "every" in given and not given.keys() & {"checkpoint", "resume"}:
@@ -236,6 +241,7 @@ class PolicyOptions:
         # A seed is harmless: an exhaustive search has the same result for all of them.
         for name in self.flags if declared else ():
             if name not in taken and name != "seed":
+                load_policies()
                 names = " or ".join(sorted({_name_of(own) for own in declared}))
                 raise UsageError(
                     f"--{name} needs --by {_fitting(name)}, but the policy here is {names}; "

@@ -189,7 +189,7 @@ class Project:
         try:
             with fresh_imports(self.root), pytest.MonkeyPatch.context() as patch:
                 shared = _parser(*POLICIES)
-                patch.setattr(cli, "parser", lambda names: shared)
+                patch.setattr(cli, "parser", lambda *given: shared)
                 code = cli.main(arguments)
         except SystemExit as stop:  # argparse
             code = int(str(stop.code))

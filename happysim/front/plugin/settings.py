@@ -36,8 +36,6 @@ def search_settings(config: pytest.Config) -> tuple[PolicyOptions, dict[str, Any
         given.update(map(_name_and_value, lines_of(config, "happysim_ci")))
     if (seed := config.getoption("happysim_seed")) is not None:
         given["seed"] = seed
-    if all(value is None for value in given.values()):  # The parser would load every policy.
-        return PolicyOptions(None, {}), budgets_of(argparse.Namespace())
     parser = _Parser(add_help=False)
     add_search(parser)
     options, where = parser.parse_args([]), ""

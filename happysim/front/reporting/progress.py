@@ -6,17 +6,15 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Self
-
-from rich.console import Console
-from rich.live import Live
-from rich.status import Status
+from typing import TYPE_CHECKING, Self
 
 from happysim.content.plain_text import plain
-from happysim.front.reporting.plain_console import cell
 from happysim.kernel.contract import Exploration
 from happysim.kernel.memory import used_mib
 from happysim.sandbox.debugger import PROMPT
+
+if TYPE_CHECKING:
+    from rich.console import Console
 
 _EVERY_SECONDS = 0.2
 # The seconds before the first line of a log, and the most between two.
@@ -67,9 +65,16 @@ class Progress(ProgressLog):
     def __init__(self, console: Console, title: str) -> None:
         super().__init__(title, lambda text: print(plain(text), file=sys.stderr, flush=True))
         self.updated_at = self.began
-        self.status = Status(cell(title), console=console) if console.is_terminal else None
-        # The status would keep a thread, and a process with threads cannot fork its workers.
-        self.live = Live(self.status, console=console, auto_refresh=False, transient=True)
+        self.status = None
+        if console.is_terminal:
+            from rich.live import Live  # noqa: PLC0415
+            from rich.status import Status  # noqa: PLC0415
+
+            from happysim.front.reporting.plain_console import cell  # noqa: PLC0415
+
+            self.status, self._cell = Status(cell(title), console=console), cell
+            # The status would keep a thread, and a process with threads cannot fork its workers.
+            self.live = Live(self.status, console=console, auto_refresh=False, transient=True)
 
     def __enter__(self) -> Self:
         if self.status is not None:
@@ -85,7 +90,7 @@ class Progress(ProgressLog):
     @contextmanager
     def paused(self) -> Iterator[None]:
         """Remove the live line while other output is printed."""
-        if not self.live.is_started:
+        if self.status is None or not self.live.is_started:
             yield
             return
         self.live.stop()
@@ -102,5 +107,5 @@ class Progress(ProgressLog):
         now = time.perf_counter()
         if now - self.updated_at >= _EVERY_SECONDS:
             self.updated_at = now
-            self.status.update(cell(f"{self.title}: {describe(now - self.began)}"))
+            self.status.update(self._cell(f"{self.title}: {describe(now - self.began)}"))
             self.live.refresh()
