@@ -76,6 +76,7 @@ class JobPool:
         may_spawn: Whether a process that cannot fork starts new interpreters. They do not see a
             patch of an installed library.
         why_alone: If it is set, a process that can do neither warns with it.
+        size: The latest `count`.
     """
 
     workers: int | None
@@ -83,9 +84,9 @@ class JobPool:
     agree: Callable[[Any, Any], bool]
     may_spawn: bool = False
     why_alone: str = ""
+    size: int = 1
     _remote: Workers | None = None
     _has_compared: bool = False
-    _size: int = 1
     _counted_at: float = -inf
 
     def count(self) -> int:
@@ -120,9 +121,9 @@ class JobPool:
     def _fill(self, started: deque[_Started], jobs: Iterator[Any]) -> bool:
         """Start `jobs` while a worker is free. Return whether any is `started`."""
         if time.perf_counter() >= self._counted_at + _COUNT_SECONDS:
-            self._size, self._counted_at = self.count(), time.perf_counter()
-        free = self._size - sum(each.worker is not None for each in started)
-        for job in islice(jobs, max(0, min(free, self._size * _AHEAD_MAX - len(started)))):
+            self.size, self._counted_at = self.count(), time.perf_counter()
+        free = self.size - sum(each.worker is not None for each in started)
+        for job in islice(jobs, max(0, min(free, self.size * _AHEAD_MAX - len(started)))):
             started.append(_Started(job, _parts_of(job)))
             self._start(started[-1])
             if started[-1].worker is None:
@@ -138,7 +139,7 @@ class JobPool:
         elif forked_workers.can_fork():
             with suppress(OSError):  # A limit on processes, open files or memory.
                 each.worker, each.is_forked = ForkedWorker(call, range(1)), True
-        elif self._size == 1:
+        elif self.size == 1:
             return
         elif self.may_spawn:
             try:

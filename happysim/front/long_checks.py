@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from happysim.search.long_check import LongCheck, Series
     from happysim.search.seeded_jobs import Job
 
+_SHRINKING_MIN = 2.0  # in seconds
 HELP_FOR = (
     "after the ordinary check, go on with fresh seeds on all cores until DURATION has passed, such "
     "as 90s, 30m or 8h; only properties that are sampled get more runs"
@@ -77,6 +78,11 @@ def run_jobs(
                         show(series, None if check.job else job)
     except KeyboardInterrupt:
         check.is_interrupted = True
+
+
+def shrinking_seconds(limit: float | None, left: float) -> float | None:
+    """Return the time for shrinking: its `limit`, but not much more than is `left` of the check."""
+    return limit if left == math.inf else min(limit or math.inf, max(left, _SHRINKING_MIN))
 
 
 def common_name(search: Search) -> str:

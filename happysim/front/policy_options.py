@@ -148,10 +148,14 @@ def words_of(options: argparse.Namespace) -> list[str]:
 
 @dataclass(frozen=True)
 class PolicyOptions:
-    """The search options of a command: the strategy named by `--by`, and its `given` parameters."""
+    """The search options of a command: the strategy named by `--by`, and its `given` parameters.
+
+    Those `of_jobs` apply to the jobs of a long check, even if no strategy takes them.
+    """
 
     by: str | None
     given: Mapping[str, Any]
+    of_jobs: tuple[str, ...] = ()
 
     @classmethod
     def of(cls, options: argparse.Namespace) -> PolicyOptions:
@@ -167,8 +171,11 @@ class PolicyOptions:
             raise UsageError(
                 f"--by {by}: no such policy; choose from {', '.join(sorted(POLICIES))}"
             )
+        of_jobs = (
+            ("seed", "workers", "executor") if values.get("duration") or values.get("job") else ()
+        )
         for name, value in given.items():
-            if by is None or (name, value) == _ONE_WORKER:
+            if by is None or (name, value) == _ONE_WORKER or name in of_jobs:
                 continue
             if name not in (taken := _taken_by(POLICIES[by])):
                 load_policies()
@@ -178,7 +185,7 @@ class PolicyOptions:
             raise UsageError("--every needs --checkpoint FILE or --resume FILE")
         if by == "guided" and options.seconds:
             given.setdefault("runs", None)  # The time is the budget, whatever a scenario declares.
-        return cls(by, given)
+        return cls(by, given, of_jobs)
 
     def applied(self, own: Policy | None) -> Policy | None:
         """Return the policy `own` of a scenario with these options applied.
@@ -223,7 +230,10 @@ class PolicyOptions:
     @property
     def flags(self) -> list[str]:
         """The given options that can change a result or its cost."""
-        return [n for n, e in self.given.items() if e is not None and (n, e) != _ONE_WORKER]
+        given = (
+            name for name, e in self.given.items() if e is not None and (name, e) != _ONE_WORKER
+        )
+        return [name for name in given if name not in self.of_jobs]
 
     def unused(self, own: Policy | None) -> list[str]:
         """Return the options that `for_default` does not apply to the policy `own`."""

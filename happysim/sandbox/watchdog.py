@@ -67,6 +67,9 @@ class OutOfBudget(KeyboardInterrupt):
 class Hang(str):
     """A `Watchdog.during` that describes a call which seems never to return."""
 
+    # How long it had run.
+    seconds = 0.0
+
 
 class Budget(NamedTuple):
     """The arguments of a `Watchdog`."""
@@ -208,7 +211,10 @@ class Watchdog:
             return False
         self.ended, self.during = over, self._place()
         if call is not None and (lasted >= _POLL_SECONDS / 2 or (is_urgent and lasted)):
-            self.during = (Hang if goes_on else str)(f"{call.text} had run for {lasted:.1f} s")
+            self.during = f"{call.text} had run for {lasted:.1f} s"
+            if goes_on:
+                self.during = hang = Hang(self.during)
+                hang.seconds = lasted
         return True
 
     def _poll_memory(self) -> bool:

@@ -44,7 +44,7 @@ from happysim.spec.scenario import Bounds, Scenario, scenario_of
 from happysim.spec.stop_reason import INTERRUPTED, stop_in
 from happysim.spec.suite import PREFLIGHT, Suite, with_own_seed
 from happysim.spec.verdict import Holds, Unknown, Verdict
-from happysim.spec.witness import NO_EVIDENCE
+from happysim.spec.witness import INCONCLUSIVE
 from happysim.worlds.world import World
 
 # Scenarios whose search ran out of memory. Their cached steps would leave none for the next one.
@@ -171,7 +171,7 @@ def _worst_of(suite: Suite, options: dict[str, Any], given: dict[str, Any]) -> V
 
     def weakness(verdict: Verdict) -> tuple[bool, bool, bool]:
         is_unexpected = verdict.unknown and not verdict.of.scenario.bounds.unknown_passes
-        is_unexpected |= any(note.detail == NO_EVIDENCE for note in verdict.notes)
+        is_unexpected |= any(note.detail == INCONCLUSIVE for note in verdict.notes)
         return is_unexpected, verdict.unknown, verdict.holds and not verdict.exhaustive
 
     raised = sum((each.evidence for each in reports if each.evidence), Evidence()).warnings()
@@ -387,7 +387,8 @@ def _with_stop_cause(report: Report, watchdog: Watchdog) -> Report:
     verdicts = {prop: reworded(verdict) for prop, verdict in report.verdicts.items()}
     # These are not the end of a sample, so a pass by `unknown_passes` must mention them.
     warnings = ["a worker process died"] * (cause == "worker")
-    warnings += ["a call did not return"] * isinstance(watchdog.during, Hang)
+    if isinstance(hang := watchdog.during, Hang):
+        warnings.append(Note(NoteKind.WARNING, "a call did not return", detail=hang))
     return replace(report, verdicts=verdicts, stopped=cause, warnings=(*report.warnings, *warnings))
 
 

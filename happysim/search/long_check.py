@@ -22,7 +22,7 @@ from happysim.cluster.job_pool import DIED, Interrupted, JobPool
 from happysim.cluster.worker import PATIENCE
 from happysim.errors import ScenarioError
 from happysim.model.note import Note, NoteKind, info
-from happysim.sandbox.watchdog import OutOfBudget
+from happysim.sandbox.watchdog import Hang, OutOfBudget
 from happysim.search.seeded_jobs import Job, JobResult, findings_of, undecided_in, with_job
 from happysim.search.worker_searches import Search, agree, unchecked
 from happysim.spec.evidence import Evidence
@@ -31,9 +31,12 @@ from happysim.spec.report import JobTotals, Report
 from happysim.spec.seen_states import sample_of
 from happysim.spec.suite import is_of_suite
 from happysim.spec.verdict import Unknown, Verdict
+from happysim.spec.witness import INCONCLUSIVE
 
 # In seconds: a job is cut short after the first, and none starts in the last of the second.
 _JOB_SECONDS_MAX, _SECONDS_LEFT_MIN = 120.0, 0.2
+# A call that has run for so many seconds when its job's time is up is taken for an endless loop.
+_HANG_SECONDS = 5.0
 _UNITS = {"d": 86_400, "h": 3600, "m": 60, "s": 1}
 _DIED = Note(NoteKind.WARNING, "a job was left out, because two workers died on it")
 
@@ -104,6 +107,12 @@ class Series:
             said = "not reached" if prop.sort is Sort.REACHABLE else "no violation"
             reason = f"{said} in {report.runs:,} runs; {self.totals.outlook}"
             verdicts[prop] = Unknown(prop, reason=reason, notes=report[prop].notes)
+        hangs = (getattr(each, "detail", None) for each in more.warnings)
+        for hang in (e for e in hangs if isinstance(e, Hang) and e.seconds >= _HANG_SECONDS):
+            reason = f"job {job.number} with the seed {job.seed} did not end: {hang}"
+            notes = (Note(NoteKind.INFO, "no further jobs were started", detail=INCONCLUSIVE),)
+            verdicts |= {e: Unknown(e, reason=reason, notes=notes) for e in undecided_in(report)}
+            self._has_runs = False
         self.report = replace(report, verdicts=verdicts, jobs=self.totals)
         return found
 
@@ -161,15 +170,19 @@ class LongCheck:
                 if not any(each.is_open for each in by_search.values()):
                     return
 
-    def _jobs(self, every: Sequence[Series]) -> Iterator[Job]:
+    def _jobs(self, every: Sequence[Series], pool: JobPool) -> Iterator[Job]:
         for number in count(1):
             if not (due := [each for each in every if each.is_open]):
                 return
-            for each in due:
+            for at, each in enumerate(due):
                 if (left := self.seconds_left) < _SECONDS_LEFT_MIN:
                     return
-                seconds = min(left, each.search.limit("seconds") or _JOB_SECONDS_MAX)
-                yield Job(each.search, self.seed, number, min(seconds, _JOB_SECONDS_MAX))
+                share = left * pool.size / (len(due) - at)  # So that the last ones get time too.
+                yield self._job(each, number, min(left, share, _JOB_SECONDS_MAX))
+
+    def _job(self, series: Series, number: int, seconds: float = math.inf) -> Job:
+        limit = series.search.limit("seconds") or math.inf
+        return Job(series.search, self.seed, number, min(seconds, limit))
 
     def _results(self, every: Sequence[Series], tick: Callable[[], None]) -> Any:
         """Yield each job with its `JobResult`, its exception, or `DIED`."""
@@ -182,9 +195,9 @@ class LongCheck:
         has_suites = any(is_of_suite(each.search.scenario) for each in every)
         pool = JobPool(self.workers, self.executor, _agree, bool(self.workers) or not has_suites)
         pool.why_alone = "new interpreters might miss a patch; to use them, set the workers"
-        made: Any = pool.results(self._jobs(every), wait)
+        made: Any = pool.results(self._jobs(every, pool), wait)
         if self.job is not None:
-            made = ((Job(each.search, self.seed, self.job), None) for each in every)
+            made = ((self._job(each, self.job), None) for each in every)
         try:
             with closing(made):
                 for job, of_worker in made:
@@ -196,7 +209,7 @@ class LongCheck:
             self.is_interrupted = not isinstance(error.__cause__, OutOfBudget)
             yield from error.results if isinstance(error, Interrupted) else ()
         except ClusterError as error:
-            yield from ((Job(e.search, self.seed, 0), error) for e in every if e.is_open)
+            yield from ((self._job(e, 0), error) for e in every if e.is_open)
 
     def _run_here(self, job: Job, tick: Callable[[], None]) -> JobResult | Exception:
         try:

@@ -43,8 +43,8 @@ class DefaultWork(int):
 
 # On the function of a suite's scenario: the names of the scenarios of each invariant.
 PEERS = "happysim_peers"
-# The `Note.detail` on a verdict that is inconclusive, because no scenario had its evidence.
-NO_EVIDENCE = "no evidence"
+# The `Note.detail` on an `Unknown` that must not pass, as if no scenario had its evidence.
+INCONCLUSIVE = "inconclusive"
 
 
 def witnesses_of(function: object) -> tuple[Witness, ...]:

@@ -25,15 +25,19 @@ from happysim import (
     eventually,
     explore,
     guided,
+    on,
     program,
     reachable,
+    simulated,
     swarm,
     uniform,
 )
-from happysim.search import seeded_jobs
+from happysim.front.reporting.results import ResultStatus, result_of
+from happysim.search import long_check, seeded_jobs
 from happysim.search.long_check import LongCheck, seconds_of
 from happysim.search.seeded_jobs import Job
 from happysim.search.worker_searches import Search
+from happysim.spec.scenario import scenario_of
 from happysim.suites import Case, Suite
 from tests.support import dice
 
@@ -158,6 +162,31 @@ def test_a_search_without_an_end_leaves_time_for_jobs_and_ends_with_the_duration
     assert "states were still turning up" in check(prop, duration=4).reason
     assert time.perf_counter() - began > 3.5
     assert "the time ran out" in check(prop, duration=0.5, by=bfs()).reason
+
+
+class Spinning(dice.Die):
+    @on.timer("roll")
+    def roll(self, host):
+        super().roll(host)
+        while self.rolls == (5, 5):
+            pass
+
+
+@pytest.mark.slow
+def test_a_job_that_hangs_is_named_and_does_not_pass(monkeypatch):
+    @bounded(by=simulated(runs=1, until=2.5), seconds=2, unknown_passes=True)
+    def table():
+        return World.of(Spinning("die"))
+
+    monkeypatch.setattr(long_check, "_HANG_SECONDS", 0.5)
+    check_ = LongCheck(time.perf_counter() + 3600, 1, workers=1)
+    series = check_.series(
+        Search(scenario_of(table), [prop := always(table)(is_fine)], None, {}), None
+    )
+    assert not [*check_.run([series])]
+    result = result_of(prop, series.report)
+    assert result.status is ResultStatus.UNDECIDED
+    assert re.search(r"job \d+ with the seed 1 did not end: Spinning.roll", result.text)
 
 
 def test_an_error_in_a_job_is_raised_with_its_traceback():

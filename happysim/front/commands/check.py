@@ -26,7 +26,7 @@ from happysim.front.long_checks import (
     run_jobs,
     summary_lines,
 )
-from happysim.front.options import EXIT_CODES, count
+from happysim.front.options import EXIT_CODES, UsageError, count
 from happysim.front.policy_options import (
     PolicyOptions,
     add_search,
@@ -113,6 +113,8 @@ def add_arguments(check: argparse.ArgumentParser) -> None:
 
 def _check(options: argparse.Namespace, console: Console) -> int:
     long = None
+    if options.job and (options.executor or (options.workers or 1) > 1):
+        raise UsageError("--job runs in this process; remove --workers and --executor")
     if options.duration or options.job:
         long = long_check(
             options.duration, options.job, options.seed, options.workers, options.executor

@@ -15,6 +15,7 @@ from happysim.content.plain_text import plain
 from happysim.front.commands.check_json import Unchecked, add_result, add_unchecked
 from happysim.front.commands.scenario_search import ScenarioSearch
 from happysim.front.discovery.marks import Expectation
+from happysim.front.long_checks import shrinking_seconds
 from happysim.front.options import BAD_INPUT
 from happysim.front.reporting import search_listener
 from happysim.front.reporting.coverage_text import coverage_text, never_ran
@@ -202,7 +203,8 @@ class CheckResults:
             return
         concerned = search.properties if has_raised else [prop]
         is_meant = all(each.must_break or each in self.expected for each in concerned)
-        failure = Failure(verdict, place, self.options.seconds or search.scenario.bounds.seconds)
+        seconds = shrinking_seconds(search.arguments.limit("seconds"), self.seconds_left)
+        failure = Failure(verdict, place, seconds)
         if is_meant and not is_failure and error_behind(verdict) is None:
             if shows_all:
                 self._show(FailureGroup(self.reporter, False, 1, announces=True), {key: failure})

@@ -12,7 +12,14 @@ from typing import Any
 
 import pytest
 
-from happysim.front.long_checks import common_name, long_check, repeat_line, run_jobs, summary_lines
+from happysim.front.long_checks import (
+    common_name,
+    long_check,
+    repeat_line,
+    run_jobs,
+    shrinking_seconds,
+    summary_lines,
+)
 from happysim.front.plugin.failure_reports import FailureReports
 from happysim.front.plugin.terminal import has_terminal, reporter_of
 from happysim.front.pytest_plugin import BEGAN
@@ -49,10 +56,11 @@ def go_on(
     Return the line with the command that repeats each new failure.
     """
     config, shown, lines = failures.config, set[int](), dict[Property, str]()
-    reporter = reporter_of(config)
+    reporter, limit = reporter_of(config), failures.seconds
 
     def show(series: Series, job: Job | None) -> None:
         line = _repeat_line(config, tests[series], series, job) if job else ""
+        failures.seconds = shrinking_seconds(limit, check.seconds_left)
         for item in tests[series]:
             result = result_of(item.prop, series.report)
             found, has_failed = result.verdict, result.status is ResultStatus.FAILED
@@ -67,6 +75,7 @@ def go_on(
     try:
         run_jobs(check, [*tests], reporter, show)
     finally:  # Ctrl-C during shrinking exits at once.
+        failures.seconds = limit
         if check.is_interrupted or reporter.is_interrupted:
             reporter.write(summary_lines(check, [*tests], reporter))
     if check.is_interrupted:

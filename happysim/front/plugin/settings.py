@@ -39,6 +39,7 @@ def search_settings(config: pytest.Config) -> tuple[PolicyOptions, dict[str, Any
     parser = _Parser(add_help=False)
     add_search(parser)
     options, where = parser.parse_args([]), ""
+    options.duration, options.job = config.option.happysim_for, config.option.happysim_job
     try:
         for name, value in given.items():
             where = f"happysim_{name} = {value!r}: "

@@ -15,7 +15,7 @@ from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.suite import LEFT_OUT
 from happysim.spec.verdict import Broken, Unknown, Verdict
-from happysim.spec.witness import NO_EVIDENCE
+from happysim.spec.witness import INCONCLUSIVE
 
 _Verdict = TypeVar("_Verdict", bound=Verdict)
 _WARNINGS = NoteKind.VACUOUS, NoteKind.WARNING
@@ -99,7 +99,7 @@ def result_of(prop: Property, report: Report, *, strict: bool = False) -> Proper
         return PropertyResult(prop, broken, ResultStatus.FAILED, str(broken))
     if isinstance(verdict, Unknown):
         passes = prop.scenario.bounds.unknown_passes and prop.sort is not Sort.REACHABLE
-        passes &= all(note.detail != NO_EVIDENCE for note in verdict.notes)
+        passes &= all(note.detail != INCONCLUSIVE for note in verdict.notes)
         # A scenario can allow a partial search, but not one that has checked nothing.
         part = partial_sample_of(verdict)
         is_empty = not (report.worlds or report.runs) or (part is not None and part.is_empty)

@@ -21,7 +21,7 @@ from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Turn
 from happysim.spec.suite import invariant_of
 from happysim.spec.verdict import Unknown
-from happysim.spec.witness import NO_EVIDENCE, PEERS, DefaultWork, Missing
+from happysim.spec.witness import INCONCLUSIVE, PEERS, DefaultWork, Missing
 
 # A scenario gets up to this many times its work in addition.
 _MORE = 3
@@ -114,7 +114,7 @@ def with_inconclusive(reports: Sequence[Report]) -> list[Report]:
         for at, prop in members.values():
             lack = missing_in(reports[at], prop)[0].brief
             reason = f"{lack}, in any scenario; likely cause: {cause}"
-            note = Note(NoteKind.INFO, "no scenario has tested this invariant", detail=NO_EVIDENCE)
+            note = Note(NoteKind.INFO, "no scenario has tested this invariant", detail=INCONCLUSIVE)
             verdicts = {**changed[at].verdicts, prop: Unknown(prop, reason=reason, notes=(note,))}
             changed[at] = replace(changed[at], verdicts=verdicts)
     return changed

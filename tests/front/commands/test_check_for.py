@@ -79,6 +79,14 @@ def test_the_time_limit_gives_the_summary_and_the_drawn_seed(project):
     assert result["counts"]["runs"] == 1 + jobs["runs"]
 
 
+def test_a_strategy_without_a_seed_gets_no_jobs_and_no_error(project):
+    project.write("dice.py", DICE)
+    said = project.run(
+        "check", "dice.py::in_range", "--for", "1h", "--by", "bfs", "--max-worlds", "9"
+    )
+    assert "no jobs, because its strategy has no seed" in said.out
+
+
 def test_a_wrong_duration_is_a_usage_error(project):
     said = project.run("check", "--for", "tonight")
     assert said.code == 2
