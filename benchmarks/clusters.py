@@ -1,11 +1,12 @@
 """Messages a CPU second of a cluster of programs, beside a bare event loop in virtual time.
 
-    python benchmarks/clusters.py [--runs 200]
+    python benchmarks/clusters.py [--runs 200] [--beside FOLDER]
 
 The cluster is three servers of aioraft-ng (`pip install --no-deps aioraft-ng==0.1.5 grpcio
 protobuf typing_extensions`). Each run lasts two virtual seconds, and both sides check that no term
 has two leaders. The bare loop calls its peers directly: it has no faults, no isolation of globals,
 no copies of messages and no record. happysim's time includes preparing the programs and each run.
+With `--beside`, the `happysim` in that folder is measured too, against its own bare loop.
 """
 
 from __future__ import annotations
@@ -14,8 +15,11 @@ import argparse
 import asyncio
 import importlib.util
 import logging
+import os
 import random  # noqa: TID251 - aioraft draws its timeouts from it
 import selectors
+import subprocess
+import sys
 import time
 from collections import Counter
 from contextlib import nullcontext
@@ -120,10 +124,21 @@ def bare_run(world, seed):
     return len(messages)
 
 
+def ratio_of(folder, runs):
+    """Return the ratio that this benchmark prints for the `happysim` in `folder`."""
+    path = os.pathsep.join(filter(None, (folder, os.environ.get("PYTHONPATH"))))
+    command = [sys.executable, __file__, "--runs", str(runs)]
+    return float(
+        subprocess.check_output(command, env=os.environ | {"PYTHONPATH": path}).split()[-1]
+    )
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--runs", type=int, default=200)
-    runs = parser.parse_args().runs
+    parser.add_argument("--beside", metavar="FOLDER")
+    given = parser.parse_args()
+    runs = given.runs
     if importlib.util.find_spec("aioraft") is None:
         print("skipped: aioraft-ng is not installed")
         return
@@ -145,7 +160,10 @@ def main():
             f"{label:10} {rates[run]:7,.0f} messages/s, {messages[run] / runs:.0f} a run; "
             f"{1000 * spent[run] / runs:.1f} ms a run, the first {1000 * first[run]:.0f} ms"
         )
-    print(f"ratio      {rates[simulated_run] / rates[bare_run]:.2f}")
+    ratio = rates[simulated_run] / rates[bare_run]
+    print(f"ratio      {ratio:.4f}")
+    if given.beside:
+        print(f"speedup    {ratio / ratio_of(given.beside, runs):.2f}")
 
 
 if __name__ == "__main__":

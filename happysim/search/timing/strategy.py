@@ -49,6 +49,7 @@ from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.stop_reason import after_runs
 from happysim.spec.verdict import Broken, Course, Unknown, Verdict
+from happysim.spec.witness import is_companion
 
 # The work of all runs if nothing else limits them, and the number of a random strategy's runs.
 _WORK_OF_RUNS, _RUNS = 100 * SECOND, 2000
@@ -137,7 +138,7 @@ class TimedCheck:
             stopped = "interrupt"
         # Without times, a witness against vacuity is still better than none.
         self.verdicts = {
-            p: e for p, e in self.untimed.impossible.items() if _is_hidden(p)
+            p: e for p, e in self.untimed.impossible.items() if is_companion(p)
         } | self.verdicts
         verdicts = {
             prop: self.verdicts[prop] if prop in self.verdicts else self._unknown(prop, stopped)
@@ -176,7 +177,7 @@ class TimedCheck:
             ]
             if self._has_raised:
                 wanted = [each for each in wanted if each.must_break]
-            if wanted and all(map(_is_hidden, wanted)):
+            if wanted and all(map(is_companion, wanted)):
                 is_broken = any(each.broken for each in self.verdicts.values())
                 witnesses_until = min(witnesses_until, work + _WORK_FOR_WITNESSES * (not is_broken))
             if not wanted or work >= witnesses_until:
@@ -285,7 +286,7 @@ class TimedCheck:
             return Unknown(prop, reason="a handler raised, so some states were not explored")
         if (
             stopped == "done"
-            and (prop is no_raise or _is_hidden(prop))
+            and (prop is no_raise or is_companion(prop))
             and self.open != self.search.properties
         ):
             return Unknown(prop, reason="the search ended when every other property was decided")
@@ -311,7 +312,3 @@ def timed_like(follower: Follower, schedule: Sequence[Choice]) -> tuple[Choice, 
         if earlier and last.wrong is not None:
             return follower.steps.schedule_of(last.moment)
     return ()
-
-
-def _is_hidden(prop: Property) -> bool:
-    return hasattr(prop.function, "happysim_is_companion")

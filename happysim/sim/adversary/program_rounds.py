@@ -26,7 +26,7 @@ _CATCH_UP = 1000
 class _Rounds(ProgramRun):
     def draw_style(self, world: Any) -> None:
         """See `ProgramRun`."""
-        self._quick = 1000 + self._least // self._pick((1000, 100, 10))
+        self._quick: int = 1000 + self._least // self._pick((1000, 100, 10))
         self._held_rounds = self._pick((0, 0.03, 0.1, 0.3))
         # The sender and the time of the last round, the share of it that is late, and by how much.
         self._round, self._late_share = ("", 0), 0.0
@@ -173,8 +173,7 @@ class Chase(_Rounds):
             return
         before = self._values.get(server, after)
         self._states[server], self._values[server] = state, after
-        changed = frozenset(at for at, each in enumerate(after) if each != before[at])
-        if not changed:
+        if not (changed := frozenset(at for at, each in enumerate(after) if each != before[at])):
             return
         is_first, self._changed_at = self.now > self._changed_at + 4 * self._quick, self.now
         if self._cut.server == server and self.now < self._cut.end:

@@ -50,6 +50,8 @@ class Draws:
         self._policy, self.probe = policy, Probe(scenario)
         probe = self.probe
         self._styled_share = probe.startup.styled_share if probe.startup else 0.0
+        chase = partial(Chase, (probe.startup and probe.startup.reads) or ())
+        self._further_styles: list[Callable[..., Any]] = [Scatter, chase, chase]
         # A run in units of a poll would end before anything has happened.
         least = max(probe.poll, min(probe.timeout, probe.started or probe.timeout) // 10)
         scales = [each for each in probe.scales if each >= least] or probe.scales
@@ -84,10 +86,6 @@ class Draws:
             return self._policy.seed_of(number - styled)
         return SEEDS + self._policy.seed_of(styled + 1)
 
-    def _further_style(self, random: Random) -> Callable[..., Any]:
-        reads = self.probe.startup and self.probe.startup.reads
-        return partial(Chase, reads) if random.below(3) else Scatter
-
     def __call__(self, number: int) -> Knobs:
         declared, seed = self.probe.declared, self._seed_of(number)
         # A series of one run repeats a run of a longer one, by its seed.
@@ -95,7 +93,7 @@ class Draws:
             return self._healthy(seed)
         faults, random = declared.faults, Random(seed, "knobs")
         is_styled = bool(self._styled_share) and seed >= SEEDS
-        style = self._further_style(random) if is_styled else ProgramAdversary
+        style = random.choice(self._further_styles) if is_styled else ProgramAdversary
         # A shorter cut provokes no timeout.
         longer = [each for each in self._units if 2 * each >= self.probe.timeout]
         unit = random.choice(longer if is_styled and longer else self._units)
