@@ -41,6 +41,8 @@ _HORIZON = 8
 _EARLY_EVERY = 3
 # The calls of each client during a run, and the timeouts that a healthy run lasts once it is up.
 _CALLS, _HEALTHY = 12, 3
+# The most steps of a further style's run after the start, so that it does not starve the others.
+_STYLED_STEPS = 1000
 
 
 class Draws:
@@ -69,15 +71,16 @@ class Draws:
         run = partial(PacedRun, probe.time_of_call)
         return Knobs(seed, until, description="no faults", checks_liveness=False, simulation=run)
 
-    def _period(self, unit: int, random: Random) -> Period:
+    def _period(self, unit: int, random: Random, steps: int) -> Period:
         probe = self.probe
         end = probe.started + unit * random.choice((2, 3, 4, 6, 10))
         if not probe.timeout:
             return Period(0, end, end if probe.rate else min(end, probe.end), STEPS_MAX)
         begin = probe.started if random.below(_EARLY_EVERY) and probe.has_clients else 0
         burst = random.choice((1, 2, 3, 4, 6, _CALLS))
-        steps_max = probe.start_steps + STEPS_MAX
-        return Period(begin, end, end, steps_max, burst, _CALLS // burst, probe.started)
+        return Period(
+            begin, end, end, probe.start_steps + steps, burst, _CALLS // burst, probe.started
+        )
 
     def _seed_of(self, number: int) -> int:
         """Return the seed of run `number`. From `SEEDS` on, a seed stands for a further style."""
@@ -98,7 +101,7 @@ class Draws:
         longer = [each for each in self._units if 2 * each >= self.probe.timeout]
         unit = random.choice(longer if is_styled and longer else self._units)
         scales = [*(each for each in self.probe.scales if each < unit), unit]
-        period = self._period(unit, random)
+        period = self._period(unit, random, _STYLED_STEPS if is_styled else STEPS_MAX)
         may_lose = declared.timing is not None and declared.timing.loses
         is_lossy = may_lose and random.below(3) < (2 if is_styled else 1)
         # These are only limits, for the validation and the shrinker. A rate of 1 would allow no
