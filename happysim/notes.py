@@ -2,5 +2,6 @@
 
 from happysim.model.note import Note, NoteKind
 from happysim.spec.evidence import Evidence
+from happysim.spec.report import JobTotals
 
-__all__ = ["Evidence", "Note", "NoteKind"]
+__all__ = ["Evidence", "JobTotals", "Note", "NoteKind"]

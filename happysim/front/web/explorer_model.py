@@ -370,7 +370,7 @@ def _stall(prop: Property, run: Run) -> Run | None:
 def _sent(before: World, after: World, choice: Choice, slot: int) -> list[str]:
     """Return the messages that the step `choice` of process `slot` sends, with their counts."""
     tables, sent = before.tables, Counter[tuple[int, int]]()
-    for source, target, *content in schedule_step(before, after, choice, slot).sends:
+    for source, target, message, operation in schedule_step(before, after, choice, slot).sends:
         ends = tables.slot_of[source], tables.slot_of[target]
-        sent[ends[1], tables.envelopes.sent(*ends, *content)] += 1
+        sent[ends[1], tables.envelopes.sent(*ends, message, operation)] += 1
     return [tables.in_flight_lines[to].text((each, count)) for (to, each), count in sent.items()]
