@@ -50,6 +50,8 @@ _RESEND = "resend"
 _POLLS_MAX = 500
 # A server that polls is idle once it has set this many short timers without a message in or out.
 _IDLE_AFTER = 3
+# A thread that reads the clock and pauses at one place so many times in a row waits busily.
+_SPINS_MIN = 12
 # A fault is injected at one in this many opportunities, while its budget lasts.
 _FAULT_EVERY = 4
 
@@ -77,6 +79,8 @@ class TimedProgram(Member):
     polls: int = 0
     # The timers below `ProgramConfig.poll_us` that it has set since its last message.
     short_timers: int = 0
+    # Where a thread last paused after it had read the clock, and how often in a row it has.
+    spin: tuple[str, int] = ("", 0)
     boot: int = durable(default=-1)
     ended: str = durable(default="")
     spent: str = durable(default="")
@@ -142,7 +146,7 @@ class _HandlerScheduler(Scheduler):
         self.config, self.local = node._cache.config, node.happysim_local()
         self.peers = [each for each in self.config.names if each != node.name]
         self._channel_class = LosslessChannel if self.config.is_on_links else Channel
-        self._kept = self._durable()
+        self._kept, self._has_read_clock = self._durable(), False
         if not node.own:
             self._begin()
 
@@ -265,7 +269,7 @@ class _HandlerScheduler(Scheduler):
         for record in step.records:
             self.host._record_for(*record)
         if kind == PACKET or step.sent:
-            node.short_timers = 0
+            node.short_timers, node.spin = 0, ("", 0)
         self._plan_pending(step)
         for packet in step.sent:
             self._send(packet)
@@ -295,6 +299,9 @@ class _HandlerScheduler(Scheduler):
             if 0 < pending.least < self.config.poll_us and not pending.is_thread:
                 self.plan(*self._poll_delay(pending), DUE, place)
                 continue
+            if pending.is_thread and self.config.poll_us and (least := self._spin_delay(pending)):
+                self.plan(least, 2 * least, DUE, place)
+                continue
             is_prompt = pending.is_thread and self.sample(4)
             self.plan(pending.least, pending.least if is_prompt else pending.most, DUE, place)
 
@@ -308,13 +315,30 @@ class _HandlerScheduler(Scheduler):
         node.short_timers = min(node.short_timers + 1, _IDLE_AFTER + longest.bit_length())
         if node.short_timers <= _IDLE_AFTER:
             return poll.least, poll.most
+        least = self._overslept(poll.least << (node.short_timers - _IDLE_AFTER - 1))
+        return least, max(2 * least, poll.most)
+
+    def _spin_delay(self, pause: Pending) -> int:
+        """Return the least microseconds of a thread's `pause` if it waits busily, or else 0.
+
+        A loop that polls a socket without a timeout until a deadline would take hundreds of steps.
+        """
+        if not self._has_read_clock:
+            return 0
+        place, spins = self.node.spin
+        spins = min(spins + 1, _SPINS_MIN + 32) if place == str(pause.text) else 0
+        self.node.spin = str(pause.text), spins
+        return self._overslept(1000 << (spins - _SPINS_MIN)) if spins >= _SPINS_MIN else 0
+
+    def _overslept(self, microseconds: int) -> int:
+        """Note that polls oversleep, and return `microseconds` within their limit."""
+        longest = self.config.poll_us
         text = (
             f"sleeps and timeouts below {seconds(longest)} took up to {seconds(2 * longest)} while "
             "their server was idle; if safety depends on them, pass timing=Timing()"
         )
         self.config.notes.assumptions.add(assumption(text, "polls oversleep", detail=LATE_POLLS))
-        least = min(longest, poll.least << (node.short_timers - _IDLE_AFTER - 1))
-        return least, max(2 * least, poll.most)
+        return min(longest, microseconds)
 
     def _has(self, name: str, budget: float) -> bool:
         return self.node.spent.split().count(name) < budget
@@ -437,6 +461,7 @@ class _HandlerScheduler(Scheduler):
         return self.node.boot
 
     def clock(self, is_exact: bool) -> int:
+        self._has_read_clock = True
         return self.now // _US
 
     def port_owner(self, is_datagram: bool, port: Port) -> str:
