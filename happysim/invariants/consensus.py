@@ -75,7 +75,7 @@ def logs_agree(
     """State that no two entries are ever committed at one index: Raft's State Machine Safety.
 
     It records each node's committed entries, so neither a crash, a truncation nor a snapshot hides
-    a violation. It is vacuous if nothing is committed.
+    a violation. It is vacuous if nothing but None, a no-op, is committed.
 
     Args:
         scenario: The scenario, as for `always`.
@@ -114,7 +114,7 @@ def logs_agree(
         return True
 
     def has_entry(world: World) -> bool:
-        return any(past.of(world, node) for node in read.nodes(world))
+        return any(e is not None for node in read.nodes(world) for _, e in past.of(world, node))
 
     witness = Witness(has_entry, "nothing was ever committed", name="commits")
     return make_property(logs_agree, scenario, arguments, witness, past)

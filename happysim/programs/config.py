@@ -80,6 +80,8 @@ class ProgramConfig:
     # and the time up to which the polls of an idle server grow.
     skips_switches: bool = False
     poll_us: int = 0
+    # The branches that the random draws of one step may make in a search. Further ones are sampled.
+    branches_max: int = 1024
     # Of the world: all its programs, its faults, and which calls to the outside it allows.
     names: tuple[str, ...] = ()
     # The target and the arguments of each program, by its name.

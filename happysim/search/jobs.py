@@ -22,7 +22,7 @@ from happysim.search.programs.adversarial import adversarial
 from happysim.search.programs.sampling import with_samples
 from happysim.search.strategies.guided import as_asked
 from happysim.search.timing.strategy import under_timing
-from happysim.search.vacuity.required import with_more_work
+from happysim.search.vacuity.required import with_more_work, with_work_required
 from happysim.search.vacuity.witnesses import Witnesses
 from happysim.search.validation import validate
 from happysim.spec.evidence import RunsSeen, counted_by, sometimes_of
@@ -78,7 +78,7 @@ def search(
         for job in sharing_time(planned.jobs, reports):
             timed = under_timing(scenario, job, bounds.by)
             reports.append(run_job(scenario, timed, planned.witnesses.hidden_from(progress)))
-        report = finish(planned, reports)
+        report = with_work_required(finish(planned, reports))
     again = partial(search, scenario, properties=properties, progress=progress, may_go_on=False)
     return with_more_work(report, again, given, began) if may_go_on else report
 

@@ -43,6 +43,8 @@ class DefaultWork(int):
 
 # On the function of a suite's scenario: the names of the scenarios of each invariant.
 PEERS = "happysim_peers"
+# Likewise: the names of its evidence, one of which a pass of a liveness property requires.
+WORK = "happysim_work"
 # The `Note.detail` on an `Unknown` that must not pass, as if no scenario had its evidence.
 INCONCLUSIVE = "inconclusive"
 

@@ -11,8 +11,10 @@ from typing import Any
 from happysim.invariants.accessors import Accessors
 from happysim.invariants.shipped import default_accessor, is_shipped_grant
 from happysim.spec.evidence import SOMETIMES, Sometimes
+from happysim.spec.policy import capabilities
+from happysim.spec.property import Property
 from happysim.spec.suite import Suite, invariant_of
-from happysim.spec.witness import PEERS, DefaultWork, witnesses_of
+from happysim.spec.witness import PEERS, WORK, DefaultWork, witnesses_of
 
 _Holds = Callable[[Any, Any], Any]
 
@@ -50,15 +52,27 @@ SHIPPED: dict[str, Sequence[Sometimes]] = {
 }
 
 
-def counting(suite: Suite, sometimes: Sequence[Sometimes] = ()) -> Suite:
-    """Let each scenario of `suite` count `sometimes`, and the evidence that its members require."""
+def _count(member: Property, sometimes: Sequence[Sometimes]) -> None:
+    """Let the scenario of `member` count `sometimes`, and the evidence that `member` requires."""
+    held = vars(member.scenario.function)
+    required = (Sometimes(e.name, e.holds, 0) for e in witnesses_of(member.function) if e.name)
+    by_name: dict[str, Sometimes] = {}
+    for each in (*sometimes, *held.get(SOMETIMES, ()), *required):
+        by_name.setdefault(each.name, each)
+    held[SOMETIMES] = (*by_name.values(),)
+
+
+def requiring_work(suite: Suite, sometimes: Sequence[Sometimes]) -> Suite:
+    """Let each scenario of `suite` count `sometimes`. A pass of a goal requires one of them.
+
+    One about whole runs is asked only in simulations, because the runs of a search are short.
+    """
     for member in suite:
-        held = vars(member.scenario.function)
-        required = (Sometimes(e.name, e.holds, 0) for e in witnesses_of(member.function) if e.name)
-        by_name: dict[str, Sometimes] = {}
-        for each in (*sometimes, *held.get(SOMETIMES, ()), *required):
-            by_name.setdefault(each.name, each)
-        held[SOMETIMES] = (*by_name.values(),)
+        is_simulated = capabilities(member.scenario.bounds.by).is_timed
+        own = [each for each in sometimes if each.nodes or (is_simulated and member.is_of_liveness)]
+        _count(member, own)
+        if member.is_of_liveness:
+            vars(member.scenario.function)[WORK] = [each.name for each in own if each.nodes < 2]
     return suite
 
 
@@ -76,4 +90,5 @@ def requiring_evidence(suite: Suite) -> Suite:
             states = bounds.max_worlds and DefaultWork(bounds.max_worlds)
             vars(function)["happysim_bounds"] = replace(bounds, by=by, max_worlds=states)
         vars(function)[PEERS] = names
-    return counting(suite, SHIPPED.get(suite.name, ()))
+        _count(member, SHIPPED.get(suite.name, ()))
+    return suite

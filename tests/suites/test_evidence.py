@@ -145,3 +145,16 @@ def test_a_simulation_warns_of_a_failed_task_unless_some_run_awaits_it(main):
     said = [each for each in verdict.notes if each.kind is NoteKind.UNHANDLED]
     assert len(said) == (main is not awaits_it_in_some_runs)
     assert all("in 6 of 6 runs" in each and "KeyError: 'lost'" in each for each in said)
+
+
+def test_no_ops_are_not_commits():
+    class Idle:
+        def __init__(self):
+            self.log = [None]
+
+        def submit(self, command): ...
+
+    made = suites.replicated_log(connect(Idle), submit="submit", committed="impl.log", nodes=1)
+    report = report_on(member := made["logs_agree[1_nodes]"], max_worlds=50)
+    assert not report.evidence.counts["commits"]
+    assert any(each.kind is NoteKind.VACUOUS for each in report.notes_on(member))

@@ -2,6 +2,8 @@
 
 import asyncio
 import re
+import select
+import socket
 import threading
 import time
 from contextvars import ContextVar
@@ -194,3 +196,39 @@ def test_a_trace_of_either_pace_replays(is_old, tmp_path, monkeypatch, capsys):
     capsys.readouterr()
     assert main(["replay", str(trace)]) == 1
     assert "as recorded" in capsys.readouterr().out
+
+
+class Waiting:
+    """It polls a socket without a timeout until a deadline, as a loop that awaits a reply may."""
+
+    term, leads = 1, False
+
+    def run(self, wait):
+        threading.Thread(target=time.sleep, args=(3600,)).start()
+        listener, deadline = socket.create_server(("0.0.0.0", 80)), time.monotonic() + wait
+        while time.monotonic() < deadline:
+            select.select([listener], [], [], 0)
+        self.leads = True
+
+
+def test_a_thread_that_polls_until_a_deadline_takes_few_steps():
+    probe = Probe(scenario_of(election(Waiting, wait=2, nodes=1), "1_nodes"))
+    assert probe.started >= 2 * NS
+    assert probe.start_steps < 60
+
+
+class Sleeping:
+    term, leads = 1, False
+
+    async def run(self, wait):
+        await asyncio.sleep(wait)
+        self.leads = True
+        await asyncio.Event().wait()
+
+
+@pytest.mark.parametrize(("timeout", "is_vacuous"), [(0.01, True), (1, False)])
+def test_progress_is_vacuous_if_all_runs_end_before_the_start(timeout, is_vacuous):
+    suite = election(Sleeping, wait=2, nodes=1, timeout=timeout)
+    prop = suite["never_stuck[transient_faults]"]
+    notes = explore(prop.scenario, prop).notes_on(prop)
+    assert any(e.kind is NoteKind.VACUOUS and "timeout=" in e for e in notes) == is_vacuous

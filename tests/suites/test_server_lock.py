@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import random
+import string
 import time
 
 import pytest
 
-from happysim import check, redis_server, suites
+from happysim import check, explore, redis_server, suites
 from happysim.errors import HappysimError, ScenarioError
 from happysim.front.policy_options import PolicyOptions
 from happysim.model.note import NoteKind
@@ -155,3 +157,12 @@ def test_a_bad_argument_is_named(changes, message) -> None:
     given = {"acquire": on_redis.set_nx, "release": on_redis.delete_own, "expiry": 5}
     with pytest.raises(ScenarioError, match=message):
         suites.server_lock(**{"server": redis_server("db")} | given | changes)
+
+
+def test_an_id_of_random_letters_does_not_stall_the_exhaustive_scenario() -> None:
+    def acquire(name):
+        return "".join(random.choice(string.ascii_letters) for _ in range(22))
+
+    suite = suites.server_lock(redis_server("db"), acquire=acquire, release=len, expiry=10)
+    member = suite["mutual_exclusion[two_clients]"]
+    assert explore(member.scenario, member, max_worlds=30)[member].broken

@@ -13,7 +13,7 @@ from dataclasses import replace
 from typing import Any
 
 from happysim.content.prng import Random
-from happysim.model.note import Note, NoteKind, as_notes, info
+from happysim.model.note import Note, NoteKind, as_notes, info, vacuous
 from happysim.spec.evidence import Evidence
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property
@@ -21,7 +21,7 @@ from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Turn
 from happysim.spec.suite import invariant_of
 from happysim.spec.verdict import Unknown
-from happysim.spec.witness import INCONCLUSIVE, PEERS, DefaultWork, Missing
+from happysim.spec.witness import INCONCLUSIVE, PEERS, WORK, DefaultWork, Missing
 
 # A scenario gets up to this many times its work in addition.
 _MORE = 3
@@ -33,6 +33,25 @@ def missing_in(report: Report, prop: Property | None = None) -> list[Note]:
     notes = as_notes(report.warnings, NoteKind.WARNING)
     missing = (each for each in notes if isinstance(each.detail, Missing))
     return [each for each in missing if prop is None or each.concerns(prop.name)]
+
+
+def with_work_required(report: Report) -> Report:
+    """Return `report` with a warning on each goal, if its cluster did nothing in any observed run.
+
+    Its faults have then struck before the start, so that a recovery shows little.
+    """
+    names, evidence = getattr(report.scenario.function, WORK, ()), report.evidence
+    if not (names and evidence and evidence.runs) or any(map(evidence.counts.get, names)):
+        return report
+    lack = f"there were no {' or '.join(names)} before the faults ended"
+    warnings = [
+        vacuous(
+            f"{e.name} is vacuous: {lack}; is timeout= too short?", lack, e.name, Missing(names[0])
+        )
+        for e, verdict in report.verdicts.items()
+        if e.is_of_liveness and verdict.unknown and report.stopped != "interrupt"
+    ]
+    return replace(report, warnings=(*warnings, *report.warnings))
 
 
 def with_more_work(

@@ -17,7 +17,7 @@ from happysim.model.latency import NS_PER_S
 from happysim.model.node import Node
 from happysim.spec.evidence import Sometimes
 from happysim.spec.property_decorators import always
-from happysim.suites.evidence import counting, elections, having
+from happysim.suites.evidence import elections, having, requiring_work
 from happysim.suites.implementations import clients, long_runs, server_rules
 from happysim.suites.implementations.client_rules import LockRules, StoreRules, witnessed
 from happysim.suites.implementations.clients import Client, Responses, Workload
@@ -30,6 +30,7 @@ from happysim.suites.implementations.servers import Factory
 from happysim.suites.implementations.subject import Specification
 from happysim.suites.protocols.environment import check_count
 from happysim.suites.suite import Check, Suite
+from happysim.worlds.world import World
 
 
 def replicated_log(
@@ -96,7 +97,11 @@ def replicated_log(
     tested.serve(request, submit)
     read = tested.reader(committed=committed, term=term, leads=leads, log=log)
     commands = partial(server_rules.commands_in, read, "committed")
-    is_leader, has_commit = having(read, "leads"), having(read, "committed")
+    is_leader = having(read, "leads")
+
+    def has_commit(world: World, node: Node) -> bool:
+        return read.has("committed", node) and any(commands(node).values())
+
     lack = "no server ever led while an entry was committed"
     witness = server_rules.some_server("commits", lack, is_leader, has_commit)
     complete = _always(witnessed(witness, server_rules.leader_completeness(read)))
@@ -120,7 +125,7 @@ def replicated_log(
     spec = Specification(safety, goals, *everyone, reads=reads, load=load, is_up=is_up)
     spec = replace(spec, leaders=partial(server_rules.leaders, read)) if leads else spec
     suite = suite_for(tested, replace(spec, has_leader=partial(server_rules.has_leader, read)))
-    return counting(
+    return requiring_work(
         suite, [*(elections(is_leader) if leads else ()), Sometimes("commits", has_commit)]
     )
 
@@ -165,7 +170,7 @@ def consensus(
     suite = suite_for(
         tested, Specification(safety, goals, *everyone, reads=[decision], is_up=is_up)
     )
-    return counting(suite, [Sometimes("decisions", has_decided)])
+    return requiring_work(suite, [Sometimes("decisions", has_decided)])
 
 
 def leader_election(
@@ -206,7 +211,7 @@ def leader_election(
     reads = _reads(read, leads=leads, term=term, leader=leader)
     is_up, leaders = partial(server_rules.has_leader, read), partial(server_rules.leaders, read)
     spec = Specification(safety, goals, reads=reads, leaders=leaders, is_up=is_up)
-    return counting(suite_for(tested, spec), elections(is_leader))
+    return requiring_work(suite_for(tested, spec), elections(is_leader))
 
 
 def linearizable_store(  # noqa: PLR0913 - each is a keyword that a user sets alone
@@ -267,7 +272,8 @@ def linearizable_store(  # noqa: PLR0913 - each is a keyword that a user sets al
         return Load(busy.clients, checks, {"never_stuck": busy.all_finish}, 18)
 
     spec = Specification(safety, goals, *_racing(everyone, 3), load=load, is_up=rules.has_written)
-    return suite_for(tested, replace(spec, takes_duplicates=exactly_once))
+    suite = suite_for(tested, replace(spec, takes_duplicates=exactly_once))
+    return requiring_work(suite, [Sometimes("successful writes", spec.is_up, 0)])
 
 
 def fenced_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
@@ -354,7 +360,8 @@ def fenced_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
     spec = replace(spec, takes_duplicates=False)
     dying = replace(rules, clients=long_runs.dying(token_of, (lease or 0) / tested.timeout))
     deaths = Load(dying.clients, {}, {"never_stuck": dying.outlasts_holders}, 5)
-    return suite_for(tested, replace(spec, deaths=deaths, lease=lease or 0.0) if expires else spec)
+    suite = suite_for(tested, replace(spec, deaths=deaths, lease=lease or 0.0) if expires else spec)
+    return requiring_work(suite, [Sometimes("grants", spec.is_up, 0)])
 
 
 def _needs(**accessors: Accessor | None) -> str:

@@ -100,6 +100,8 @@ def server_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
     def world(row: Row) -> World:
         plan = zip(NAMES, row.plan, strict=False)
         own = [process(name, turns, row.faults) for name, turns in plan]
+        if row.exhaustive:  # An id of random letters would multiply its states by hundreds.
+            own = [_with(each, branches_max=3) for each in own]
         slow = partial(_with, latency=(0, round(row.latency * 1e6)))
         used = [each if any(each.happysim_config.latency) else slow(each) for each in servers]
         clock = program(TIMER, timer(*row.spans))

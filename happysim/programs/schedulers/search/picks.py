@@ -23,8 +23,8 @@ from happysim.programs.schedulers.search.journal import Journal
 from happysim.sandbox.virtual_system import FLOAT_OUTCOMES, OUTCOMES_MAX
 
 _T = TypeVar("_T")
-# The branches that the draws of one step may make: in the first search, and in a sample.
-BRANCHES_MAX, _SAMPLE_BRANCHES_MAX = 1024, 8
+# The branches that the draws of one step may make in a sample.
+_SAMPLE_BRANCHES_MAX = 8
 # Code may rely on two draws from more outcomes than these to differ, so successive extremes are
 # `_APART` from each other.
 _UNIQUE_OUTCOMES, _APART = 1 << 32, 1 << 20
@@ -141,11 +141,11 @@ class Picks:
         wanted = max(filter(str(self._rest).startswith, texts), key=len, default=next(iter(texts)))
         return self._take(texts[wanted])
 
-    def draw(self, outcomes: int) -> int:
+    def draw(self, outcomes: int, branches_max: int) -> int:
         """Return a random draw from `range(outcomes)`: enumerated if small, and else sampled."""
         self._count += 1
         self.has_picked = True
-        most = _SAMPLE_BRANCHES_MAX if self._sample else BRANCHES_MAX
+        most = _SAMPLE_BRANCHES_MAX if self._sample else branches_max
         named = {"least": 0, "middle": outcomes // 2, "greatest": outcomes - 1}
         options: Sequence[Any]
         if outcomes <= OUTCOMES_MAX and self._branches * outcomes <= most:

@@ -14,7 +14,7 @@ from happysim.programs.net import os_rules
 from happysim.programs.packets import End, Packet, Port
 from happysim.programs.scheduler import PACES, Scheduler
 from happysim.programs.schedulers.search.global_state import GlobalState
-from happysim.programs.schedulers.search.picks import BRANCHES_MAX, Picks
+from happysim.programs.schedulers.search.picks import Picks
 from happysim.programs.schedulers.search.timeline import EPOCH, Event
 from happysim.programs.states.transition_cache import TransitionCache
 from happysim.programs.threads.switching import NEXT_LINE, PREEMPTED
@@ -85,9 +85,9 @@ class SearchScheduler(Scheduler):
         return self._inject("fills", "the disk has room", "the disk is full")
 
     def sample(self, outcomes: int) -> int:
-        number = self.picks.draw(outcomes)
+        number = self.picks.draw(outcomes, most := self._config.branches_max)
         if self.picks.has_too_many:
-            what = f"draws more than {BRANCHES_MAX:,} combinations of values in one step"
+            what = f"draws more than {most:,} combinations of values in one step"
             self._config.notes.gaps.add(sampled(f"program {self._config.name} {what}"))
         return number
 
