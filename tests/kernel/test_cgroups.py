@@ -34,6 +34,7 @@ def container(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
             (tmp_path / name).write_text(f"{text}\n")
 
     monkeypatch.setattr(cgroups, "_ROOT", tmp_path)
+    monkeypatch.delenv("PYTEST_XDIST_WORKER_COUNT", raising=False)
     monkeypatch.setattr(os, "sched_getaffinity", lambda pid: range(64), raising=False)
     monkeypatch.setattr(memory, "_system", lambda total, free: [])
     return make

@@ -11,7 +11,6 @@ from typing import Any
 from happysim.errors import ScenarioError
 from happysim.model.timing import Timing
 from happysim.search.strategies.guided import Guided
-from happysim.search.strategies.portfolio import Portfolio
 from happysim.spec.policy import capabilities
 from happysim.suites.names import server_names
 from happysim.suites.suite import Case
@@ -86,7 +85,7 @@ def timed_cases(
 
 
 def _seeks_dead_states(case: Case) -> bool:
-    return isinstance(case.by, Portfolio) and case.by.is_sample
+    return capabilities(case.by).has_all_searches and getattr(case.by, "is_sample", False)
 
 
 def _as_runs(case: Case, runs: int | None, steps: int, styled_steps: int) -> Case:

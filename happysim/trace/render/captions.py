@@ -222,7 +222,7 @@ class _Programs:
         # In a row that is cut short, the values that the property reads come first and stay whole.
         read = () if is_whole else (self._values_read(each.number, ()) for each in group)
         kept = [*dict.fromkeys(chain.from_iterable(read))]
-        notes = [*kept, *(note for note in text.notes if not _repeats(note, kept))]
+        notes = [*kept, *text.notes]
         for each in group:
             notes += self._values_read(each.number, text.paths)
             before, after = _around(self._run, each.number)
@@ -291,12 +291,6 @@ class _Programs:
         states = states_of(before, columns), states_of(after or latest, columns)
         texts = time + event, "", tuple(notes)
         return Caption(last, drawn, *texts, *states, False, is_whole=True, folded=last - first)
-
-
-def _repeats(note: str, values: Sequence[str]) -> bool:
-    """Return whether `note` has the name and the value of one of `values`, each `path = value`."""
-    parts = (each.partition(" = ") for each in values)
-    return any(note.endswith(f" {e}") and name.rpartition(".")[2] in note for name, _, e in parts)
 
 
 def _event(choice: Choice, before: World) -> str:
