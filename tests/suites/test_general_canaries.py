@@ -82,7 +82,6 @@ CANARIES = [
 MISSED_IN_THREADS = {
     servers.LeadsAfterRestart,
     servers.ForgetsToken,
-    servers.ElectedByTwo,
     servers.DecidedByTwo,
     servers.NeverRecovers,
 }

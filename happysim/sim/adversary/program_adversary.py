@@ -61,14 +61,20 @@ class ProgramAdversary(ProgramRun):
     def _disturb_start(self, started: int) -> None:
         """Let one node hear, or be heard, late until after `started`.
 
-        A start has so few messages that the moves which follow them would seldom hit it.
+        A start has so few messages that the moves which follow them would seldom hit it. Nor do
+        they split five nodes or more, so that each side works alone; most such starts do.
         """
         pick, names = self._pick, [each.name for each in self.nodes]
+        self._calm_until = 0
+        if len(names) >= 5 and pick((False, True, True)):
+            minority = sorted(names, key=lambda _: self._draw())[: (len(names) - 1) // 2]
+            apart = [(a, b) for a in names for b in names if (a in minority) != (b in minority)]
+            self._troubles |= dict.fromkeys(apart, (Effect.HOLD, 0, self._period.end))
+            return
         slow, (out, back) = pick(names), pick(((True, True), (True, False), (False, True)))
         links = [(slow, e) for e in names if out] + [(e, slow) for e in names if back]
         lag = self._duration()
         self._troubles |= dict.fromkeys(links, (Effect.LAG, lag, started + lag))
-        self._calm_until = 0
 
     def _spends(self, budget: str) -> bool:
         self._left[budget] -= 1
