@@ -49,6 +49,9 @@ class Canary(NamedTuple):
         return self.only or styles_of(self.scenario)
 
     def member(self, kind, style, **options):
+        is_long = self.scenario.startswith("long_")
+        if style == "threads" and (is_long or kind in MISSED_IN_THREADS):
+            options["effort"] = "thorough"
         made = suite(self.suite, kind, style, **OPTIONS.get(self.scenario, {}), **options)
         return made[f"{self.invariant}[{self.scenario}]"]
 
@@ -78,7 +81,8 @@ CANARIES = [
     Canary("long_run", LOG, "logs_agree", servers.WrapsAround),
     Canary("long_outages", LOG, "logs_agree", servers.SkipsOldEntries),
 ]
-# A quick scenario has only 3 to 11 runs of threads, which are too few for these.
+# A quick scenario has only 3 to 11 runs of threads, which are too few for these. They get
+# the thorough effort, as do the long runs of threads, which the quick one leaves out.
 MISSED_IN_THREADS = {
     servers.LeadsAfterRestart,
     servers.ForgetsToken,
@@ -107,8 +111,6 @@ def test_every_scenario_has_a_canary_in_each_style(scenario):
 
 @cases(lambda canary: canary.kind.__name__)
 def test_a_canary_is_caught(canary, style):
-    if style == "threads" and canary.kind in MISSED_IN_THREADS:
-        pytest.xfail("the quick effort makes too few runs of threads")
     member = canary.member(canary.kind, style)
     assert explore(member.scenario, member).verdicts[member].broken
 
