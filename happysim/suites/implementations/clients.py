@@ -188,6 +188,10 @@ class Interface:
         is_vague |= self.false_is_unknown and response is False
         return Failure.UNKNOWN if is_vague or isinstance(response, NoResult) else response
 
+    def has_success(self, world: Any) -> bool:
+        """Return whether a call in `world` has a result, whatever the workloads of its clients."""
+        return any(type(self.outcome(e.result)) is not Failure for e in world.history.completed)
+
     def _is(self, role: str, given: Responses, response: Any) -> bool:
         if isinstance(given, type | tuple):
             return isinstance(response, given)

@@ -283,4 +283,10 @@ def _long(subject: Subject, name: str, load: Load, plans: Sequence[Plan], needs:
     until, runs = load.faulty * subject.timeout, load.runs if plans else 1
     steps = env.runs(_OUTAGE_STEPS // (4 if subject.tested.has_programs else 1))
     by: Any = env.simulated(runs, until, plans, DefaultCalm(_LONG_CALM * until))
-    return _in_step(subject, name, load.clients, checks, replace(by, steps_max=steps), _START)
+    case = _in_step(subject, name, load.clients, checks, replace(by, steps_max=steps), _START)
+    if case.startup and not subject.spec.proposing(1):
+        # The usual sign of a start reads the history as that of other clients.
+        case = replace(
+            case, startup=case.startup._replace(is_up=subject.tested.interface.has_success)
+        )
+    return case

@@ -273,7 +273,7 @@ def linearizable_store(  # noqa: PLR0913 - each is a keyword that a user sets al
 
     spec = Specification(safety, goals, *_racing(everyone, 3), load=load, is_up=rules.has_written)
     suite = suite_for(tested, replace(spec, takes_duplicates=exactly_once))
-    return requiring_work(suite, [Sometimes("successful writes", spec.is_up, 0)])
+    return requiring_work(suite, [Sometimes("successful calls", interface.has_success, 0)])
 
 
 def fenced_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
@@ -361,7 +361,7 @@ def fenced_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
     dying = replace(rules, clients=long_runs.dying(token_of, (lease or 0) / tested.timeout))
     deaths = Load(dying.clients, {}, {"never_stuck": dying.outlasts_holders}, 5)
     suite = suite_for(tested, replace(spec, deaths=deaths, lease=lease or 0.0) if expires else spec)
-    return requiring_work(suite, [Sometimes("grants", spec.is_up, 0)])
+    return requiring_work(suite, [Sometimes("successful calls", interface.has_success, 0)])
 
 
 def _needs(**accessors: Accessor | None) -> str:
