@@ -38,16 +38,20 @@ def series_of(kind, check):
 
 
 def steps_per_second(kind, seconds, workers):
+    """Return the steps a second, and the cores that were busy, which vary less between runs."""
+    used = sum(os.times()[:4])
     check = LongCheck((began := time.perf_counter()) + seconds, 1, workers)
     every = series_of(kind, check)
     assert not [*check.run(every)], "a correct model was accused"
-    return sum(each.totals.steps for each in every) / (time.perf_counter() - began)
+    lasted, used = time.perf_counter() - began, sum(os.times()[:4]) - used
+    return sum(each.totals.steps for each in every) / lasted, used / lasted
 
 
 def jobs(kinds, seconds):
     for kind in kinds or KINDS:
-        one, every = (steps_per_second(kind, seconds, workers) for workers in (1, None))
-        print(f"{kind:16} {one:9,.0f} {every:9,.0f} steps/s  {every / one:.2f} times", flush=True)
+        (one, _), (every, cores) = (steps_per_second(kind, seconds, n) for n in (1, None))
+        gain = f"{every / one:.2f} times, on {cores:.2f} cores"
+        print(f"{kind:16} {one:9,.0f} {every:9,.0f} steps/s  {gain}", flush=True)
 
 
 def command(name, *options):
