@@ -279,7 +279,8 @@ def _parts_of(job: object) -> list[object]:
 class _Pickler(pickle.Pickler):
     def __init__(self, file: io.BytesIO, parts: list[object]) -> None:
         super().__init__(file)
-        self._indexes = {id(each): at for at, each in enumerate(parts)}
+        # A part that means nothing in another process has arrived there as None.
+        self._indexes = {id(e): at for at, e in enumerate(parts) if not isinstance(e, _PLAIN)}
 
     def persistent_id(self, value: object) -> int | None:
         if isinstance(value, BaseException):

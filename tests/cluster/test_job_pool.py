@@ -2,6 +2,7 @@
 
 import operator
 import os
+import pickle
 import signal
 import sys
 import time
@@ -11,7 +12,7 @@ from functools import partial
 import pytest
 
 from happysim.cluster import forked_workers
-from happysim.cluster.job_pool import DIED, Interrupted, JobPool
+from happysim.cluster.job_pool import DIED, Interrupted, JobPool, _run, _Unpickler
 from happysim.kernel import processes
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs fork")
@@ -110,3 +111,15 @@ def test_the_workers_of_xdist_share_the_processors(monkeypatch):
         monkeypatch.setenv("PYTEST_XDIST_WORKER_COUNT", workers)
         counts.append(processes.processors())
     assert counts == [8, 2, 1]
+
+
+class SentAsNone:
+    def __reduce__(self):
+        return type(None), ()
+
+
+def test_a_part_that_a_worker_gets_as_none_does_not_replace_none():
+    parts = [SentAsNone()]
+    with ThreadPoolExecutor() as thread:  # In the main thread, a job takes over SIGTERM.
+        data = thread.submit(_run, lambda: [None, 1], pickle.loads(pickle.dumps(parts)), 0).result()
+    assert _Unpickler(data, parts).load() == [None, 1]

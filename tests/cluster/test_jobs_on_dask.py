@@ -1,6 +1,7 @@
 """Dask workers that cannot see the project's folder find what a local check finds."""
 
 import os
+import re
 import subprocess
 import sys
 from importlib.util import find_spec
@@ -8,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.front.commands.test_check_for import SUITE
+from tests.front.commands.test_check_for import DICE, SUITE
 
 pytestmark = [
     pytest.mark.slow,
@@ -37,12 +38,22 @@ if __name__ == "__main__":
 """
 
 
-def test_the_same_failures_in_the_same_order_although_a_worker_is_killed(tmp_path):
+def findings_in(output):
+    """Leave out the seconds, and the line that names the strategy with its workers."""
+    return re.sub(r", [\d.]+ s$", "", output.partition("seed: 3")[2], flags=re.MULTILINE)
+
+
+@pytest.mark.parametrize(
+    ("source", "target"),
+    [(SUITE, "mine.py"), (DICE, "mine.py::no_straight")],
+    ids=["suite", "property"],
+)
+def test_the_same_failures_in_the_same_order_although_a_worker_is_killed(tmp_path, source, target):
     (project := tmp_path / "project").mkdir()
-    rare = SUITE.replace("!= rolls)", "!= rolls or string.digits != 'patched')")
+    rare = source.replace("!= rolls)", "!= rolls or string.digits != 'patched')")
     (project / "mine.py").write_text(KILLER.format(folder=str(project)) + rare)
     (tmp_path / "driver.py").write_text(DRIVER)
-    command = sys.executable, "-m", "happysim", "check", "mine.py", "--for", "1h", "--seed", "3"
+    command = sys.executable, "-m", "happysim", "check", target, "--for", "1h", "--seed", "3"
     run = {"stdout": subprocess.PIPE, "text": True, "timeout": 900}
     here = subprocess.run([*command, "--workers", "1"], cwd=project, check=False, **run)
     assert here.returncode == 1
@@ -50,4 +61,4 @@ def test_the_same_failures_in_the_same_order_although_a_worker_is_killed(tmp_pat
     driver = sys.executable, tmp_path / "driver.py", project
     there = subprocess.run([*driver, *command], env=environment, check=False, **run)
     assert (project / "killed").exists()
-    assert there.stdout == here.stdout
+    assert findings_in(there.stdout) == findings_in(here.stdout) != ""
