@@ -35,8 +35,9 @@ from happysim.spec.witness import INCONCLUSIVE
 
 # In seconds: a job is cut short after the first, and none starts in the last of the second.
 _JOB_SECONDS_MAX, _SECONDS_LEFT_MIN = 120.0, 0.2
-# A call that has run for so many seconds when its job's time is up is taken for an endless loop.
-_HANG_SECONDS = 5.0
+# A call that has taken half of its job's time when that is up is taken for an endless loop. These
+# are the least and the most seconds for that.
+_HANG_SECONDS_MIN, _HANG_SECONDS_MAX = 1.0, 5.0
 _UNITS = {"d": 86_400, "h": 3600, "m": 60, "s": 1}
 _DIED = Note(NoteKind.WARNING, "a job was left out, because two workers died on it")
 
@@ -56,6 +57,14 @@ def seconds_of(duration: object) -> float:
 def fresh_seed() -> int:
     """Return a seed that no earlier check is likely to have had."""
     return int.from_bytes(os.urandom(4)) % 10**9  # noqa: TID251
+
+
+def _with_call(warning: str) -> str:
+    """Name the call in a `warning` of one that did not return, as no verdict of a job is shown."""
+    hang = getattr(warning, "detail", None)
+    if not isinstance(hang, Hang):
+        return warning
+    return Note(NoteKind.WARNING, f"{warning}: {hang}", detail=hang)
 
 
 @dataclass(eq=False)
@@ -89,7 +98,7 @@ class Series:
         more, totals = result.report, self.totals
         note = info(f"found by job {job.number} with the seed {job.seed}")
         noted = {prop: replace(e, notes=(*e.notes, note)) for prop, e in more.verdicts.items()}
-        more = replace(more, verdicts=noted)
+        more = replace(more, verdicts=noted, warnings=(*map(_with_call, more.warnings),))
         found = findings_of(more, self.report)
         states = sample_of([*self._states, *result.states])
         self.totals = JobTotals(
@@ -108,7 +117,8 @@ class Series:
             reason = f"{said} in {report.runs:,} runs; {self.totals.outlook}"
             verdicts[prop] = Unknown(prop, reason=reason, notes=report[prop].notes)
         hangs = (getattr(each, "detail", None) for each in more.warnings)
-        for hang in (e for e in hangs if isinstance(e, Hang) and e.seconds >= _HANG_SECONDS):
+        patience = min(_HANG_SECONDS_MAX, max(_HANG_SECONDS_MIN, job.seconds / 2))
+        for hang in (e for e in hangs if isinstance(e, Hang) and e.seconds >= patience):
             reason = f"job {job.number} with the seed {job.seed} did not end: {hang}"
             notes = (Note(NoteKind.INFO, "no further jobs were started", detail=INCONCLUSIVE),)
             verdicts |= {e: Unknown(e, reason=reason, notes=notes) for e in undecided_in(report)}

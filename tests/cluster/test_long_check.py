@@ -33,7 +33,7 @@ from happysim import (
     uniform,
 )
 from happysim.front.reporting.results import ResultStatus, result_of
-from happysim.search import long_check, seeded_jobs
+from happysim.search import seeded_jobs
 from happysim.search.long_check import LongCheck, seconds_of
 from happysim.search.seeded_jobs import Job
 from happysim.search.worker_searches import Search
@@ -173,13 +173,12 @@ class Spinning(dice.Die):
 
 
 @pytest.mark.slow
-def test_a_job_that_hangs_is_named_and_does_not_pass(monkeypatch):
-    @bounded(by=simulated(runs=1, until=2.5), seconds=2, unknown_passes=True)
+def test_a_job_that_hangs_is_named_and_does_not_pass():
+    @bounded(by=simulated(runs=1, until=2.5), seconds=3, unknown_passes=True)
     def table():
         return World.of(Spinning("die"))
 
-    monkeypatch.setattr(long_check, "_HANG_SECONDS", 0.5)
-    check_ = LongCheck(time.perf_counter() + 3600, 1, workers=1)
+    check_ = LongCheck(time.perf_counter() + 30, 1, workers=1)
     series = check_.series(
         Search(scenario_of(table), [prop := always(table)(is_fine)], None, {}), None
     )
