@@ -84,14 +84,14 @@ ARROWS = {
 ORDERS = {
     "sandbox": [
         "clock_log cpython descriptors determinism elf_imports entropy_log forking log_text "
-        "other_tools ownership signals",
+        "other_tools ownership",
         "patching waits",
         "intercept internal_errors",
         "debugger finalizers open_files",
         "real_files",
         "current_handler early_bindings hidden_state output reachable_code stacks",
         "logged_imports rejecting_sandbox virtual_system",
-        "type_calls watchdog",
+        "type_calls watchdog signals",
     ],
     "programs": [
         "library",

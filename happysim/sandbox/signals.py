@@ -2,10 +2,18 @@
 
 from __future__ import annotations
 
+import _thread
 import signal
+import sys
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import Any
+
+from happysim.sandbox.intercept import sandboxed
+
+# The seconds after which an interrupt that a finalizer has swallowed is raised again.
+_REPEAT_SECONDS = 0.05
 
 
 @contextmanager
@@ -15,8 +23,23 @@ def sigterm_as_ctrl_c() -> Iterator[None]:
     if not is_main or signal.getsignal(signal.SIGTERM) != signal.SIG_DFL:
         yield
         return
+    outer_hook = sys.unraisablehook
+
+    def on_unraisable(unraisable: Any) -> None:
+        if unraisable.exc_type is KeyboardInterrupt:
+            sandboxed(None, _interrupt_soon)
+        else:
+            outer_hook(unraisable)
+
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+    sys.unraisablehook = on_unraisable
     try:
         yield
     finally:
         signal.signal(signal.SIGTERM, signal.SIG_DFL)
+        if sys.unraisablehook is on_unraisable:
+            sys.unraisablehook = outer_hook
+
+
+def _interrupt_soon() -> None:
+    threading.Timer(_REPEAT_SECONDS, _thread.interrupt_main, [signal.SIGTERM]).start()

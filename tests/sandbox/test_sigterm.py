@@ -1,0 +1,24 @@
+"""Ctrl-C and SIGTERM end a check, wherever they arrive."""
+
+import signal
+import time
+
+import pytest
+
+from happysim.sandbox.signals import sigterm_as_ctrl_c
+
+
+class InterruptedInFinalizer:
+    def __del__(self):
+        signal.raise_signal(signal.SIGTERM)
+
+
+def go_on_after_a_finalizer():
+    InterruptedInFinalizer()
+    for _ in range(500):
+        time.sleep(0.01)
+
+
+def test_an_interrupt_that_a_finalizer_swallows_is_raised_again():
+    with pytest.raises(KeyboardInterrupt), sigterm_as_ctrl_c():
+        go_on_after_a_finalizer()
