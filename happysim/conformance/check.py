@@ -138,10 +138,11 @@ def _note_skipped_lines(verdict: LogVerdict, files: list[Log]) -> None:
     verdict.events = sum(log.mapped for log in files)
     verdict.unmapped = sum(len(log.unmapped) for log in files)
     for log in files:
-        some = ", ".join(map(str, log.unmapped[:5])) + ", ..." * bool(log.unmapped[5:])
-        count = f"{len(log.unmapped):,} of {len(log.unmapped) + log.mapped:,} lines"
-        verdict.notes += [f"{log.name}: {count} were not mapped or checked: {some}"] * bool(some)
-        if not some and not log.mapped:
+        if log.unmapped:
+            some = ", ".join(map(str, log.unmapped[:5])) + (", ..." if log.unmapped[5:] else "")
+            count = f"{len(log.unmapped):,} of {len(log.unmapped) + log.mapped:,} lines"
+            verdict.notes.append(f"{log.name}: {count} were not mapped or checked: {some}")
+        elif not log.mapped:
             verdict.notes.append(f"{log.name} is empty")
         verdict.warnings += [*log.warnings.values()][:_WARNINGS_MAX]
         if (more := len(log.warnings) - _WARNINGS_MAX) > 0:
