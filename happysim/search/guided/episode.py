@@ -13,10 +13,10 @@ from happysim.model.choice import Choice
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.coverage import handlers_run
 from happysim.search.guided.checker import GuidedChecker, Novelty
-from happysim.search.guided.echoes import EchoRuns
+from happysim.search.guided.flooding import SoupRuns
 from happysim.search.guided.model import PLAIN, STYLES, Model, Patience
+from happysim.search.guided.redeliveries import EchoRuns
 from happysim.search.guided.runs import GuidedRuns
-from happysim.search.guided.soup import SoupRuns
 from happysim.search.liveness.monitor_state import MonitorState
 from happysim.search.property_checker import PropertyChecker
 from happysim.search.runs.walk import seed_words

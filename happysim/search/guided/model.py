@@ -26,7 +26,7 @@ from happysim.worlds.world import World
 
 # What `Model.outcomes` can be asked for.
 DELIVERY, EVENT, FAULT = range(3)
-# What the runs of an episode add to their bursts: nothing, `echoes.py` or `soup.py`.
+# What the runs of an episode add to their bursts: nothing, `redeliveries.py` or `flooding.py`.
 PLAIN, ECHOES, SOUP = STYLES = range(3)
 # Returns whether the firing of a timer must wait for the messages in flight.
 Patience = Callable[[Choice], bool]

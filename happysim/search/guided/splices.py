@@ -1,6 +1,6 @@
 """Splices: the search for a context in which a late message does harm.
 
-An *ending* is a trigger of one process and its steps up to an echo (`echoes.py`), if those need no
+An *ending* is a trigger of one process and its steps up to an echo (`redeliveries.py`), if those need no
 new step of another process. So it is still enabled after anything that the others do, and its
 handler calls are cached. A *splice* pauses the process before its ending, makes random bursts of
 the others, and tries the ending after each.
@@ -12,8 +12,8 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from happysim.search.guided.archive import cost_of
+from happysim.search.guided.flooding import IdleSteps
 from happysim.search.guided.model import DELIVERY, EVENT, Model
-from happysim.search.guided.soup import IdleSteps
 from happysim.search.guided.stepper import Move, Position
 from happysim.worlds.tables.rows import NOWHERE
 

@@ -75,7 +75,7 @@ class Position:
 
     `memory` numbers the state of the monitor, and `novelty` the result of the user's `novelty`
     function. `steps` lead here from the initial state numbered `start`. Of these, `faults` were
-    faults, `ticks` only counted towards a timeout or were idle (`soup.py`), and `idle_calls`
+    faults, `ticks` only counted towards a timeout or were idle (`flooding.py`), and `idle_calls`
     delivered a client's request that left the server as it was. `arrived` has the last messages of
     nodes that were delivered or ignored, if the runs have echoes.
     """

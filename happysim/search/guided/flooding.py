@@ -2,7 +2,7 @@
 
 A run can take one at any time and delay its messages, without any other effect. That has two uses.
 
-- It gives a second copy of a message, so that one arrives now and the other late (`echoes.py`).
+- It gives a second copy of a message, so that one arrives now and the other late (`redeliveries.py`).
 - In a run with the *soup*, all of them are taken after each step, so every state that a node has
   ever gossiped is in flight. After a few triggers, the run *stirs*: it delivers these messages in a
   random order. That finds merges whose result depends on the order. Such runs are short and need no
