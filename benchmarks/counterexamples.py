@@ -121,7 +121,7 @@ def measure(bug: str, likely: Counter[str] | None, options: Sequence[str]) -> Re
         for prop in BUGS[bug]():
             name, can = prop.scenario.function.__name__, capabilities(prop.scenario.bounds.by)
             members[name].append(f"model.py::mine.{prop.name}")
-            costs[name] = bool(prop.scenario.bounds.max_worlds), can.is_timed, can.is_sampling
+            costs[name] = bool(prop.scenario.bounds.max_worlds), can.is_simulated, can.is_sampling
         order = sorted(members, key=lambda name: (-likely[name], costs[name]))
         results = (report(bug, members[name], options) for name in order)
         return next((each for each in results if each.scenario), Result(bug))

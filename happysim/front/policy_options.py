@@ -297,7 +297,7 @@ def loses_faults(own: Policy | None, instead: Policy | None) -> bool:
     before, after = capabilities(own), capabilities(instead)
     if before.drawn_faults is not None and after.drawn_faults is None:
         return True
-    return bool(before.faults) and not after.is_timed
+    return bool(before.faults) and not after.is_simulated
 
 
 def policy_text(policy: Policy) -> str:

@@ -91,7 +91,7 @@ def explore_for(
     """
     can = capabilities(Portfolio() if by is None else by)
     is_budgeted = scenario.bounds.unknown_passes and scenario.bounds.max_worlds is not None
-    is_sample = can.is_sampling or can.is_timed or is_budgeted
+    is_sample = can.is_sampling or can.is_simulated or is_budgeted
     is_of_suite = all(each.is_in_suite for each in properties)
     if is_sample and is_of_suite and _is_as_long(by, scenario.bounds.by):
         turn = None

@@ -116,7 +116,7 @@ class _ScenarioUsage:
     @cached_property
     def _probe(self) -> Report | None:
         """The report of a short exhaustive search of the scenario; None if there can be none."""
-        if self._classes is None or capabilities(self.scenario.bounds.by).is_timed:
+        if self._classes is None or capabilities(self.scenario.bounds.by).is_simulated:
             return None
         if any(is_program(kind) or kind.happysim_external for kind in self._classes):
             return None

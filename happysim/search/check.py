@@ -124,7 +124,7 @@ def preflight(
     """
     if (check_setup := getattr(scenario.function, PREFLIGHT, None)) is None:
         return None
-    if capabilities(scenario.bounds.by).is_timed or getattr(check_setup, "has_own_run", False):
+    if capabilities(scenario.bounds.by).is_simulated or getattr(check_setup, "has_own_run", False):
         check_setup()  # Its handlers may read a clock, and its first run is as quick.
         return None
     limits = {name: options[name] for name in options.keys() & {"seconds", "memory_mib", "within"}}

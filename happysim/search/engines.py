@@ -91,8 +91,8 @@ def subject_of(scenario: Scenario) -> str:
 
 def _family_of(policy: Any) -> str:
     can = capabilities(policy)
-    if can.is_timed or not can.uses_tables:
-        return "simulated" if can.is_timed else type(policy).__name__.lower()
+    if can.is_simulated or not can.uses_tables:
+        return "simulated" if can.is_simulated else type(policy).__name__.lower()
     if can.is_sampling:
         return "guided" if hasattr(policy, "novelty") else "random"
     return "portfolio" if can.has_all_searches else "exhaustive"

@@ -97,7 +97,7 @@ def plan(scenario: Scenario, properties: Sequence[Property], bounds: Bounds) -> 
     jobs = jobs_for(searched, bounds) if left or not decided else []
     # The monitors and liveness properties that the strategy checks along its own runs.
     own = [prop for job in jobs if job.bounds.by is bounds.by for prop in job.properties]
-    if not capabilities(bounds.by).is_timed:  # Timed runs from the end of a replay check these.
+    if not capabilities(bounds.by).is_simulated:  # Timed runs from the end of a replay check these.
         own = [prop for prop in own if not (prop.is_of_liveness and prop.liveness.is_synchronous)]
     warnings = _simulation_warnings([prop for prop in own if prop.sort.is_of_runs])
     return JobPlan(scenario, jobs, searched, witnesses, decided, warnings)

@@ -91,7 +91,9 @@ def _seconds(search: Search, long: LongCheck | None, searches: int) -> float | N
     if long is None:
         return own
     can, left = capabilities(search.alone().policy), max(1e-9, long.seconds_left)
-    if search.takes_jobs and not (can.is_sampling or can.is_timed or search.limit("max_worlds")):
+    if search.takes_jobs and not (
+        can.is_sampling or can.is_simulated or search.limit("max_worlds")
+    ):
         left /= 2 * searches
     return min(own, left) if own else Turn(left)
 

@@ -46,7 +46,8 @@ class Simulated:
     counts_up: bool = field(default=False, kw_only=True, repr=False)
 
     # See `Capabilities`.
-    is_timed: ClassVar[bool] = True
+    is_simulated: ClassVar[bool] = True
+    is_timed: ClassVar[bool] = True  # The earlier name of `is_simulated`.
     can_pause: ClassVar[bool] = True
 
     @property

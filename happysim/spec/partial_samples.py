@@ -39,7 +39,7 @@ def with_partial_samples(report: Report, policy: Any, seconds: float | None) -> 
     def marked(verdict: Verdict) -> Verdict:
         if not isinstance(verdict, Unknown) or (stop := stop_in(verdict.reason)) is None:
             return verdict
-        if can.is_sampling or can.is_timed:
+        if can.is_sampling or can.is_simulated:
             made = report.runs if stop.runs is None else stop.runs
             size, unit, is_empty = getattr(policy, "runs", None), "runs", not made
         else:

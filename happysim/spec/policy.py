@@ -110,7 +110,8 @@ class Capabilities:
         liveness_search: How `monitor` and `eventually` properties are checked. If it is set,
             `explore` is not given these properties.
         judges_runs: If False, and there is no `liveness_search`, these properties are rejected.
-        is_timed: It runs in virtual time. The attributes below count only if it does.
+        is_simulated: Its runs are simulations, in virtual time. The attributes below count only if
+            they are. A policy may also declare this as `is_timed`.
         faults: The faults that it injects in each run, each made by `at` or `randomly`.
         drawn_faults: The faults from which it draws others for each run; None if it draws none.
         has_fixed_runs: Its runs may have user-defined faults that a trace does not record, so a
@@ -130,7 +131,7 @@ class Capabilities:
     has_schedule: bool = False
     liveness_search: LivenessSearch | None = None
     judges_runs: bool = True
-    is_timed: bool = False
+    is_simulated: bool = False
     faults: Sequence[Any] = ()
     drawn_faults: Sequence[Any] | None = None
     has_fixed_runs: bool = False
@@ -139,7 +140,7 @@ class Capabilities:
 
 
 _NAMES = tuple(each.name for each in fields(Capabilities))
-_UNTIMED_NAMES = _NAMES[: _NAMES.index("is_timed")]
+_SEARCH_NAMES = _NAMES[: _NAMES.index("is_simulated")]
 
 
 def capabilities(policy: object) -> Capabilities:
@@ -152,8 +153,10 @@ def capabilities(policy: object) -> Capabilities:
     def declared(name: str) -> Any:
         return None if getattr_static(policy, name, None) is None else getattr(policy, name)
 
-    names = _NAMES if declared("is_timed") else _UNTIMED_NAMES
+    is_simulated = bool(declared("is_simulated") or declared("is_timed"))
+    names = _NAMES if is_simulated else _SEARCH_NAMES
     found = {name: value for name in names if (value := declared(name)) is not None}
+    found["is_simulated"] = is_simulated
     found["judges_runs"] = getattr(policy, "judges_runs", True)
     return Capabilities(**found)
 

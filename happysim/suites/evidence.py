@@ -68,7 +68,7 @@ def requiring_work(suite: Suite, sometimes: Sequence[Sometimes]) -> Suite:
     One about whole runs is asked only in simulations, because the runs of a search are short.
     """
     for member in suite:
-        is_simulated = capabilities(member.scenario.bounds.by).is_timed
+        is_simulated = capabilities(member.scenario.bounds.by).is_simulated
         own = [each for each in sometimes if each.nodes or (is_simulated and member.is_of_liveness)]
         _count(member, own)
         if member.is_of_liveness:

@@ -84,7 +84,7 @@ class Case:
             within=self.within,
             max_depth=self.max_depth,
             max_worlds=self.max_worlds,
-            unknown_passes=self.unknown_passes or can.is_sampling or can.is_timed,
+            unknown_passes=self.unknown_passes or can.is_sampling or can.is_simulated,
         )
         def scenario(**arguments: object) -> World | Mapping[str, World]:
             return make(**arguments)

@@ -105,7 +105,7 @@ class BugSearch:
     def result(self) -> BugSearchResult:
         """Run the searches that fit the trace, timed or untimed, and return their result."""
         trace, prop = self.trace, self.prop
-        is_simulated = capabilities(prop.scenario.bounds.by).is_timed
+        is_simulated = capabilities(prop.scenario.bounds.by).is_simulated
         # A witness needs no clock, and an error in a handler is a bug whenever it happens.
         is_error = self.run.wrong in (prop.scenario.errors or {})
         if self.run.worlds[0].tables.declared.timing is not None and not (trace.loose or is_error):
@@ -274,7 +274,7 @@ class BugSearch:
 
         timed = None if needs_all_runs else self._of_check(is_simulated=True)
         timed = timed or self._shared(("runs", needs_all_runs), simulate)
-        if timed.found is not None or capabilities(prop.scenario.bounds.by).is_timed:
+        if timed.found is not None or capabilities(prop.scenario.bounds.by).is_simulated:
             return timed
         # An untimed search cannot see a timing fix, and checks liveness on different runs.
         if self.run.wrong is not None or prop.sort is Sort.EVENTUALLY:

@@ -36,7 +36,7 @@ def shrink_and_prove(
     """
     if verdict.schedule is None:
         return verdict
-    if is_timed(verdict):
+    if has_times(verdict):
         deadline = Deadline(seconds)
         found: list[Broken] = []
         from happysim.trace.timed.other_runs import SHORT_ENOUGH, failing_sooner  # noqa: PLC0415
@@ -57,6 +57,6 @@ def shrink_and_prove(
     return shrink(verdict, progress=progress, effort_max=_EFFORT, seconds=seconds)
 
 
-def is_timed(verdict: Broken | Holds) -> bool:
+def has_times(verdict: Broken | Holds) -> bool:
     """Return whether the steps of `verdict` have times, because a simulation took them."""
     return any(choice.at is not None for choice in verdict.schedule or ())

@@ -111,17 +111,17 @@ def search_simulated(
     """
     declared = properties[0].scenario.bounds
     can = capabilities(declared.by)
-    if not can.is_timed and properties[0].scenario.tables.declared.programs:
+    if not can.is_simulated and properties[0].scenario.tables.declared.programs:
         policy = adversarial(Bounds(max_worlds=steps_max or SIMULATED_STEPS_MAX, by=Portfolio())).by
         return _results(_explore(properties, policy, None), properties)
-    if not can.is_timed and (course is None or not properties[0].liveness.can_simulate):
+    if not can.is_simulated and (course is None or not properties[0].liveness.can_simulate):
         return [ScenarioSearchResult()] * len(properties)
 
     from happysim.sim.overtime import DefaultCalm, has_overtime  # noqa: PLC0415
     from happysim.sim.simulated_strategy import Simulated  # noqa: PLC0415
 
     def simulate(runs: int | None) -> Report:
-        if can.is_timed:
+        if can.is_simulated:
             policy: Policy = can.for_replay(runs) if can.for_replay else declared.by
         else:
             assert course is not None
@@ -184,7 +184,7 @@ def _results(report: Report, properties: Sequence[Property]) -> list[ScenarioSea
 def _explore(properties: Sequence[Property], policy: Policy, worlds_max: int | None) -> Report:
     """Check `properties` in at most `worlds_max` states, with the scenario's fault budgets."""
     given = with_idle(properties[0].scenario, ())
-    form = ON_LINKS * (given.form == ON_LINKS and capabilities(policy).is_timed)
+    form = ON_LINKS * (given.form == ON_LINKS and capabilities(policy).is_simulated)
     scenario = Scenario(given.function, given.arguments, errors=given.errors, form=form)
     asked = {replace(p, scenario=scenario, case_of=p.case_of or p): p for p in properties}
     if alone := capabilities(policy).in_one_process:

@@ -33,7 +33,7 @@ def test_a_seed_reaches_every_random_search_and_changes_nothing_else(name: str) 
 @pytest.mark.parametrize("name", SHIPPED)
 def test_simulations_follow_the_searches_for_safety(name: str) -> None:
     declared = filter(None, strategies(getattr(suites, name)(nodes=3)).values())
-    are_timed = [capabilities(each).is_timed for each in declared]
+    are_timed = [capabilities(each).is_simulated for each in declared]
     assert are_timed == sorted(are_timed)
 
 

@@ -59,7 +59,7 @@ def kinds_of_link(link) -> set[str]:
 
 def undeclared(scenario: Scenario, given: Faults, network) -> Iterator[str]:
     by = scenario.bounds.by
-    if capabilities(by).is_timed:
+    if capabilities(by).is_simulated:
         draw, used = by.drawer(scenario), set()
         for knobs in map(draw, range(min(by.runs, 30))):
             used.update(*(kinds_of_fault(plan.fault) for plan in knobs.faults))

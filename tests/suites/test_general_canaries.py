@@ -127,7 +127,7 @@ def test_its_twin_passes_without_a_warning(canary, style):
 def less_work(member):
     """Return limits for a part of the work, because a pass uses all of it in each style."""
     bounds = member.scenario.bounds
-    if capabilities(bounds.by).is_timed:
+    if capabilities(bounds.by).is_simulated:
         return {"by": replace(bounds.by, runs=min(2, bounds.by.runs))}
     return {"max_worlds": (bounds.max_worlds or 10_000) // 8}
 

@@ -88,7 +88,7 @@ class ReadsClock(RaftNode):
 
 def test_a_class_that_reads_a_clock_is_only_simulated() -> None:
     suite = suites.raft(ReadsClock, reads_clock=True)
-    assert all(each.scenario.bounds.by.is_timed for each in suite)
+    assert all(each.scenario.bounds.by.is_simulated for each in suite)
     prop = suite["log_matching[random_faults]"]
     assert not check(prop, by=replace(prop.scenario.bounds.by, runs=1)).broken
 

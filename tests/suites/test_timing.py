@@ -123,7 +123,7 @@ STAMPED = Timing(latency=(0.002, 0.02))
 )
 def test_simulated_messages_and_timers_are_punctual(make) -> None:
     for scenario in scenarios(make()).values():
-        if capabilities(by := scenario.bounds.by).is_timed:
+        if capabilities(by := scenario.bounds.by).is_simulated:
             report = explore(scenario, by=replace(by, runs=min(by.runs, sized(2, 8))))
             assert report.runs
             assert not any(each.broken for each in report.verdicts.values())
@@ -131,7 +131,7 @@ def test_simulated_messages_and_timers_are_punctual(make) -> None:
 
 def injected(scenario):
     by = scenario.bounds.by
-    runs = map(by.drawer(scenario), range(by.runs)) if capabilities(by).is_timed else ()
+    runs = map(by.drawer(scenario), range(by.runs)) if capabilities(by).is_simulated else ()
     return [plan.fault for knobs in runs for plan in knobs.faults]
 
 

@@ -55,7 +55,7 @@ from happysim.trace.file.format import Trace, TraceError, TraceSkipped
 from happysim.trace.file.hosted import DRAWN, TRIAL
 from happysim.trace.file.resolve import resolve, start_of
 from happysim.trace.file.storage import read
-from happysim.trace.minimize import is_timed
+from happysim.trace.minimize import has_times
 from happysim.trace.render.diagram import diagram
 from happysim.trace.replay import Replayed, followed_run, replay
 from happysim.trace.shared_search import SharedSearch
@@ -281,8 +281,8 @@ def _replay_untimed(trace: Trace, shared: SharedSearch) -> _Result:
     replayed = replay(trace, Path.cwd(), Effort.FULL, shared)
     verdict = verdict_of(replayed) if replayed.broken else None
     prop, lines = replayed.prop, details_of(replayed)
-    if verdict is not None and capabilities(prop.scenario.bounds.by).is_timed:
-        lines += [_NO_TIMES] * (not is_timed(verdict))
+    if verdict is not None and capabilities(prop.scenario.bounds.by).is_simulated:
+        lines += [_NO_TIMES] * (not has_times(verdict))
     run = replayed.run if verdict is None else run_of(verdict)
     return _Result(prop, run, replayed.start, verdict, summary_of(replayed), lines, replayed)
 

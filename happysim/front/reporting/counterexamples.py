@@ -21,7 +21,7 @@ from happysim.search.schedule import Run
 from happysim.spec.suite import Suite
 from happysim.spec.verdict import Broken, Holds, Verdict
 from happysim.trace.message_origins import never_taken
-from happysim.trace.minimize import is_timed
+from happysim.trace.minimize import has_times
 from happysim.trace.render.cluster_steps import cluster_of
 from happysim.trace.render.dependencies import fields_read
 from happysim.trace.render.diagram import diagram
@@ -99,8 +99,8 @@ def drawing(
     dead, run = len(run.schedule), with_aftermath(run, verdict)
     is_stuck = (verdict.broken and verdict.of.is_of_liveness) or run.stall is not None
     has_programs, given = run.world.tables.has_programs, look.pop("below", None)
-    is_open = is_stuck and not has_programs and (run.stall is not None or is_timed(verdict))
-    is_long = is_timed(verdict) or dead > _STEPS_MAX
+    is_open = is_stuck and not has_programs and (run.stall is not None or has_times(verdict))
+    is_long = has_times(verdict) or dead > _STEPS_MAX
     if verdict.broken and not has_programs and (is_open or (is_long and run.wrong == "")):
         run = _with_values(run, verdict)
     # The reason is printed in full below the run.
@@ -127,7 +127,7 @@ def drawing(
     if is_whole:
         return draw()
     # The routine steps of an untimed run were not shrunk away, so they are needed.
-    needed = range(0 if is_timed(verdict) else dead, 0, -1)
+    needed = range(0 if has_times(verdict) else dead, 0, -1)
     is_minimal = needed and (verdict.holds or verdict.minimal or verdict.shortest)
     room = lines
     most = lines if is_minimal or (has_programs and not cluster_of(run)) else _STEPS_MAX

@@ -23,7 +23,7 @@ from happysim.front.reporting.trace_commands import Origin
 from happysim.spec.property import Property, Sort
 from happysim.spec.suite import invariant_of, is_of_suite
 from happysim.spec.verdict import Broken, Verdict
-from happysim.trace.minimize import is_timed
+from happysim.trace.minimize import has_times
 from happysim.trace.same_run import violation_on
 
 _Key = TypeVar("_Key", bound=Hashable)
@@ -99,7 +99,7 @@ class FailureGroup:
                     return found  # Programs take too long to shrink more than one run.
                 waiting = [key for key in waiting if not _is_beside(failures[key].verdict, best)]
                 # An untimed run needs no steps that only pass the time.
-                waiting.sort(key=lambda key: is_timed(failures[key].verdict))
+                waiting.sort(key=lambda key: has_times(failures[key].verdict))
             if not waiting:
                 break
             found[waiting[0]] = self._shrunk(failures[waiting[0]])

@@ -156,7 +156,7 @@ class ExplorerModel:
         if run.schedule and self._is_timed:
             return self._find_in_time(start, run, prop)
         # A timed counterexample needs faults that this scenario may not have.
-        policy = Bfs() if capabilities(bounds.by).is_timed else bounds.by
+        policy = Bfs() if capabilities(bounds.by).is_simulated else bounds.by
         if run.schedule:
             prop = from_any_state(prop.over(run.world, name))
         report = explore(

@@ -13,9 +13,9 @@ from happysim.model.choice import Choice
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.coverage import handlers_run
 from happysim.search.guided.checker import GuidedChecker, Novelty
-from happysim.search.guided.flooding import SoupRuns
+from happysim.search.guided.flooding import FloodingRuns
 from happysim.search.guided.model import PLAIN, STYLES, Model, Patience
-from happysim.search.guided.redeliveries import EchoRuns
+from happysim.search.guided.redeliveries import RedeliveryRuns
 from happysim.search.guided.runs import GuidedRuns
 from happysim.search.liveness.monitor_state import MonitorState
 from happysim.search.property_checker import PropertyChecker
@@ -30,9 +30,9 @@ from happysim.spec.scenario import Bounds, Scenario
 # An episode ends after this many handler calls and evaluations, each of which takes about 1.5 KiB,
 # or after this many steps. Starting a new archive also escapes from one that began badly.
 _FACTS_MAX, _STEPS_MAX = 140_000, 4_000_000
-# An episode with the soup ends after its number times this much work. Its runs are independent, and
+# A flooding episode ends after its number times this much work. Its runs are independent, and
 # find a bug soon or not at all.
-_SOUP_WORK = SECOND // 2
+_FLOODING_WORK = SECOND // 2
 # Steps beyond this many for each handler call are stale: they seldom reach a new local state.
 _STEPS_PER_CALL = 8
 # One in this many episodes takes every tick, and tells clock readings apart.
@@ -62,7 +62,7 @@ class Hit(NamedTuple):
 class Run(NamedTuple):
     """What one guided run adds to a `Tally`, and its new `hits`, each with its property's index.
 
-    `quiet_runs` is None for a run with the soup, which has no archive to say what is new.
+    `quiet_runs` is None for a flooding run, which has no archive to say what is new.
     """
 
     steps: int
@@ -136,13 +136,17 @@ class Episode:
             if plan.may_guess and number % _EXACT_EVERY < _EXACT_EVERY - 1:
                 self.model.ignore_clocks()
             setup = self.model.setup
-            kind = EchoRuns if setup.has_echoes else SoupRuns if setup.has_soup else GuidedRuns
+            kind: type[GuidedRuns] = GuidedRuns
+            if setup.redelivers:
+                kind = RedeliveryRuns
+            elif setup.floods:
+                kind = FloodingRuns
             self.runs: GuidedRuns = (
                 native(self.model, seed_words(plan.seed), stream)
                 if native
                 else kind(self.model, plan.seed, stream)
             )
-        self._work_max = _SOUP_WORK * number if setup.has_soup else _NO_LIMIT
+        self._work_max = _FLOODING_WORK * number if setup.floods else _NO_LIMIT
         self._counts, self._call_work = self.runs.counts(), int(GUIDED_CALL * call_work(search))
 
     def run(self) -> Run | None:
@@ -160,12 +164,13 @@ class Episode:
         before, now = self._counts, self.runs.counts()
         steps, calls, checks, _ = self._counts = now
         calls += self.model.idle_ticks.calls if self.model.idle_ticks else 0
+        quiet_runs = tally.quiet_runs + 1 if now[1:] == before[1:] else 0
         run = Run(
             steps - tally.steps,
             max(0, steps - _STEPS_PER_CALL * calls - tally.stale_steps),
             GUIDED_STEP * steps + self._call_work * calls + CHECK * checks - tally.work,
             depth,
-            None if self.model.setup.has_soup else (tally.quiet_runs + 1) * (now[1:] == before[1:]),
+            None if self.model.setup.floods else quiet_runs,
             self._new_hits() if len(self.model.found) > len(self.result.hits) else (),
             self._seen(),
         )

@@ -2,11 +2,13 @@
 
 A run can take one at any time and delay its messages, without any other effect. That has two uses.
 
-- It gives a second copy of a message, so that one arrives now and the other late (`redeliveries.py`).
-- In a run with the *soup*, all of them are taken after each step, so every state that a node has
-  ever gossiped is in flight. After a few triggers, the run *stirs*: it delivers these messages in a
-  random order. That finds merges whose result depends on the order. Such runs are short and need no
-  archive, because two replicas seldom have seen the same operations in a long one.
+- It gives a second copy of a message, so that one arrives now and one late (`redeliveries.py`).
+- A *flooding* run takes all of them after each step, so every state that a node has ever gossiped
+  is in flight. After a few triggers, it delivers these messages in a random order. That finds
+  merges whose result depends on the order. Such runs are short and need no archive, because two
+  replicas seldom have seen the same operations in a long one.
+
+The Rust version is `soup.rs`.
 """
 
 from __future__ import annotations
@@ -19,11 +21,11 @@ from happysim.search.guided.runs import GuidedRuns
 from happysim.search.guided.stepper import Move
 from happysim.worlds.tables.rows import NOWHERE
 
-# The odds of a handler call to learn whether a step is idle, if its kind always was: for the soup,
+# The odds of a handler call to learn whether a step is idle, if its kind always was: for flooding,
 # and if a copy of a message is wanted.
 _PEEK, _PEEK_FOR_COPY = 0.3, 3.0
-# A run has 4 to 7 bursts, and then at most `_STIRS` deliveries.
-_BURSTS_MIN, _BURSTS_SPREAD, _STIRS = 4, 4, 30
+# A run has 4 to 7 bursts, and then at most `_DELIVERIES_MAX` deliveries.
+_BURSTS_MIN, _BURSTS_SPREAD, _DELIVERIES_MAX = 4, 4, 30
 # The runs end after this many steps if none was idle.
 _TRIAL_STEPS = 300
 
@@ -84,8 +86,8 @@ class IdleSteps(GuidedRuns):
         return copied in sent and flight.count(copied) < 2
 
 
-class SoupRuns(IdleSteps):
-    """Short runs from an initial state, with the soup."""
+class FloodingRuns(IdleSteps):
+    """Short runs from an initial state that take every idle step."""
 
     def _run(self) -> bool:
         stepper = self._stepper
@@ -96,7 +98,7 @@ class SoupRuns(IdleSteps):
         for _ in range(_BURSTS_MIN + self._below(_BURSTS_SPREAD)):
             if not self._is_over() and self._trigger(old_messages=0.0):
                 self._spread()
-        self._stir()
+        self._deliver_randomly()
         self._drain()
         return True
 
@@ -106,10 +108,10 @@ class SoupRuns(IdleSteps):
     def _observe(self, step: Step) -> None:
         pass
 
-    def _stir(self) -> None:
+    def _deliver_randomly(self) -> None:
         """Deliver random messages, except those that are known not to change their receiver."""
         stepper, self._hops = self._stepper, 0
-        for _ in range(_STIRS):
+        for _ in range(_DELIVERIES_MAX):
             options = []
             for each in dict.fromkeys(stepper.at.flight):
                 slot = stepper.messages[each].target

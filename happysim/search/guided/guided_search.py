@@ -1,8 +1,8 @@
 """Drives a guided search: runs its episodes here or on workers, and merges their runs in one order.
 
 The first episode runs in this process, and alone at first, because most bugs need no more. Then the
-second, which has echoes, catches up, and they alternate run by run, so that both get equal work.
-After a few seconds they pause for the third, which has the soup and is short. From then on a worker
+second, which redelivers, catches up, and they alternate run by run, so that both get equal work.
+After a few seconds they pause for the third, which floods and is short. From then on a worker
 can make the second, and a finding in either waits for no other episode to end. The later episodes
 follow one after the other, and any number of workers can make them in advance.
 
@@ -39,8 +39,8 @@ from happysim.spec.verdict import Verdict
 
 # The work before which no worker starts, and that for which the first episode runs alone.
 _WORK_ALONE, _WORK_FIRST = 7 * SECOND // 2, SECOND
-# It has all of `_WORK_ALONE` in a model in one node, which has no echoes, and if the search has
-# fewer runs than this, which are too few for two archives.
+# It has all of `_WORK_ALONE` in a model in one node, which has no redeliveries, and if the search
+# has fewer runs than this, which are too few for two archives.
 _RUNS_TO_SHARE = 10_000
 # A stale step counts as this many more towards the `work` and the `at_least` of `advance`. Such
 # steps are cheap, but they suggest that an exhaustive search will end, so it should get the time.

@@ -27,7 +27,7 @@ from happysim.worlds.world import World
 # What `Model.outcomes` can be asked for.
 DELIVERY, EVENT, FAULT = range(3)
 # What the runs of an episode add to their bursts: nothing, `redeliveries.py` or `flooding.py`.
-PLAIN, ECHOES, SOUP = STYLES = range(3)
+PLAIN, REDELIVERIES, FLOODING = STYLES = range(3)
 # Returns whether the firing of a timer must wait for the messages in flight.
 Patience = Callable[[Choice], bool]
 # A run skips idle ticks this many times as often as it takes one.
@@ -58,8 +58,12 @@ class Setup(NamedTuple):
     checks_ends: bool
     has_monitor: bool
     has_patience: bool
-    has_echoes: bool
-    has_soup: bool
+    redelivers: bool
+    floods: bool
+
+    # The native kernel reads the last two fields by these names.
+    has_echoes = property(lambda self: self.redelivers)
+    has_soup = property(lambda self: self.floods)
 
 
 class Outcome(NamedTuple):
@@ -154,8 +158,8 @@ class Model:
             checks_ends=property_checker.judges_quiescence,
             has_monitor=checker.monitor is not None,
             has_patience=patience is not None,
-            has_echoes=style == ECHOES and len(self._nodes) > 1,
-            has_soup=style == SOUP,
+            redelivers=style == REDELIVERIES and len(self._nodes) > 1,
+            floods=style == FLOODING,
         )
         self.pay, self.blocked, self.record = tables.pay, tables.blocked, tables.record
 

@@ -1,9 +1,9 @@
 """Splices: the search for a context in which a late message does harm.
 
-An *ending* is a trigger of one process and its steps up to an echo (`redeliveries.py`), if those need no
-new step of another process. So it is still enabled after anything that the others do, and its
-handler calls are cached. A *splice* pauses the process before its ending, makes random bursts of
-the others, and tries the ending after each.
+An *ending* is a trigger of one process and its steps up to a redelivery (`redeliveries.py`),
+if those need no new step of another process. So it is still enabled after anything that the others
+do, and its handler calls are cached. A *splice* pauses the process before its ending, makes random
+bursts of the others, and tries the ending after each.
 """
 
 from __future__ import annotations
@@ -19,8 +19,8 @@ from happysim.worlds.tables.rows import NOWHERE
 
 # The most steps of an ending, and the most endings of one class.
 _ENDING_MAX, _KEPT = 8, 6
-# The share of the runs that are splices. It is half that once each class has had `_TIRING` of them.
-_SPLICE, _TIRING = 0.4, 100
+# The share of the runs that are splices. It is half that once each class has had `_HALF_LIFE`.
+_SPLICE, _HALF_LIFE = 0.4, 100
 # A splice has 2 to 6 bursts.
 _BURSTS_MIN, _BURSTS_SPREAD = 2, 5
 # Its bursts have this many more hops, because both the others and the ending must get far.
@@ -34,7 +34,7 @@ class _Ending(NamedTuple):
 
 @dataclass
 class _Class:
-    """The cheapest `endings` with the same kinds of trigger, of echo and of messages sent."""
+    """The cheapest `endings` with the same kinds of trigger, of redelivery and of messages sent."""
 
     endings: list[_Ending] = field(default_factory=list)
     splices: int = 0
@@ -58,7 +58,7 @@ class Splices(IdleSteps):
         return self._stepper.event(move.which).kind if move.what == EVENT else NOWHERE
 
     def _note_ending(self, slot: int, sent: tuple[int, ...]) -> None:
-        """Keep the steps of `slot` since its last trigger. The last was an echo, and has `sent`."""
+        """Keep the steps of `slot` since its last trigger, up to a redelivery that has `sent`."""
         stepper = self._stepper
         moves = stepper.moves()
         own = [at for at, each in enumerate(moves) if each.slot == slot]
@@ -89,7 +89,9 @@ class Splices(IdleSteps):
 
     def _run(self) -> bool:
         chosen = min(self._classes.values(), key=lambda each: each.splices, default=None)
-        if not chosen or not self._with_probability(_SPLICE * _TIRING / (_TIRING + chosen.splices)):
+        if not chosen or not self._with_probability(
+            _SPLICE * _HALF_LIFE / (_HALF_LIFE + chosen.splices)
+        ):
             return super()._run()
         chosen.splices += 1
         drawn = self._draw()

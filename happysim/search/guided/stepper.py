@@ -77,7 +77,7 @@ class Position:
     function. `steps` lead here from the initial state numbered `start`. Of these, `faults` were
     faults, `ticks` only counted towards a timeout or were idle (`flooding.py`), and `idle_calls`
     delivered a client's request that left the server as it was. `arrived` has the last messages of
-    nodes that were delivered or ignored, if the runs have echoes.
+    nodes that were delivered or ignored, if the runs have redeliveries.
     """
 
     states: list[int]
@@ -246,7 +246,7 @@ class Stepper:
 
     def note_arrival(self, message: int) -> None:
         """Add `message` to those that have `arrived`."""
-        if self.setup.has_echoes and self.messages[message].source in self.setup.nodes:
+        if self.setup.redelivers and self.messages[message].source in self.setup.nodes:
             others = [each for each in self.at.arrived if each != message]
             self.at = replace(self.at, arrived=(*others[1 - _ARRIVED_MAX :], message))
 

@@ -47,7 +47,7 @@ _IDLE_MAX = 60
 Move = Callable[[Moment, int], Moment | None]
 
 
-class Mood(NamedTuple):
+class AdversaryState(NamedTuple):
     """The adversary's state, which a run inherits from the one that archived its first state.
 
     `trouble` says for some links whether their messages wait for a move, or are only slow. `times`
@@ -66,7 +66,7 @@ class Adversary:
     """Makes runs of `steps`, with the random floats of `draw`."""
 
     def __init__(self, steps: Steps, draw: Callable[[], float]) -> None:
-        self.steps, self._draw, self.mood = steps, draw, Mood({}, {})
+        self.steps, self._draw, self.state = steps, draw, AdversaryState({}, {})
         # The time between two quick steps, and how often a timer fires as early as it may.
         self._gap, self._early = 1000, 0.5
         # The processes that take an action or make a call as soon as they can.
@@ -121,13 +121,13 @@ class Adversary:
         ticks = 2 ** int(8 * self._draw()) if self.steps.readers else 2
         return int(delay * self._pick((0.1, 0.3, 0.5, 1, 1, ticks)) * (0.5 + self._draw()))
 
-    def run(self, moment: Moment, mood: Mood | None) -> Iterator[Moment]:
-        """Yield the states of a run from `moment`, at which the adversary was in `mood`."""
-        self._begin(mood)
-        draw, holder, pauses = self._draw, self.mood.holder, self._pick(_PAUSES)
+    def run(self, moment: Moment, inherited: AdversaryState | None) -> Iterator[Moment]:
+        """Yield the states of a run from `moment`, with the adversary's `inherited` state."""
+        self._begin(inherited)
+        draw, holder, pauses = self._draw, self.state.holder, self._pick(_PAUSES)
         rate, odds = (self._pick(_MOVES), _FIRST_MOVE) if holder == NOWHERE else (0.01, 0.1)
-        if (victim := self.mood.victim) != NOWHERE:
-            self.mood = self.mood._replace(victim=NOWHERE)
+        if (victim := self.state.victim) != NOWHERE:
+            self.state = self.state._replace(victim=NOWHERE)
             when = int(min(moment.now + self._gap, self._next(moment)[0]))
             if after := self._hit_node(moment, when, victim):
                 moment, odds = self._with_times(after), rate
@@ -160,26 +160,26 @@ class Adversary:
                 moment, idle = self._with_times(after), 0
                 yield moment
 
-    def _begin(self, mood: Mood | None) -> None:
+    def _begin(self, inherited: AdversaryState | None) -> None:
         draw, steps = self._draw, self.steps
         self._gap = min(1_000_000, max(1, min(steps.delays, default=NS_PER_S) // 10_000))
         self._early, self._calls_left = self._pick((0.1, 0.5, 0.5, 0.9)), self._pick((0, 2, 4, 8))
-        mood = mood or Mood({}, {})
-        self._waits = mood.holder != NOWHERE or draw() < _WAITS * self._acts * (
-            1 + (mood.victim != NOWHERE)
+        inherited = inherited or AdversaryState({}, {})
+        self._waits = inherited.holder != NOWHERE or draw() < _WAITS * self._acts * (
+            1 + (inherited.victim != NOWHERE)
         )
-        odds = (0.1 * (mood.holder == NOWHERE), 0) if self._waits else (0.1, 0.4)
+        odds = (0.1 * (inherited.holder == NOWHERE), 0) if self._waits else (0.1, 0.4)
         self._eager = [slot for slot, each in enumerate(steps.is_script) if draw() < odds[each]]
         # No step has shown the times of timers yet, so they can be drawn again.
-        times = {key: at for key, at in mood.times.items() if key[0] not in ("timer", "act")}
-        is_kept = (mood.holder, mood.victim) != (NOWHERE, NOWHERE) or draw() < 0.85
-        self.mood = mood._replace(times=times) if is_kept else Mood({}, times)
+        times = {key: at for key, at in inherited.times.items() if key[0] not in ("timer", "act")}
+        is_kept = (inherited.holder, inherited.victim) != (NOWHERE, NOWHERE) or draw() < 0.85
+        self.state = inherited._replace(times=times) if is_kept else AdversaryState({}, times)
 
     # -- the healthy cluster -----------------------------------------------------------------------
 
     def _next(self, moment: Moment) -> tuple[float, int, Any]:
         """Return the time, the process and the cause of the next step that needs no move."""
-        steps, times = self.steps, self.mood.times
+        steps, times = self.steps, self.state.times
         best: tuple[float, int, Cause | None] = inf, -1, None
         for slot, name, first, last in steps.timers(moment):
             at = last if first == last else times.get(("timer", slot, name, first))
@@ -199,7 +199,7 @@ class Adversary:
             if events := steps.actions(moment, slot):
                 if ("act", slot) not in times:
                     self._calls_left -= 1
-                    is_quick = steps.is_script[slot] or self.mood.holder != NOWHERE
+                    is_quick = steps.is_script[slot] or self.state.holder != NOWHERE
                     is_quick &= self._calls_left >= 0
                     times["act", slot] = moment.now + (self._gap if is_quick else self.duration())
                 if (at := times["act", slot]) < best[0]:
@@ -211,17 +211,17 @@ class Adversary:
         if name == RESUME or last == inf:
             at = first + self.duration()
             return last if last < at or (drawn < 0.4 and last - first < 4 * (at - first)) else at
-        if self.mood.holder != NOWHERE and drawn < 0.9:
+        if self.state.holder != NOWHERE and drawn < 0.9:
             # A tie between the others would split their votes.
             soon = first + self._gap * int(_SETTLED * self._draw() ** 2)
-            return last if slot == self.mood.holder else min(last, soon)
-        if drawn < (0.85 if (slot, name) in self.mood.starved else self._early):
+            return last if slot == self.state.holder else min(last, soon)
+        if drawn < (0.85 if (slot, name) in self.state.starved else self._early):
             return first
         return last if self._draw() < 0.7 else first + int(self._draw() * (last - first))
 
     def _step(self, moment: Moment, slot: int, cause: Cause, at: int) -> Moment | None:
         """Take the step that `_next` has returned, or put it off and return None."""
-        _, times, starved = self.mood[:3]
+        _, times, starved = self.state[:3]
         if type(cause) is Flight and not (cause.is_due and at >= cause.last):
             may_wait = not cause.is_due or cause.last < inf
             if may_wait and self._should_wait(moment, cause, at):
@@ -229,7 +229,7 @@ class Adversary:
                 return None
         after = self._take(moment, slot, cause, at)
         if (slot, cause) in starved and self._draw() < 0.7:
-            self.mood = self.mood._replace(starved=starved - {(slot, cause)})
+            self.state = self.state._replace(starved=starved - {(slot, cause)})
         elif not isinstance(cause, Flight | str):
             key = "act" if type(cause) is Event else "restart", slot
             del times[key]
@@ -240,7 +240,7 @@ class Adversary:
 
     def _retry(self, moment: Moment, slot: int, at: int) -> None:
         """Let one of the late messages to node `slot` arrive, because it has just restarted."""
-        times = self.mood.times
+        times = self.state.times
         late = {e.source: e for e in moment.flights if e.target == slot and times.get(e[:4]) == inf}
         if late:
             flight = self._pick([*late.values()])
@@ -249,14 +249,16 @@ class Adversary:
 
     def _heal(self, flight: Flight) -> None:
         """End the trouble between the ends of `flight`, so that a conversation can follow."""
-        trouble = {k: e for k, e in self.mood.trouble.items() if {*k} != {*flight[1:3]}}
-        self.mood = self.mood._replace(trouble=trouble)
+        trouble = {k: e for k, e in self.state.trouble.items() if {*k} != {*flight[1:3]}}
+        self.state = self.state._replace(trouble=trouble)
 
     def _should_wait(self, moment: Moment, flight: Flight, at: int) -> bool:
         """Return whether `flight` would now reset a starved timer, or be ignored, and not later."""
         steps, slot = self.steps, flight.target
         starved = [
-            name for each, name in self.mood.starved if each == slot and name in moment.timers[slot]
+            name
+            for each, name in self.state.starved
+            if each == slot and name in moment.timers[slot]
         ]
         if not starved and (flight.is_due or steps.reads_clock(flight)):
             return False
@@ -270,7 +272,7 @@ class Adversary:
 
     def _with_times(self, moment: Moment) -> Moment:
         """Decide what becomes of the messages that the last step sent on links in trouble."""
-        trouble, times = self.mood[:2]
+        trouble, times = self.state[:2]
         for each in reversed(moment.flights) if trouble else ():
             if each.sent < moment.now:
                 break
@@ -288,7 +290,7 @@ class Adversary:
         wanted, (slot, cause) = cause, self.steps.awaited(moment, slot, cause, at)
         # Only a drop can keep a message that must arrive from doing so.
         if type(cause) is Flight and cause.is_due and (at >= cause.last or cause is not wanted):
-            is_held = self.mood.times.get(cause[:4]) == inf
+            is_held = self.state.times.get(cause[:4]) == inf
             if is_held and (after := self.steps.drop_or_duplicate(moment, cause.number, DROP, at)):
                 return after
         effects, reading = self.steps.outcomes(moment, slot, cause, at)
@@ -302,8 +304,8 @@ class Adversary:
 
     def _go_on_isolating(self, moment: Moment) -> bool:
         """Cut the holder off, or else maybe wake the clients. Return whether they have woken."""
-        holder, steps, draw = self.mood.holder, self.steps, self._draw
-        if not self.mood.trouble:
+        holder, steps, draw = self.state.holder, self.steps, self._draw
+        if not self.state.trouble:
             side = [holder]
             peers = [each for each in steps.nodes if self._kinds[each] is self._kinds[holder]]
             if len(peers) > 2 and draw() < 0.4:
@@ -311,7 +313,7 @@ class Adversary:
                 side += [each for each in steps.nodes if each not in peers]
             links = [(one, other) for one in side for other in steps.nodes if other not in side]
             links += [each[::-1] for each in links] or [(NOWHERE, NOWHERE)]
-            self.mood = self.mood._replace(trouble=dict.fromkeys(links, True))
+            self.state = self.state._replace(trouble=dict.fromkeys(links, True))
         elif self._waits and (last := moment.path and moment.path.choice):
             odds = 0.6 if last.source else 0.25
             if last.node != steps.tables.names[holder] and draw() < odds:
@@ -323,7 +325,7 @@ class Adversary:
         """Maybe wake the clients at a deadline before `until`, or after a timer. Say if so."""
         times = [*deadlines(self.steps, moment, self._pick)]
         has_fired = moment.path and moment.path.choice.kind is Kind.FIRE
-        if has_fired and self.mood.holder == NOWHERE and self._draw() < 0.4:
+        if has_fired and self.state.holder == NOWHERE and self._draw() < 0.4:
             times.append(moment.now + 2 * _SETTLED * self._gap)
         times = [each for each in times if each + _SETTLED * self._gap < until]
         if not times or self._draw() < 0.4:
@@ -335,7 +337,7 @@ class Adversary:
         """Let each process make calls or take actions from the time `at` on, in a random order."""
         self._eager, self._calls_left, self._waits = [*range(len(moment.states))], 12, False
         for slot in self._eager:
-            self.mood.times["act", slot] = at + self._gap * (1 + int(_SETTLED * self._draw()))
+            self.state.times["act", slot] = at + self._gap * (1 + int(_SETTLED * self._draw()))
 
     # -- moves: each returns the next state, `moment` if it is not a step, or None -----------------
 
@@ -347,7 +349,7 @@ class Adversary:
         return self._pick(near if near and self._draw() < 0.6 else self.steps.nodes)
 
     def _change_trouble(self, moment: Moment, at: int) -> Moment | None:
-        draw, (trouble, times) = self._draw, self.mood[:2]
+        draw, (trouble, times) = self._draw, self.state[:2]
         if not moment.flights and self.steps.deadline(moment)[0] == inf:
             return None
         slots = range(len(moment.states)) if draw() < 0.2 else self.steps.nodes
@@ -360,7 +362,7 @@ class Adversary:
         is_held = draw() < 0.75
         trouble = {} if draw() < 0.5 else {k: e for k, e in trouble.items() if draw() < 0.85}
         trouble |= {link: is_held for link in links if link[0] != link[1]}
-        self.mood = self.mood._replace(trouble=trouble)
+        self.state = self.state._replace(trouble=trouble)
         # It may begin with the messages that are on their way, or with the next ones.
         for each in moment.flights:
             if each[1:3] in trouble and each[:4] not in times and draw() < 0.5:
@@ -376,12 +378,12 @@ class Adversary:
         starved = {(slot, name)}
         if self._draw() < 0.4:
             starved |= {each[:2] for each in timers if each[1] == name}
-        self.mood = self.mood._replace(starved=frozenset(starved))
-        self.mood.times.pop(("timer", slot, name, first), None)
+        self.state = self.state._replace(starved=frozenset(starved))
+        self.state.times.pop(("timer", slot, name, first), None)
         return moment
 
     def _release(self, moment: Moment, at: int) -> Moment | None:
-        times = self.mood.times
+        times = self.state.times
         late = [e for e in self.steps.coming(moment) if e.has_come or e[:4] in times]
         late, slot = [each for each in late if each.first <= at <= each.last], self.involved(moment)
         late = [each for each in late if each.target == slot and self._draw() < 0.8] or late
@@ -418,7 +420,7 @@ class Adversary:
         after = self._take(moment, slot, self._pick(faults), at) if faults else None
         if after and after.path and after.path.choice.kind is Kind.CRASH:
             wait = self._gap if self._draw() < 0.6 else self.duration()
-            self.mood.times["restart", slot] = at + wait
+            self.state.times["restart", slot] = at + wait
         return after
 
     def _pause(self, moment: Moment, at: int) -> Moment | None:

@@ -34,7 +34,7 @@ from happysim.search.guided.stepper import Position, Stepper
 from happysim.search.guided.values import Numbers
 from happysim.search.liveness.labels import Labels
 from happysim.search.runs.work import CHECK, TIMED_OBSERVATION, TIMED_STEP, call_work
-from happysim.search.timing.adversary import Adversary, Mood
+from happysim.search.timing.adversary import Adversary, AdversaryState
 from happysim.search.timing.plans import Follower, Manner, plan_of
 from happysim.search.timing.steps import RESUME, Clocks, Moment, Steps
 from happysim.search.vacuity.observed_runs import ObservedRuns, is_observed
@@ -166,7 +166,7 @@ class _Episode:
             dict[Hashable, int](),
             cache(self._shape_of),
         )
-        self._saved: Mood | None = None
+        self._saved: AdversaryState | None = None
         self.hits: dict[Property, tuple[str, tuple[Choice, ...]]] = {}
         self.steps = self.depth = self._observed = 0
         for prop, (start, _) in model.found.items():
@@ -182,9 +182,9 @@ class _Episode:
         stepper, draw, size = self._stepper, self._draw, self._archive.size
         borrowed: Any = None if draw() < _FROM_START else self._archive.borrow()
         if borrowed is not None:
-            stepper.at, mood = borrowed[1]
+            stepper.at, inherited = borrowed[1]
         elif stepper.starts:
-            first, mood = stepper.starts[int(draw() * len(stepper.starts))], None
+            first, inherited = stepper.starts[int(draw() * len(stepper.starts))], None
             adversary = self._adversaries[first.start]
             moment = adversary.steps.first(adversary.clocks())
             stepper.learn(moment)
@@ -196,23 +196,23 @@ class _Episode:
         assert isinstance(start, Moment)
         left = _STEPS_MAX if draw() < _LONG else _STEPS_MAX // 10
         until, least = start.now + adversary.duration() * (1 + 2 * draw()), left - _STEPS_MIN
-        if mood is not None and mood.holder == NOWHERE and draw() < _ISOLATES:
-            mood = mood._replace(holder=adversary.involved(start))
-        if mood is not None and mood.holder != NOWHERE:
-            start, mood = (
-                self._with_clocks(adversary, adversary.clocks(mood.holder)),
-                Mood({}, {}, holder=mood.holder),
+        if inherited is not None and inherited.holder == NOWHERE and draw() < _ISOLATES:
+            inherited = inherited._replace(holder=adversary.involved(start))
+        if inherited is not None and inherited.holder != NOWHERE:
+            start, inherited = (
+                self._with_clocks(adversary, adversary.clocks(inherited.holder)),
+                AdversaryState({}, {}, holder=inherited.holder),
             )
-            ends = [last for _, last in start.timers[mood.holder].values() if last < inf]
+            ends = [last for _, last in start.timers[inherited.holder].values() if last < inf]
             left, least, until = _ISOLATION_STEPS, _ISOLATION_STEPS, max([until, *ends])
-        elif mood is not None and mood.victim != NOWHERE and left < _STEPS_MAX:
+        elif inherited is not None and inherited.victim != NOWHERE and left < _STEPS_MAX:
             left = _STEPS_MIN * (1 + (draw() < 0.4))
-        for moment in adversary.run(start, mood):
+        for moment in adversary.run(start, inherited):
             self.steps, left = self.steps + 1, left - 1
             self.depth = max(self.depth, moment.depth)
             if not self._check(moment, adversary) or not left:
                 break
-            is_starving = any(name in moment.timers[slot] for slot, name in adversary.mood.starved)
+            is_starving = any(name in moment.timers[slot] for slot, name in adversary.state.starved)
             if moment.now > until and left < least and not is_starving:
                 break
         if borrowed is not None:
@@ -366,24 +366,26 @@ class _Episode:
         at = self._stepper.at
 
         def save() -> Any:
-            return at, self._mood()._replace(**plan)  # type: ignore[arg-type]
+            return at, self._adversary_state()._replace(**plan)  # type: ignore[arg-type]
 
         self._archive.offer(family, _SHARES[family], key, at, save)
 
     def _offer_fine(self, family: int, share: Share, key: Hashable) -> None:
         at: Any = self._stepper.at
-        self._archive.offer(family, share, key, at, lambda: cast("Any", (at, self._mood())))
+        self._archive.offer(
+            family, share, key, at, lambda: cast("Any", (at, self._adversary_state()))
+        )
 
-    def _mood(self) -> Mood:
-        """Return a copy of the adversary's mood, with only the times of pending steps."""
+    def _adversary_state(self) -> AdversaryState:
+        """Return a copy of the adversary's state, with only the times of pending steps."""
         if self._saved is None:
-            mood = self._adversary.mood
+            state = self._adversary.state
             moment: Any = self._stepper.at.flight
             pending = {*(each[:4] for each in moment.flights)}
             times = {
                 key: at
-                for key, at in mood.times.items()
+                for key, at in state.times.items()
                 if at >= moment.now and (type(key[0]) is str or key in pending)
             }
-            self._saved = Mood(mood.trouble, times, mood.starved)
+            self._saved = AdversaryState(state.trouble, times, state.starved)
         return self._saved

@@ -62,7 +62,7 @@ _PATIENCE = 2.0
 
 def under_timing(scenario: Scenario, job: Job, chosen: Policy) -> Job:
     """Return `job` such that it obeys the timing of `scenario`. `chosen` is the user's strategy."""
-    if capabilities(chosen).is_timed or subject_of(scenario) != "timed_nodes":
+    if capabilities(chosen).is_simulated or subject_of(scenario) != "timed_nodes":
         return job
     return Job(job.properties, replace(job.bounds, by=UnderTiming(job.bounds.by, chosen)))
 

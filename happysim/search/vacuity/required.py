@@ -64,7 +64,7 @@ def with_more_work(
     by, most, can = bounds.by, bounds.max_worlds, capabilities(bounds.by)
     if not isinstance(getattr(by, "runs", None) or most, DefaultWork) or not hasattr(by, "seed"):
         return report
-    has_runs = can.is_sampling or can.is_timed
+    has_runs = can.is_sampling or can.is_simulated
     for number in range(_MORE if has_runs else 1):
         is_broken = any(each.broken for each in report.verdicts.values())
         if is_broken or report.stopped not in ("runs", "worlds") or not missing_in(report):

@@ -34,7 +34,7 @@ class Witnesses:
         can, by = capabilities(bounds.by), bounds.by
         self._is_constrained = bounds.within is not None
         # A replay follows one run, and a solver would spend a query on each.
-        owners = properties if can.uses_tables or can.is_timed else ()
+        owners = properties if can.uses_tables or can.is_simulated else ()
         self._checks = [
             (prop, witness, [_companion(prop, e) for e in (witness.holds, witness.only_if) if e])
             for prop in owners
@@ -93,7 +93,7 @@ def _inferred(prop: Property, scenario: Scenario, by: Policy) -> Iterator[Witnes
     # A checkpoint lists the properties of its search.
     if is_of_suite(scenario) or getattr(by, "checkpoint", None) or getattr(by, "resume", None):
         return
-    if not can.is_timed:
+    if not can.is_simulated:
         tables = scenario.tables
         # Only a program that shares its node with others, or with a disk, is down once it ends.
         if any(members_of(getattr(each, "kind", None)) for each in tables.processes):
@@ -103,7 +103,7 @@ def _inferred(prop: Property, scenario: Scenario, by: Policy) -> Iterator[Witnes
         if tables.symmetry is not None or tables.has_programs:
             return
     is_recovery = prop.sort is Sort.ALWAYS and not prop.liveness.can_simulate
-    if is_recovery or (prop.sort is Sort.EVENTUALLY and can.is_timed):
+    if is_recovery or (prop.sort is Sort.EVENTUALLY and can.is_simulated):
         goal: Any = getattr(prop.function, "__wrapped__", None) if is_recovery else prop.function
         if is_users(goal) or not is_recovery:
             unmet = partial(_is_unmet, replace(prop, function=goal))
@@ -111,7 +111,7 @@ def _inferred(prop: Property, scenario: Scenario, by: Policy) -> Iterator[Witnes
     elif prop.sort in (Sort.ALWAYS, Sort.QUIESCENT):
         parts = getattr(prop.function, "happysim_parts", [prop])
         yield from filter(None, (trigger_witness(each.function) for each in parts))
-    elif prop.sort.is_of_clients and (can.is_timed or can.is_sampling):
+    elif prop.sort.is_of_clients and (can.is_simulated or can.is_sampling):
         yield Witness(_has_response, "no client was ever answered", is_inferred=True)
 
 

@@ -1,6 +1,6 @@
 """A live run that obeys the rules of `model/timing.py` and the fault budgets, whatever is asked.
 
-A subclass decides when things happen. Each of its wishes is cut to fit the rules, or ignored.
+A subclass decides when things happen. Each of its requests is cut to fit the rules, or ignored.
 """
 
 from __future__ import annotations

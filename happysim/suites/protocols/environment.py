@@ -387,7 +387,7 @@ def _cost(by: Policy | None) -> int:
     """
     can = capabilities(by)
     is_late = by is None or getattr(by, "is_sample", False)
-    return 3 if can.is_timed else 1 if can.is_sampling else 2 if is_late else 0
+    return 3 if can.is_simulated else 1 if can.is_sampling else 2 if is_late else 0
 
 
 def check_count(suite: str, name: str, count: object, low: int, high: int | None) -> None:

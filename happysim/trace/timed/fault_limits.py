@@ -68,7 +68,7 @@ class FaultLimits:
 
     def __init__(self, broken: Broken, schedule: Sequence[Choice], course: Course) -> None:
         plans, can = course.plans, capabilities(broken.of.scenario.bounds.by)
-        if plans is None and can.is_timed:
+        if plans is None and can.is_simulated:
             # A saved trace does not record them.
             plans = (*can.faults, *(Randomly(fault, every=1) for fault in can.drawn_faults or ()))
         self._plans: Sequence[At | Randomly] = plans or ()

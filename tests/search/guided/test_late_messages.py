@@ -1,4 +1,4 @@
-"""Echoes, splices and the soup find bugs that plain guided runs seldom do, and accuse nobody."""
+"""Redeliveries, splices and flooding find bugs that plain runs seldom do, and accuse nobody."""
 
 import pytest
 
@@ -6,7 +6,7 @@ from benchmarks.public_bugs import adopted_paxos
 from happysim import Node, World, action, always, check, guided, message, on, replay, shrink
 from happysim.search.guided import batches, episode, guided_search
 from happysim.search.guided.episode import Limits, Plan
-from happysim.search.guided.model import ECHOES, PLAIN, SOUP, STYLES
+from happysim.search.guided.model import FLOODING, PLAIN, REDELIVERIES, STYLES
 from happysim.search.validation import forbidden_step
 from happysim.spec.scenario import Bounds
 from properties.support.sizes import sized
@@ -76,10 +76,10 @@ def used_once(world):
     return len(set(world["asker"].used)) == len(world["asker"].used)
 
 
-def test_an_echo_gets_the_second_copy_of_a_reply_from_a_retry():
-    assert hits(used_once, ECHOES, 10, runs=30) >= 8
+def test_a_redelivery_gets_the_second_copy_of_a_reply_from_a_retry():
+    assert hits(used_once, REDELIVERIES, 10, runs=30) >= 8
     assert hits(used_once, PLAIN, 10, runs=30) <= 3
-    assert not hits(used_once.over(grants, checks_round=True), ECHOES, 2, runs=30)
+    assert not hits(used_once.over(grants, checks_round=True), REDELIVERIES, 2, runs=30)
 
 
 @message
@@ -130,14 +130,14 @@ def converges(world):
 
 
 @pytest.mark.slow
-def test_the_soup_finds_a_merge_that_depends_on_the_order():
-    long = SOUP + 4 * len(STYLES)
+def test_flooding_finds_a_merge_that_depends_on_the_order():
+    long = FLOODING + 4 * len(STYLES)
     assert hits(converges, long, 5) >= 4
-    assert not hits(converges.over(flags, keeps_all=False), SOUP, 1)
+    assert not hits(converges.over(flags, keeps_all=False), FLOODING, 1)
 
 
-def test_the_soup_soon_ends_if_no_step_is_idle():
-    assert finished(always(dials)(lambda world: True), SOUP, 1).tally.steps < 400
+def test_flooding_soon_ends_if_no_step_is_idle():
+    assert finished(always(dials)(lambda world: True), FLOODING, 1).tally.steps < 400
 
 
 @pytest.mark.slow
@@ -148,7 +148,7 @@ def test_splices_let_the_others_choose_a_value_before_an_old_promise_counts(netw
         servers = map(adopted_paxos.MyPaxosServer, adopted_paxos.SERVERS)
         return World.of(*servers, network=NETWORKS[network]())
 
-    assert hits(adopted_paxos.CORRECT.over(cluster), ECHOES, 4, steps=15_000) >= 3
+    assert hits(adopted_paxos.CORRECT.over(cluster), REDELIVERIES, 4, steps=15_000) >= 3
 
 
 @pytest.mark.slow
@@ -166,7 +166,7 @@ def test_a_worker_takes_over_the_second_episode_where_it_was(monkeypatch, can_fo
     monkeypatch.setattr("happysim.cluster.forked_workers.can_fork", lambda: can_fork)
     monkeypatch.setattr(guided_search, "_WORK_FIRST", 5_000)
     monkeypatch.setattr(guided_search, "_WORK_ALONE", 20_000)
-    monkeypatch.setattr(episode, "_SOUP_WORK", 2_000)
+    monkeypatch.setattr(episode, "_FLOODING_WORK", 2_000)
     monkeypatch.setattr(batches, "_SLICE", 5_000)
     prop = always(relays)(is_small)
     alone, shared = (str(check(prop, by=guided(workers=n), max_worlds=1500)) for n in (1, 2))

@@ -16,7 +16,7 @@ from benchmarks.public_bugs import (
 from happysim import World, always, check, guided, monitor, quiescent, step_always
 from happysim.kernel.switch import VARIABLE
 from happysim.search.guided.episode import Limits, Plan
-from happysim.search.guided.model import ECHOES, PLAIN, SOUP
+from happysim.search.guided.model import FLOODING, PLAIN, REDELIVERIES
 from happysim.spec.scenario import Bounds
 from properties.raft.bugs import leases
 from properties.raft.bugs import safety as broken_raft
@@ -36,7 +36,7 @@ FAULTS = {
     "crashes": {"crashes": 2, "partial_sends": 1, "unsynced_loss": True, "down_max": 1},
     "disks": {"crashes": 3, "wipes": 1, "stales": 1, "lies": 1, "fills": 1},
 }
-STYLES = {"plain": PLAIN, "echoes": ECHOES, "soup": SOUP}
+STYLES = {"plain": PLAIN, "redeliveries": REDELIVERIES, "flooding": FLOODING}
 
 
 def episode(*properties, style=PLAIN, seed=1, novelty=None, **bounds):
@@ -83,7 +83,7 @@ def test_each_run_ends_in_the_state_that_its_steps_reach_in_a_world(network, fau
     assert budgets >= declared
 
 
-@pytest.mark.parametrize("style", ["echoes", "soup"])
+@pytest.mark.parametrize("style", ["redeliveries", "flooding"])
 @pytest.mark.parametrize("network", NETWORKS)
 @pytest.mark.parametrize("faults", [*FAULTS][:: sized(6, 1)])
 @one_kernel
@@ -149,13 +149,15 @@ CASES = {
         )
         for network, faults in zip([*NETWORKS, "ordered"], [*FAULTS, "messages"], strict=True)
     },
-    "echoes in paxos": lambda: episode(adopted_paxos.CORRECT, style=ECHOES),
-    "echoes in raft": lambda: episode(broken_raft.late_reply_counted, style=ECHOES, history=False),
+    "redeliveries in paxos": lambda: episode(adopted_paxos.CORRECT, style=REDELIVERIES),
+    "redeliveries in raft": lambda: episode(
+        broken_raft.late_reply_counted, style=REDELIVERIES, history=False
+    ),
     **{
         f"monitor, {name}": lambda style=STYLES[name]: episode(
             watching(relays, crashes=1), style=style, novelty=lambda world: world["b"].taken
         )
-        for name in ("echoes", "soup")
+        for name in ("redeliveries", "flooding")
     },
     **{
         f"{network} {faults}, {name}": lambda n=network, f=faults, style=STYLES[name]: episode(
@@ -163,11 +165,11 @@ CASES = {
         )
         for network in NETWORKS
         for faults in FAULTS
-        for name in ("echoes", "soup")
+        for name in ("redeliveries", "flooding")
     },
 }
 QUICK = ["stale messages", "one node", "odd values", "responses"]
-QUICK += ["unordered messages, echoes", "monitor, soup"]
+QUICK += ["unordered messages, redeliveries", "monitor, flooding"]
 
 
 @needs_native
@@ -177,7 +179,9 @@ def test_both_kernels_make_the_same_runs(monkeypatch, case):
     def runs():
         made = CASES[case]()
         count = (
-            sized(20, 40) if case.startswith((*NETWORKS, "monitor", "echoes")) else sized(40, 200)
+            sized(20, 40)
+            if case.startswith((*NETWORKS, "monitor", "redeliveries"))
+            else sized(40, 200)
         )
         return [(each, made.runs.counts()) for each in schedules(made, count)], type(made.runs)
 

@@ -62,7 +62,7 @@ def forks(monkeypatch):
 @pytest.fixture
 def short_episodes(monkeypatch, forks):
     monkeypatch.setattr(episode, "_STEPS_MAX", 400)
-    monkeypatch.setattr(episode, "_SOUP_WORK", 200)
+    monkeypatch.setattr(episode, "_FLOODING_WORK", 200)
     monkeypatch.setattr(guided_search, "_WORK_ALONE", 3000)
     monkeypatch.setattr(batches, "_SLICE", 2000)
 
