@@ -1,4 +1,4 @@
-"""A Sphinx extension that writes `reference/` from the docstrings and from `--help`."""
+"""A Sphinx extension that writes `reference/` from docstrings, `--help` and the suites."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from types import ModuleType
 from typing import TYPE_CHECKING
 from unittest import mock
 
+import suite_pages
 from sphinx.ext.napoleon import GoogleDocstring
 
 import happysim
@@ -101,6 +102,9 @@ def write_pages(folder: Path) -> None:
     pages = {files[title]: [heading(title), *body] for title, body in bodies.items()}
     pages["api"] = [heading("API reference"), contents]
     pages["commands"] = [heading("Command line"), *help_sections(parser())]
+    pages["suites"] = [heading("Invariants and scenarios of the suites"), suite_pages.INTRODUCTION]
+    for name, tables in suite_pages.sections():
+        pages["suites"] += heading(name, "-"), tables
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir()
     for name, parts in pages.items():
