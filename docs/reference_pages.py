@@ -20,6 +20,7 @@ from sphinx.ext.napoleon import GoogleDocstring
 
 import happysim
 from happysim.front.cli import parser
+from happysim.search.engines import ENGINES
 
 if TYPE_CHECKING:
     from sphinx.application import Sphinx
@@ -102,6 +103,7 @@ def write_pages(folder: Path) -> None:
     pages = {files[title]: [heading(title), *body] for title, body in bodies.items()}
     pages["api"] = [heading("API reference"), contents]
     pages["commands"] = [heading("Command line"), *help_sections(parser())]
+    pages["engines"] = [heading("Engines and their options"), *engine_table()]
     pages["suites"] = [heading("Invariants and scenarios of the suites"), suite_pages.INTRODUCTION]
     for name, tables in suite_pages.sections():
         pages["suites"] += heading(name, "-"), tables
@@ -173,6 +175,29 @@ def help_sections(command: argparse.ArgumentParser) -> Iterator[str]:
         if isinstance(action, argparse._SubParsersAction):
             for subcommand in dict.fromkeys(action.choices.values()):
                 yield from help_sections(subcommand)
+
+
+def engine_table() -> Iterator[str]:
+    """Yield the table of which engine checks a property, after its explanation."""
+
+    def cell(words: str) -> str:
+        return ", ".join(each.replace("_", " ") for each in words.split()) or "any"
+
+    def options(words: str) -> str:
+        return ", ".join(
+            "its arguments" if each == "own" else f"`{each}`" for each in words.split()
+        )
+
+    yield (
+        "The first matching row checks a property. Each obeys `seed`, `seconds` and `memory_mib`. "
+        "*Exhaustive* is `bfs` and `dfs`, *random* is `uniform`, `pct` and `delays`, and "
+        "*simulated* includes `swarm`."
+    )
+    rows = [
+        [*map(cell, (each.strategies, each.subjects, each.kinds)), each.name, options(each.obeys)]
+        for each in ENGINES
+    ]
+    yield suite_pages.table(("Strategy", "Subject", "Property", "Engine", "Also obeys"), rows)
 
 
 def heading(title: str, line: str = "=") -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from typing import Any
 
@@ -109,7 +109,7 @@ def scenario_table(found: Iterable[Property]) -> str:
     return table(("Scenario", "Checks"), rows)
 
 
-def table(header: tuple[str, str], rows: list[tuple[str, str]]) -> str:
-    """Return a table of two columns."""
-    cells = [f"   * - {left}\n     - {right}" for left, right in [header, *rows]]
-    return ".. list-table::\n   :header-rows: 1\n\n" + "\n".join(cells)
+def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    """Return a table in reStructuredText."""
+    lines = ["   * - " + "\n     - ".join(cells) for cells in [header, *rows]]
+    return ".. list-table::\n   :header-rows: 1\n\n" + "\n".join(lines)

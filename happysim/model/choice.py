@@ -336,8 +336,8 @@ class Faults:
             A simulation loses messages as its links say, and ignores this like the budgets.
         cuts: Asymmetric link failures. Each holds back the messages from one node to another, as a
             partition does, and leaves the other direction working. Several make a node deaf or
-            mute, or form a partial partition. Client scripts are never cut off, and a world with
-            programs cannot have cuts.
+            mute, or form a partial partition. Client scripts are never cut off. A world of
+            programs with cuts is only sampled, in virtual time.
         mends: Cuts that heal. The default is `cuts`.
 
     Raises:

@@ -7,6 +7,8 @@ whenever such a finalizer may run on it, and `real_files.py` then looks at each 
 - while it runs the collector, until a full collection has removed the garbage of all runs;
 - after it has finished as a thread of a program;
 - after the `atexit` functions, when the interpreter destroys whatever is left.
+
+Until then, a finalizer's change to a file is stopped only if a program uses the object's class.
 """
 
 from __future__ import annotations

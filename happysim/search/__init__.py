@@ -1,5 +1,5 @@
-"""Untimed model checking. `check` is the entry point, and each search strategy has its own module.
+"""Model checking. `check` is the entry point, and `strategies/` has a module for each strategy.
 
 `exhaustive` drives a kernel, `property_checker` evaluates properties, `shrinking/` minimizes
-counterexamples, and `liveness/` finds fair cycles.
+counterexamples, and `liveness/` finds fair cycles. `timing/` and `zones/` search under a `Timing`.
 """

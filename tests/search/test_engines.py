@@ -1,10 +1,8 @@
 """Every option either has its effect or gets a note, for every kind of subject and property."""
 
 import asyncio
-import re
 from inspect import signature
 from itertools import product
-from pathlib import Path
 
 import pytest
 
@@ -178,20 +176,3 @@ def test_guided_runs_without_a_number_take_all_of_the_time(subject, kind, monkey
     monkeypatch.setattr(uniform, "__defaults__", (1, 2, 100))
     prop = property_of(subject, kind)
     assert explore(prop.scenario, prop, by=guided(workers=1), seconds=0.2).stopped == "seconds"
-
-
-def test_the_manual_has_the_table():
-    def cell(words):
-        return ", ".join(each.replace("_", " ") for each in words.split()) or "any"
-
-    def options(words):
-        return ", ".join("its arguments" if e == "own" else f"`{e}`" for e in words.split())
-
-    manual = (Path(__file__).parents[2] / "docs" / "strategies.md").read_text()
-    rows = re.findall(
-        r"^\| (.*) \|$", manual.partition("## Options")[2].partition("\n## ")[0], re.M
-    )
-    assert [each.split(" | ") for each in rows[1:]] == [
-        [*map(cell, (e.strategies, e.subjects, e.kinds)), e.name, options(e.obeys)]
-        for e in engines.ENGINES[:-1]
-    ]

@@ -2,7 +2,8 @@
 
 Real processes each import their modules, so each has its own. Programs share one import. So an id
 that a library drew and keeps for itself is replaced in each life of each program. Any other value
-may be a key that the programs must share: it stays, and the verdict names it.
+may be a key that the programs must share: it stays, and the verdict names it. So does an id of
+which other code holds a copy. A saved process id becomes the program's.
 """
 
 from __future__ import annotations

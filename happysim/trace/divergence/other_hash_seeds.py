@@ -3,6 +3,8 @@
 The order of a set of strings depends on the hash seed, so unchanged code that loops over one may
 not repeat its trace. The trace cannot store that seed: its bytes must not depend on it, and a seed
 that Python drew cannot be set again. So this tests whether the replay depends on the hash seed.
+If it does, but no seed shows the bug, the replay warns, as it does if the trace needs a fixture.
+A trace without the header `hash seeds` gets only a hint.
 """
 
 from __future__ import annotations
