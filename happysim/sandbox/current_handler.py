@@ -33,16 +33,15 @@ def running_in(frame: FrameType | None, home: FrameType | None) -> CurrentHandle
     stack = [each for each, _ in traceback.walk_stack(frame)] if frame else []
     for at, each in reversed(list(enumerate(stack))):
         if each.f_globals.get("__name__") in _OF_PROGRAMS:
-            own = [inside for inside in stack[:at] if _is_user_code(inside.f_code.co_filename)]
+            own = [inside for inside in stack[:at] if _is_user_code(inside)]
             return CurrentHandler(each, f"a program ({place_of(own[0])})") if own else None
     inner: FrameType | None = None
     call: tuple[FrameType, str] | None = None
     while frame is not None and frame is not home:
         code = frame.f_code
-        # Holding a frame of the solver would keep its terms alive, and change its results.
         if code.co_name == "explore" and owner_of_file(code.co_filename) is Owner.PROTOCOL:
             break  # A strategy of a suite, which is running all the time.
-        if _is_user_code(code.co_filename) and not _is_of_solver(frame):
+        if _is_user_code(frame):
             inner = inner or frame
             call = frame, _name_of(frame)
         elif code.co_qualname == "Property.ask":
@@ -57,22 +56,19 @@ def running_in(frame: FrameType | None, home: FrameType | None) -> CurrentHandle
 
 def raiser_of(error: BaseException) -> str:
     """Describe the user's code that raised `error`, with its line. Empty if there is none."""
-    own = [
-        (frame, line)
-        for frame, line in traceback.walk_tb(error.__traceback__)
-        if _is_user_code(frame.f_code.co_filename) and not _is_of_solver(frame)
-    ]
+    own = [(at, line) for at, line in traceback.walk_tb(error.__traceback__) if _is_user_code(at)]
     if not own:
         return ""
     return f"{_name_of(own[0][0])} ({Path(own[-1][0].f_code.co_filename).name}, line {own[-1][1]})"
 
 
-def _is_user_code(file: str) -> bool:
-    return owner_of_file(file) not in (Owner.ENGINE, Owner.PYTHON)
-
-
-def _is_of_solver(frame: FrameType) -> bool:
-    return str(frame.f_globals.get("__name__")).partition(".")[0] == "z3"
+def _is_user_code(frame: FrameType) -> bool:
+    owner = owner_of_file(frame.f_code.co_filename)
+    if owner is Owner.GENERATED:  # The `__init__` of a dataclass has the globals of its module.
+        owner = owner_of_file(frame.f_globals.get("__file__") or "<string>")
+    # Holding a frame of the solver would keep its terms alive, and change its results.
+    is_solver = str(frame.f_globals.get("__name__")).partition(".")[0] == "z3"
+    return owner not in (Owner.ENGINE, Owner.PYTHON) and not is_solver
 
 
 def node_name_in(frame: FrameType) -> str:
