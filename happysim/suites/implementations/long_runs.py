@@ -22,9 +22,13 @@ _QUICK_RETRIES = 120
 
 
 class Load(NamedTuple):
-    """The `clients` of a long run, and its checks. With faults, `runs` last `faulty` timeouts."""
+    """The `clients` of a long run, and its checks. With faults, `runs` last `faulty` timeouts.
+
+    `is_up` is `Specification.is_up` for these clients.
+    """
 
     clients: Sequence[Client]
+    is_up: Goal
     safety: Mapping[str, Check | str]
     goals: Mapping[str, Goal]
     faulty: float

@@ -29,6 +29,7 @@ from happysim.suites.implementations.subject import Subject
 from happysim.suites.names import server_names
 from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.environment import Environment, Plan, TimeScale, churn, lan
+from happysim.suites.protocols.stuck import Goal
 from happysim.suites.suite import Case, Check
 from happysim.worlds.world import World
 
@@ -145,12 +146,13 @@ def _in_step(
     checks: Mapping[str, Check],
     by: Any,
     expected: float,
+    is_up: Goal | None = None,
 ) -> Case:
     """Return runs whose `clients` must keep in step with the faults of `by`.
 
     If a cluster of programs is not up after `expected` timeouts, both wait for it.
     """
-    faults, startup = subject.faults(_ALL_KINDS), subject.startup(clients)
+    faults, startup = subject.faults(_ALL_KINDS), subject.startup(clients, is_up)
 
     def make(start: float = 0.0) -> World:
         return subject.tested.lan_world([replace(each, start=start) for each in clients], faults)
@@ -283,10 +285,5 @@ def _long(subject: Subject, name: str, load: Load, plans: Sequence[Plan], needs:
     until, runs = load.faulty * subject.timeout, load.runs if plans else 1
     steps = env.runs(_OUTAGE_STEPS // (4 if subject.tested.has_programs else 1))
     by: Any = env.simulated(runs, until, plans, DefaultCalm(_LONG_CALM * until))
-    case = _in_step(subject, name, load.clients, checks, replace(by, steps_max=steps), _START)
-    if case.startup and not subject.spec.proposing(1):
-        # The usual sign of a start reads the history as that of other clients.
-        case = replace(
-            case, startup=case.startup._replace(is_up=subject.tested.interface.has_success)
-        )
-    return case
+    by = replace(by, steps_max=steps)
+    return _in_step(subject, name, load.clients, checks, by, _START, load.is_up)

@@ -89,9 +89,9 @@ class Subject:
         needs_time = self.tested.options.get("timing") or "single_leader" in self.safety
         return 0 if needs_time or self.style is not Style.PROGRAMS else self.timeout / 10
 
-    def startup(self, clients: Sequence[Client]) -> Startup | None:
-        """Return `Case.startup` for a scenario with `clients`."""
-        goal = self.spec.is_up if clients else self.spec.has_leader or self.spec.is_up
+    def startup(self, clients: Sequence[Client], is_up: Goal | None = None) -> Startup | None:
+        """Return `Case.startup` for a scenario with `clients`, which may have their own `is_up`."""
+        goal = is_up or (self.spec.is_up if clients else self.spec.has_leader or self.spec.is_up)
         return Startup(self.timeout, goal, self.poll_seconds) if self.tested.has_programs else None
 
     def faults(self, preferred: Faults) -> Faults:

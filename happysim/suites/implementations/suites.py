@@ -118,7 +118,7 @@ def replicated_log(
         # A crash restarts the count of commits, and one commit may cover several bursts.
         commits = server_rules.LATE_UNSEEN if is_faulty else count // 4
         late = server_rules.log_goals(read, committed, count + 1, commits)
-        return Load(long_runs.submitters(tested.env.size, is_faulty), safety, late, 12, 16)
+        return Load(long_runs.submitters(tested.env.size, is_faulty), is_up, safety, late, 12, 16)
 
     everyone = _at_every_server(clients.commands)
     is_up = partial(server_rules.has_commit, read)
@@ -269,7 +269,8 @@ def linearizable_store(  # noqa: PLR0913 - each is a keyword that a user sets al
     def load(is_faulty: bool) -> Load:
         busy = replace(rules, clients=long_runs.readers_and_writers(exactly_once, keys, is_faulty))
         checks = {"linearizable": busy.on_results(busy.witness, busy.linearizable)}
-        return Load(busy.clients, checks, {"never_stuck": busy.all_finish}, 18)
+        goals = {"never_stuck": busy.all_finish}
+        return Load(busy.clients, interface.has_success, checks, goals, 18)
 
     spec = Specification(safety, goals, *_racing(everyone, 3), load=load, is_up=rules.has_written)
     suite = suite_for(tested, replace(spec, takes_duplicates=exactly_once))
@@ -353,13 +354,15 @@ def fenced_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
             # Only half, because a lease may be counted in ticks, which jitter.
             least = NS_PER_S * lease / 2 / (1 + tested.env.drift)
             checks["mutual_exclusion"] = busy.on_results(busy.witness, busy.keeps_leases, least)
-        return Load(busy.clients, checks, {"never_stuck": busy.all_finish}, max(12, 6 * idle))
+        goals = {"never_stuck": busy.all_finish}
+        return Load(busy.clients, interface.has_success, checks, goals, max(12, 6 * idle))
 
     goals = {"never_stuck": rules.never_stuck}
     spec = Specification(safety, goals, *_racing(everyone, 4), load=load, is_up=rules.is_granted)
     spec = replace(spec, takes_duplicates=False)
     dying = replace(rules, clients=long_runs.dying(token_of, (lease or 0) / tested.timeout))
-    deaths = Load(dying.clients, {}, {"never_stuck": dying.outlasts_holders}, 5)
+    outlasts = {"never_stuck": dying.outlasts_holders}
+    deaths = Load(dying.clients, interface.has_success, {}, outlasts, 5)
     suite = suite_for(tested, replace(spec, deaths=deaths, lease=lease or 0.0) if expires else spec)
     return requiring_work(suite, [Sometimes("successful calls", interface.has_success, 0)])
 
