@@ -323,7 +323,9 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
         except OutOfBudget:
             if watchdog.ended is None:
                 raise
-            report = _empty_report(subject, properties, watchdog.lasted)
+            report = replace(
+                Report.empty(subject, properties, "interrupt"), seconds=watchdog.lasted
+            )
     if can.uses_tables and report.worlds:
         tables = subject.tables
         covered = coverage_of(tables, traced) if coverage else None
@@ -356,12 +358,6 @@ def _renew(*scenarios: Scenario) -> None:
     for each in (*scenarios, *_FILLED_MEMORY):
         each.renew()
     _FILLED_MEMORY.clear()
-
-
-def _empty_report(scenario: Scenario, properties: Sequence[Property], seconds: float) -> Report:
-    """Return the report of a search that was stopped before it had any result."""
-    verdicts = {prop: Unknown(prop, reason=INTERRUPTED) for prop in properties}
-    return Report(scenario, verdicts, 0, 0, 0, seconds, complete=False, stopped="interrupt")
 
 
 def _with_stop_cause(report: Report, watchdog: Watchdog) -> Report:

@@ -10,7 +10,7 @@ import math
 import os
 import re
 import time
-from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
@@ -23,8 +23,8 @@ from happysim.cluster.worker import PATIENCE
 from happysim.errors import ScenarioError
 from happysim.model.note import Note, NoteKind, info
 from happysim.sandbox.watchdog import Hang, OutOfBudget
-from happysim.search.seeded_jobs import Job, JobResult, findings_of, undecided_in, with_job
-from happysim.search.worker_searches import Search, agree, unchecked
+from happysim.search.seeded_jobs import Job, JobResult, findings_of, with_job
+from happysim.search.worker_searches import Search, agree
 from happysim.spec.evidence import Evidence
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import JobTotals, Report
@@ -86,7 +86,7 @@ class Series:
     @property
     def is_open(self) -> bool:
         """Whether another job may decide something."""
-        return self._has_runs and not self.error and bool(undecided_in(self.report))
+        return self._has_runs and not self.error and bool(self.report.undecided)
 
     def has_failed_in(self, job: Job) -> bool:
         """Return whether `job` has found a violation that was not expected."""
@@ -112,7 +112,7 @@ class Series:
         self._states, self._has_runs = states, bool(more.steps) or more.stopped != "runs"
         report = with_job(self.report, more)
         verdicts = dict(report.verdicts)
-        for prop in undecided_in(report) if more.runs else ():
+        for prop in report.undecided if more.runs else ():
             said = "not reached" if prop.sort is Sort.REACHABLE else "no violation"
             reason = f"{said} in {report.runs:,} runs; {self.totals.outlook}"
             verdicts[prop] = Unknown(prop, reason=reason, notes=report[prop].notes)
@@ -121,7 +121,7 @@ class Series:
         for hang in (e for e in hangs if isinstance(e, Hang) and e.seconds >= patience):
             reason = f"job {job.number} with the seed {job.seed} did not end: {hang}"
             notes = (Note(NoteKind.INFO, "no further jobs were started", detail=INCONCLUSIVE),)
-            verdicts |= {e: Unknown(e, reason=reason, notes=notes) for e in undecided_in(report)}
+            verdicts |= {e: Unknown(e, reason=reason, notes=notes) for e in report.undecided}
             self._has_runs = False
         self.report = replace(report, verdicts=verdicts, jobs=self.totals)
         return found
@@ -144,6 +144,18 @@ class LongCheck:
     job: int | None = None
     is_interrupted: bool = False
 
+    @classmethod
+    def of(cls, duration: object, given: Mapping[str, Any]) -> LongCheck:
+        """Return the check of `duration`, or else of one job, that begins now.
+
+        `given` may have the other fields. Without a seed or a job, the seed is drawn.
+        """
+        seed, workers, executor, job = map(given.get, ("seed", "workers", "executor", "job"))
+        if seed is None:
+            seed = 1 if job else fresh_seed()
+        seconds = math.inf if duration is None else seconds_of(duration)
+        return cls(time.perf_counter() + seconds, seed, workers, executor, job)
+
     @property
     def seconds_left(self) -> float:
         """The seconds until the deadline."""
@@ -156,7 +168,7 @@ class LongCheck:
 
     def series(self, search: Search, report: Report | None) -> Series:
         """Return the jobs that follow the ordinary `report` of `search`, or None for a `job`."""
-        return Series(search, report or unchecked(search))
+        return Series(search, report or Report.empty(search.scenario, search.properties, "runs"))
 
     def run(
         self, every: Sequence[Series], tick: Callable[[], None] = lambda: None

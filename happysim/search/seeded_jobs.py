@@ -37,14 +37,10 @@ _WORK_MIN = SECOND // 4
 # The start of a run costs as much as so many steps.
 _STEPS_OF_START = 30
 # The units of size, if the strategy has none: guided runs, the random runs that accompany the
-# search for dead states, steps under a timing, and the steps or states of programs.
-_RUNS, _LIVENESS_RUNS, _TIMED_STEPS, _TIMED_PROGRAM_STEPS, _PROGRAM_STATES = (
-    5000,
-    4,
-    20_000,
-    5000,
-    512,
-)
+# search for dead states, and steps under a timing.
+_RUNS, _LIVENESS_RUNS, _TIMED_STEPS = 5000, 4, 20_000
+# Likewise for programs, with and without a timing.
+_TIMED_PROGRAM_STEPS, _PROGRAM_STATES = 5000, 512
 # The states of each process that count for `seen_states.py`: so many of its first and its last.
 _STATES_NOTED = 250
 # The most warnings of a report, unless its first search had more. Their texts may name seeds.
@@ -78,7 +74,7 @@ class Job:
                 report, work = self._explore(seed, size << part, deadline, progress)
                 total = report if total is None else with_job(total, report)
                 has_ended = report.stopped not in ("runs", "worlds") or not report.steps
-                if has_ended or 2 * work >= size * _WORK_MIN or not undecided_in(total):
+                if has_ended or 2 * work >= size * _WORK_MIN or not total.undecided:
                     break
         finally:
             HASHES.reset(token)
@@ -134,17 +130,9 @@ def _local_states(scenario: Scenario) -> Iterator[str]:
             yield f"{name} {describe((tuple, *getattr(each, 'fields', ())))}"
 
 
-def undecided_in(report: Report) -> list[Property]:
-    """Return the properties of `report` that more runs may decide."""
-    if any(prop.sort is Sort.NO_RAISE and e.broken for prop, e in report.verdicts.items()):
-        return []
-    asked = [prop for prop in report.verdicts if prop.sort is not Sort.NO_RAISE]
-    return [prop for prop in asked if report[prop].unknown]
-
-
 def findings_of(more: Report, first: Report) -> dict[Property, Verdict]:
     """Return the verdicts of `more` that have a run, and decide what `first` has left undecided."""
-    undecided = undecided_in(first)
+    undecided = first.undecided
     return {
         prop: each
         for prop, each in more.verdicts.items()
@@ -160,9 +148,7 @@ def with_job(first: Report, more: Report) -> Report:
         verdicts = {prop: e for prop, e in verdicts.items() if prop.sort is not Sort.NO_RAISE}
     ran = {**first.handlers, **{name: True for name, has_run in more.handlers.items() if has_run}}
     is_whole = more.stopped in ENDED_BY_ITSELF
-    shown: list[str] = [
-        each for each in missing_in(first) if is_whole and each not in missing_in(more)
-    ]
+    shown: list[str] = [e for e in missing_in(first) if is_whole and e not in missing_in(more)]
     for each in first.warnings:
         detail = getattr(each, "detail", None)
         if isinstance(detail, Idle) and all(map(ran.get, detail.handlers)):

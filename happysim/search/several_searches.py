@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Mapping, Sequence
 from contextlib import closing
 from dataclasses import replace
 from functools import partial
-from math import inf
 from types import ModuleType
 from typing import Any
 
@@ -15,9 +13,9 @@ from happysim.cluster.executors import check_executor
 from happysim.model.note import info
 from happysim.sandbox.signals import sigterm_as_ctrl_c
 from happysim.search.check import explore
-from happysim.search.long_check import LongCheck, Series, fresh_seed, seconds_of
+from happysim.search.long_check import LongCheck, Series
 from happysim.search.runs.random_runs import check_counts, check_seed
-from happysim.search.worker_searches import Search, SearchesAhead, unchecked, with_arguments
+from happysim.search.worker_searches import Search, SearchesAhead, with_arguments
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property
 from happysim.spec.report import Report
@@ -36,8 +34,7 @@ def reports_of(
     `options` are for `explore`, and `given` has the other keywords of `check`. `home` is as for
     `Search`.
     """
-    by, began = options.get("by"), time.perf_counter()
-    workers, executor = given.get("workers"), given.get("executor")
+    by, workers, executor = options.get("by"), given.get("workers"), given.get("executor")
     check_counts("check", **{name: given[name] for name in given.keys() & {"workers", "job"}})
     check_seed("check", given.get("seed", 1))
     check_executor(executor, workers)
@@ -48,17 +45,14 @@ def reports_of(
         workers, executor = getattr(by, "workers", None), getattr(by, "executor", None)
     long = None
     if given.keys() & {"duration", "job"}:
-        seconds = seconds_of(given["duration"]) if "duration" in given else inf
-        seed = given.get("seed", 1 if "job" in given else fresh_seed())
-        long = LongCheck(began + seconds, seed, workers, executor, given.get("job"))
+        resources = {**given, "workers": workers, "executor": executor}
+        long = LongCheck.of(given.get("duration"), resources)
     progress = options.get("progress")
     rest = {name: each for name, each in options.items() if name not in ("by", "progress")}
-    searches = [
-        Search(
-            scenario, group, with_arguments(by, scenario, changes) if changes else by, rest, home
-        )
-        for scenario, group in groups
-    ]
+    searches = []
+    for scenario, group in groups:
+        policy = with_arguments(by, scenario, changes) if changes else by
+        searches.append(Search(scenario, group, policy, rest, home))
     if long is not None and long.job:
         return _with_jobs(long, [long.series(each, None) for each in searches])
 
@@ -72,7 +66,8 @@ def reports_of(
             try:
                 report = ahead.report(searches[at:], job_of)
             except KeyboardInterrupt:
-                report = (ahead.so_far(search) or unchecked(search)).stopped_by("interrupt")
+                empty = Report.empty(search.scenario, search.properties, "interrupt")
+                report = (ahead.so_far(search) or empty).stopped_by("interrupt")
             limit = _seconds(search, long, len(searches) - at)
             reports.append(report := report or _explore(search, limit, progress))
             if report.stopped == "interrupt" or any(e.broken for e in report.verdicts.values()):

@@ -6,23 +6,14 @@ import time
 from collections.abc import Callable, Generator, Hashable, Mapping, Sequence
 from dataclasses import dataclass, fields, is_dataclass, replace
 from types import ModuleType
-from typing import Any, Protocol, TypeVar
+from typing import Any
 
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
-from happysim.spec.stop_reason import INTERRUPTED
-from happysim.spec.verdict import Unknown, Verdict
 
-
-class _OfScenario(Hashable, Protocol):
-    @property
-    def scenario(self) -> Scenario: ...
-
-
-_Key = TypeVar("_Key", bound=_OfScenario)
 _Job = Callable[[], Report]
 # No worker starts in the first seconds of a check, unless its samples have so many steps in all.
 # A run counts as `_STEPS_OF_RUN`.
@@ -67,14 +58,6 @@ def with_arguments(policy: Any, scenario: Scenario, arguments: Mapping[str, Any]
     return replace(policy, **{name: arguments[name] for name in names}) if names else policy
 
 
-def unchecked(search: Search) -> Report:
-    """Return the report on `search` before it has begun."""
-    unknown: dict[Property, Verdict] = {
-        e: Unknown(e, reason=INTERRUPTED) for e in search.properties
-    }
-    return Report(search.scenario, unknown, 0, 0, 0, 0.0, False, "runs")
-
-
 def agree(one: Report, other: Report) -> bool:
     """Return whether two reports can be those of the same search."""
     if one.stopped not in ENDED_BY_ITSELF or other.stopped not in ENDED_BY_ITSELF:
@@ -93,8 +76,8 @@ def _steps_of(scenario: Scenario) -> int:
 class SearchesAhead:
     """Gives searches to `workers`, or to an `executor`, before they are due. Call `close` at last.
 
-    Local workers are used only if they can be forked, because then they see all patches. `tick` is
-    called while a report is awaited.
+    Each search is an object with a `scenario`. Local workers are used only if they can be forked,
+    because then they see all patches. `tick` is called while a report is awaited.
     """
 
     def __init__(self, workers: int | None, executor: Any) -> None:
@@ -106,7 +89,7 @@ class SearchesAhead:
         self._searches: dict[_Job, Hashable] = {}
         self._reports: dict[Hashable, Report] = {}
 
-    def report(self, searches: Sequence[_Key], job_of: Callable[[_Key], _Job]) -> Report | None:
+    def report(self, searches: Sequence[Any], job_of: Callable[[Any], _Job]) -> Report | None:
         """Return the report of the first of `searches`, or None if the caller must make it.
 
         `job_of` returns the job of any. After `KeyboardInterrupt`, ask for the reports `so_far`.
@@ -130,10 +113,10 @@ class SearchesAhead:
         """Return the report that a worker has made of `search`, if any."""
         return self._reports.pop(search, None)
 
-    def _plan(self, searches: list[_Key], job_of: Callable[[_Key], _Job]) -> None:
+    def _plan(self, searches: list[Any], job_of: Callable[[Any], _Job]) -> None:
         from happysim.cluster.job_pool import JobPool  # noqa: PLC0415 - a small check has no need
 
-        def started(search: _Key) -> _Job:
+        def started(search: Hashable) -> _Job:
             self._searches[job := job_of(search)] = search
             return job
 

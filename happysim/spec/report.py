@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
 from happysim.model.note import SHARED_DRAW, TIMERS_LEFT, UNIQUE_DRAWS, Note, NoteKind, as_notes
@@ -13,7 +13,7 @@ from happysim.spec.declarations.call_sites import guarded_truth
 from happysim.spec.evidence import Evidence
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
-from happysim.spec.stop_reason import stop_in
+from happysim.spec.stop_reason import INTERRUPTED, stop_in
 from happysim.spec.verdict import Unknown, Verdict
 
 # The details of the assumptions that can make correct code violate a property.
@@ -159,6 +159,19 @@ class Report:
                 problem = f"{prop.name}: {verdict}; test `report[prop].holds`, not the report"
                 return guarded_truth(sys._getframe(1), problem, warns=True)
         return True
+
+    @classmethod
+    def empty(cls, scenario: Scenario, properties: Iterable[Property], stopped: str) -> Report:
+        """For the engine: return the report of a search that was `stopped` before any result."""
+        verdicts = {prop: Unknown(prop, reason=INTERRUPTED) for prop in properties}
+        return cls(scenario, verdicts, 0, 0, 0, 0.0, complete=False, stopped=stopped)
+
+    @property
+    def undecided(self) -> list[Property]:
+        """For the engine: the properties that more runs may decide, unless a handler raised."""
+        if any(prop.sort is Sort.NO_RAISE and e.broken for prop, e in self.verdicts.items()):
+            return []
+        return [p for p, e in self.verdicts.items() if p.sort is not Sort.NO_RAISE and e.unknown]
 
     def stopped_by(self, cause: str) -> Report:
         """For the engine.

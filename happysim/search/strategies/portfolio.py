@@ -133,12 +133,9 @@ def after_memory(report: Report, bounds: Bounds, explore: Callable[..., Report])
     """
     by, first = bounds.by, report.verdicts
     seed, workers, executor = (getattr(by, each, None) for each in ("seed", "workers", "executor"))
-    while (
-        report.stopped == "memory" and bounds.has_time_limit and capabilities(by).has_all_searches
-    ):
-        asked = [prop for prop in first if prop.sort is not Sort.NO_RAISE and report[prop].unknown]
-        has_raised = any(p.sort is Sort.NO_RAISE and e.broken for p, e in report.verdicts.items())
-        if (left := (bounds.seconds or 0) - report.seconds) <= 0 or not asked or has_raised:
+    may_go_on = bounds.has_time_limit and capabilities(by).has_all_searches
+    while may_go_on and report.stopped == "memory" and (asked := report.undecided):
+        if (left := (bounds.seconds or 0) - report.seconds) <= 0:
             break
         seed = Random(seed or 0, "after memory").below(1 << 31)
         more = explore(*asked, by=Guided(seed, workers=workers, executor=executor), seconds=left)
