@@ -141,6 +141,7 @@ OTHERS = {
     "custom_protocol": "pytest custom_protocol",
     "external": "happysim check external/check_voter.py",
     "fastapi_app.py": "happysim try fastapi_app:app",
+    "grpc_stubs": "happysim check grpc_stubs/check_bank.py",  # run in test_grpc_example.py
     "job_queue": "pytest job_queue",
     "redis_lock.py": "python redis_lock.py",
     "specifications": "happysim check specifications/peterson.py",  # run in tests/oracles

@@ -42,7 +42,8 @@ _INSTEAD = (
     "compiled code would reach a real server, so nothing was sent. Use SQLite, a fake, or a driver "
     "that uses Python's sockets (asyncpg, pg8000, PyMySQL) with a program() as its server. For "
     "PostgreSQL, add a postgres_server() to the world, and connect inside the program. For gRPC or "
-    "ZeroMQ, replace the transport by happysim.rpc"
+    "ZeroMQ, replace the transport by happysim.rpc; examples/grpc_stubs in happysim's source does "
+    "that for generated gRPC stubs"
 )
 # By module: its functions, and its classes, whose constructor and public methods are rejected.
 _DRIVERS = {

@@ -192,6 +192,8 @@ class _Copy:
             return freeze(value)
         if kind is bytearray:
             return bytes(value)
+        if kind is dict and "__builtins__" in value:  # as in the modules that protoc generates
+            return Label("<globals>")
         base: Any = next((each for each in _CONTAINERS if issubclass(kind, each)), None)
         if base is None:
             self.objects.append((path, value))

@@ -197,7 +197,9 @@ def retries(ask):
     assert answer == 42
 
 
-@pytest.mark.parametrize("kind", ["plain", "threaded", "flask"])
+@pytest.mark.parametrize(
+    "kind", ["plain", "threaded", pytest.param("flask", marks=pytest.mark.slow)]
+)
 @pytest.mark.parametrize("how", ["simulation", pytest.param("search", marks=pytest.mark.slow)])
 def test_a_threaded_server_answers(kind, how) -> None:
     if kind == "flask":
