@@ -92,6 +92,9 @@ def _check_finalizers() -> None:
     while frame is not None and frame.f_code is not sandboxed.__code__:
         if frame is FINALIZERS.interrupted():
             break
+        # pytest changes files several times for each test, and no finalizer runs a test.
+        if not is_cut_off and frame.f_globals.get("__name__") == "_pytest.runner":
+            return
         packages.add(_package_of(frame))
         if packages & _LOGGERS:
             return

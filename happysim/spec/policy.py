@@ -10,7 +10,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, fields
-from inspect import getattr_static
 from typing import Any, Protocol, TypeVar
 
 from happysim.spec.property import Property
@@ -151,7 +150,12 @@ def capabilities(policy: object) -> Capabilities:
     """
 
     def declared(name: str) -> Any:
-        return None if getattr_static(policy, name, None) is None else getattr(policy, name)
+        try:
+            return type(policy).__getattribute__(policy, name)
+        except AttributeError:
+            if hasattr(type(policy), name):  # A property has raised it.
+                raise
+            return None
 
     is_simulated = bool(declared("is_simulated") or declared("is_timed"))
     names = _NAMES if is_simulated else _SEARCH_NAMES
