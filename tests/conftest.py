@@ -69,10 +69,23 @@ def _is_installed(name: str) -> bool:
     return str(getattr(spec, "origin", None)).startswith(_INSTALLED)
 
 
-# pytester unloads all that a test has imported. The modules that stay would keep the classes of
-# those, and the next import would make second copies, so it may unload only the test's own files.
-_Snapshot = pytester.SysModulesSnapshot
-pytester.SysModulesSnapshot = lambda preserve: _Snapshot(_is_installed)
+class _ModulesSnapshot:
+    """Lets pytester unload only a test's own files, instead of all that the test has imported.
+
+    The modules that stay would keep the classes of those, and the next import would copy them.
+    """
+
+    def __init__(self, preserve: object) -> None:
+        self._saved = sys.modules.copy()
+
+    def restore(self) -> None:
+        for name in sys.modules.keys() - self._saved.keys():
+            if not _is_installed(name):
+                del sys.modules[name]
+        sys.modules.update(self._saved)
+
+
+pytester.SysModulesSnapshot = _ModulesSnapshot
 
 
 @pytest.hookimpl(wrapper=True)

@@ -98,6 +98,7 @@ def test_a_suite_gets_jobs_for_each_of_its_scenarios():
     assert check(suite, duration="1h", seed=1).of.name == "low[late]"
 
 
+@pytest.mark.slow
 def test_jobs_reach_a_rare_state():
     prop = reachable(dice.three_rolls)(lambda world: world["die"].rolls == (5, 5, 5))
     assert len(check(prop, duration="1h", seed=1).schedule) == 3

@@ -69,7 +69,7 @@ def two_commit(world):
         :: sized(2, 1)
     ],
 )
-@pytest.mark.parametrize("prop", [managers_agree, two_commit])
+@pytest.mark.parametrize("prop", sized([two_commit], [managers_agree, two_commit]))
 def test_it_stops_at_the_same_state_as_a_local_search(prop, within, max_worlds):
     bounds = {"within": within, "max_worlds": max_worlds}
     assert outcome_of(prop, by=bfs(executor=AtOnce()), **bounds) == outcome_of(

@@ -11,6 +11,7 @@ from happysim.invariants import Past
 from happysim.sans_io import connect
 from happysim.search.check import group_by_scenario
 from happysim.search.worker_searches import Search, with_arguments
+from properties.support.sizes import sized
 from tests.support.dice import Die
 from tests.support.redis import needs_redis
 
@@ -59,7 +60,7 @@ def outcome(search):
 
 @pytest.mark.parametrize("make", SUITES)
 def test_a_copy_has_the_same_outcome(make):
-    for scenario, properties in group_by_scenario([*make()])[:2]:
+    for scenario, properties in group_by_scenario([*make()])[: sized(1, 2)]:
         search = Search(replace(scenario), properties, None, {})
         here = outcome(search)
         shipment = Shipment(packed(search, without=None))

@@ -34,6 +34,7 @@ from happysim.content.prng import Random
 from happysim.logs import Event, LogError, assert_log, check_log, log_mapping
 from happysim.steps import Step
 from properties.support.sizes import sized
+from tests.support.tables import combinations
 
 
 @message
@@ -114,8 +115,9 @@ def is_run(world, logs, unlogged):
     return False
 
 
-@pytest.mark.parametrize("network", NETWORKS)
-@pytest.mark.parametrize("unlogged", [(), ("forget",), ("Add",)], ids=str)
+@pytest.mark.parametrize(
+    ("network", "unlogged"), combinations(NETWORKS, [(), ("forget",), ("Add",)]), ids=str
+)
 def test_the_verdict_is_that_of_a_brute_force_search(network, unlogged) -> None:
     mapping, first, kinds = log_mapping(peers, unlogged, network=network), peers(network), set()
     for seed in range(sized(1, 25)):

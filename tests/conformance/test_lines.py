@@ -9,6 +9,7 @@ import pytest
 from happysim import Faults, Node, World, action, durable, unlimited
 from happysim.logs import Event, LogError, check_log, log_mapping
 from properties.support.sizes import sized
+from tests.support.tables import combinations
 
 
 class Till(Node):
@@ -105,8 +106,7 @@ def output_of(writer, totals):
     return stream.getvalue().splitlines(keepends=True)
 
 
-@pytest.mark.parametrize("prefix", PREFIXES)
-@pytest.mark.parametrize("writer", WRITERS)
+@pytest.mark.parametrize(("prefix", "writer"), combinations(PREFIXES, WRITERS))
 def test_a_service_s_output_has_the_verdict_of_its_events(writer, prefix, check):
     for totals, kind in ((1, 2, 3), "holds"), ((1, 2, 4), "broken"):
         lines = [PREFIXES[prefix] + each for each in output_of(WRITERS[writer], totals)]
@@ -117,8 +117,9 @@ def test_a_service_s_output_has_the_verdict_of_its_events(writer, prefix, check)
     assert '"total": 4' in str(verdict).splitlines()[1]
 
 
-@pytest.mark.parametrize("prefix", ["", "till-1 | ", "INFO:shop:"])
-@pytest.mark.parametrize("banner", ["", "Serving\n"])
+@pytest.mark.parametrize(
+    ("prefix", "banner"), combinations(["", "till-1 | ", "INFO:shop:"], ["", "Serving\n"])
+)
 def test_a_line_that_a_kill_tore_anywhere_is_a_lost_line(prefix, banner, check):
     line = prefix + json.dumps({"event": "sold", "by": {"id": 1}, "total": 2})
     for length in range(1, len(line), sized(11, 1)):

@@ -25,6 +25,7 @@ from happysim.content.freeze import (
 )
 from happysim.content.stable_set import StableFrozenSet, StableSet, elements_in_order
 from tests.support.shapes import Box, Colour, Hooked, Label, Pair, Slotted
+from tests.support.texts import CHARACTERS
 
 pytestmark = pytest.mark.skipif(module._CODEC is None, reason="there is no native library")
 
@@ -33,7 +34,7 @@ atoms = st.one_of(
     st.booleans(),
     st.integers(),
     st.floats(allow_nan=False),
-    st.text(max_size=3),
+    st.text(CHARACTERS, max_size=3),
     st.binary(max_size=2),
     st.sampled_from("abc").map(Name),
 )
@@ -85,7 +86,7 @@ def test_both_freeze_and_thaw_alike(value: Any) -> None:
     assert freeze(thawed) == in_python(freeze, other) == frozen
 
 
-@given(values | st.text())
+@given(values | st.text(CHARACTERS))
 def test_both_describe_values_alike(value: Any) -> None:
     frozen = freeze(value)
 

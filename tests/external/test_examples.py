@@ -50,6 +50,7 @@ def etcd() -> dict[str, Any]:
     return runpy.run_path(str(EXAMPLES / "check_etcd_raft.py"))
 
 
+@pytest.mark.slow
 def test_send_before_persist_elects_two_leaders(etcd: dict[str, Any]) -> None:
     verdict = check(etcd["votes_twice"], by=bfs())
     # Two timeouts, two requests to one voter with a restart between them, and two votes.

@@ -130,6 +130,7 @@ def test_the_matrix_has_every_policy_and_option():
     assert {*_PARAMETERS, *SETTINGS} - {"by", "executor", "every", "resume"} == set(VALUES)
 
 
+@pytest.mark.parametrize("ballot", LAYOUTS[: sized(1, 2)], indirect=True)
 def test_the_library(ballot):
     with ballot.imported("properties/claims.py") as claims:
         assert check(claims.one_leader).broken
@@ -141,7 +142,7 @@ def test_the_library(ballot):
 
 
 @pytest.mark.parametrize(
-    ("ballot", "by"), [*zip(cycle(LAYOUTS), ["", *BUILT_IN])][:: sized(3, 1)], indirect=["ballot"]
+    ("ballot", "by"), [*zip(cycle(LAYOUTS), ["", *BUILT_IN])][:: sized(5, 1)], indirect=["ballot"]
 )
 def test_the_command(ballot, by):
     options = [[f"--{name.replace('_', '-')}", *value.split()] for name, value in VALUES.items()]

@@ -28,6 +28,7 @@ from happysim.front.cli import parser
 from happysim.front.policy_options import PolicyOptions, policy_text
 from happysim.spec.policy import POLICIES
 from happysim.spec.witness import DefaultWork
+from properties.support.sizes import sized
 
 LAN = Timing(latency=(0, 0.01))
 FAULTS = [at(1, Crash("a"), lasting=1)]
@@ -118,7 +119,7 @@ def test_the_command_prints_only_a_policy_that_has_changed(project):
     assert said.out.count("by=") == 1
 
 
-@pytest.mark.parametrize("by", ["bfs", "uniform", "smt"])
+@pytest.mark.parametrize("by", ["bfs", "uniform", "smt"][: sized(1, 3)])
 def test_faults_that_another_policy_cannot_inject_are_still_checked(project, by):
     project.count("p.py", MODEL)
     said = project.run("check", "p.py::once", "--by", by)

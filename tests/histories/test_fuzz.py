@@ -21,8 +21,9 @@ from happysim.worlds.client_history.history import History
 from properties.support.sizes import sized
 from tests.histories.calls.test_events import FORMS
 from tests.histories.recorded import table
+from tests.support.texts import CHARACTERS
 
-SCALARS = st.none() | st.booleans() | st.integers() | st.text(max_size=5)
+SCALARS = st.none() | st.booleans() | st.integers() | st.text(CHARACTERS, max_size=5)
 VALUES = st.recursive(SCALARS, lambda inner: st.lists(inner, max_size=3).map(tuple), max_leaves=8)
 
 
@@ -45,7 +46,9 @@ def test_edn_reads_back_what_was_written(values: list[Any]) -> None:
 @settings(max_examples=sized(50, 150))
 @given(
     st.sampled_from([*FORMS.values(), table(), table(";")]),
-    st.lists(st.tuples(st.floats(0, 1), st.integers(0, 3), st.text(max_size=3)), max_size=3),
+    st.lists(
+        st.tuples(st.floats(0, 1), st.integers(0, 3), st.text(CHARACTERS, max_size=3)), max_size=3
+    ),
 )
 def test_a_damaged_file_is_read_or_refused_with_a_reason(
     text: str, changes: list[tuple[float, int, str]]

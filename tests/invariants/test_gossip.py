@@ -25,6 +25,7 @@ from happysim.invariants import converges
 from happysim.sans_io import connect
 from happysim.trace.minimize import shrink_and_prove
 from properties.support.sizes import sized
+from tests.support.tables import combinations, slow_for
 
 
 @message
@@ -168,15 +169,20 @@ STYLES = [Replica, RandomPeer, Digests, Beating, Ring, connected]
 SUFFIX = "the timers go on, but no later step changes a value"
 
 
-@pytest.mark.parametrize("kind", STYLES)
+@pytest.mark.parametrize("kind", slow_for(STYLES, Beating, connected))
 def test_the_default_strategy_finds_a_tie_that_is_never_broken(kind):
     verdict = check(agree(kind=kind, breaks_ties=False), max_worlds=20_000)
     assert verdict.reason == f"a ends with (1, 'a'), but b with (1, 'b'); {SUFFIX}"
     assert [str(each) for each in verdict.schedule] == ["act a write", "act b write"]
 
 
-@pytest.mark.parametrize("by", [bfs(), uniform(runs=200), guided(runs=200), swarm(1, runs=50)])
-@pytest.mark.parametrize("network", [None, ordered(), duplicating()])
+@pytest.mark.parametrize(
+    ("by", "network"),
+    combinations(
+        [bfs(), uniform(runs=200), guided(runs=200), swarm(1, runs=50)],
+        [None, ordered(), duplicating()],
+    ),
+)
 def test_so_do_other_strategies_on_each_network(by, network):
     options = {} if network is None else {"network": network}
     verdict = check(agree(breaks_ties=False, names="abc", **options), by=by)
@@ -215,8 +221,9 @@ FAULTS = [
 ]
 
 
-@pytest.mark.parametrize("faults", FAULTS, ids=range(len(FAULTS)))
-@pytest.mark.parametrize("kind", [*STYLES, Busy] if sized(0, 1) else [RandomPeer, Ring, Busy])
+@pytest.mark.parametrize(
+    ("faults", "kind"), combinations(FAULTS, sized([RandomPeer, Ring, Busy], [*STYLES, Busy]))
+)
 def test_correct_gossip_is_not_accused(kind, faults):
     prop = agree(kind=kind, names="abc", faults=faults)
     assert not check(prop, max_worlds=sized(300, 20_000)).broken

@@ -33,6 +33,7 @@ from happysim.invariants import (
     mutual_exclusion,
     single_leader_per_term,
 )
+from properties.support.sizes import sized
 
 
 @message
@@ -138,7 +139,7 @@ def test_verdict_and_explanation(invariant, a, b, reason):
     "by", [guided(runs=30), simulated(runs=1, until=30)], ids=["guided", "sim"]
 )
 def test_sampling_strategies_agree(by):
-    for invariant, a, b, reason in CASES:
+    for invariant, a, b, reason in CASES[:: sized(3, 1)]:
         verdict = check(invariant(one_after_the_other, a=a, b=b), by=by)
         assert (verdict.reason if verdict.broken else "") == reason
 

@@ -151,6 +151,7 @@ def not_both(world: World) -> bool:
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("_same_code")
 def test_an_out_of_bounds_step_is_not_counted_after_an_interrupt(tmp_path: Path) -> None:
     """The state was already checked via another parent, which the checkpoint does not record."""
 
@@ -173,6 +174,7 @@ def test_an_out_of_bounds_step_is_not_counted_after_an_interrupt(tmp_path: Path)
 
 
 @pytest.mark.parametrize("fingerprints", [False, True][:: sized(2, 1)])
+@pytest.mark.usefixtures("_same_code")
 def test_an_interrupt_stops_at_the_same_point_on_any_number_of_threads(
     monkeypatch: pytest.MonkeyPatch, fingerprints: bool
 ) -> None:
@@ -237,7 +239,7 @@ def test_an_interrupt_while_expanding_a_state_counts_no_step_twice(
 
     FUSE.left = -1
     wanted = counts(bfs())
-    for left in range(1, 40)[:: sized(3, 1)]:
+    for left in range(1, 40)[:: sized(7, 1)]:
         file = tmp_path / f"{left}"
         FUSE.left = left
         counts(bfs(checkpoint=file))
@@ -269,6 +271,7 @@ class Fork(Node):
     ],
     ids=["depth", "within"],
 )
+@pytest.mark.usefixtures("_same_code")
 def test_a_resumed_search_still_reports_that_bounds_excluded_states(
     tmp_path: Path, bounds: dict[str, Any], said: str
 ) -> None:
@@ -303,6 +306,7 @@ def interrupted_search(file: Path, **bounds: Any) -> Report:
     return explore(scenario.scenario, scenario, by=by, progress=stop, **bounds)
 
 
+@pytest.mark.usefixtures("_same_code")
 def test_a_resumed_search_has_the_counts_of_an_uninterrupted_one(tmp_path: Path) -> None:
     file = tmp_path / "search.checkpoint"
     part = interrupted_search(file)
@@ -337,6 +341,7 @@ def later_version(data: bytes) -> bytes:
         (lambda data: b"a text\n" * 9, "not a happysim checkpoint"),
     ][:: sized(2, 1)],
 )
+@pytest.mark.usefixtures("_same_code")
 def test_a_damaged_file_is_rejected(
     tmp_path: Path, damage: Callable[[bytes], bytes], said: str
 ) -> None:
@@ -396,6 +401,7 @@ def test_a_missing_file_is_rejected(tmp_path: Path) -> None:
         ({"within": lambda world: True}, "another search; within"),
     ][:: sized(2, 1)],
 )
+@pytest.mark.usefixtures("_same_code")
 def test_a_checkpoint_of_another_search_is_rejected(
     tmp_path: Path, options: dict[str, Any], said: str
 ) -> None:
@@ -528,6 +534,7 @@ def test_a_checkpoint_that_cannot_be_written_later_leaves_the_older_one(
     assert file.read_bytes() == before
 
 
+@pytest.mark.usefixtures("_same_code")
 def test_a_violation_found_before_the_interrupt_is_reported_after_resuming(tmp_path: Path) -> None:
     file = tmp_path / "search.checkpoint"
     world = two_phase.messages(5)

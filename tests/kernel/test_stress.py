@@ -15,7 +15,6 @@ import pytest
 from happysim import Host, Node, Report, World, action, always, bfs, explore
 from happysim.kernel.memory import used_mib
 from happysim.kernel.switch import VARIABLE
-from properties.support.sizes import sized
 from tests.kernel.test_native import ROOT, dials
 from tests.support.kernels import needs_native
 
@@ -57,6 +56,7 @@ def native_kernel() -> None:
 SLOW_NATIVE = [needs_native, pytest.mark.slow]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "how"),
     [
@@ -64,7 +64,7 @@ SLOW_NATIVE = [needs_native, pytest.mark.slow]
         pytest.param("native", "bfs('fingerprint', disk='.', spill_mib=1)", marks=SLOW_NATIVE),
         pytest.param("native", "bfs(checkpoint='c', every=0.1)", marks=SLOW_NATIVE),
         ("reference", "bfs()"),
-    ][:: sized(4, 1)],
+    ],
 )
 def test_ctrl_c_reports_the_partial_results(tmp_path: Path, name: str, how: str) -> None:
     process = subprocess.Popen(

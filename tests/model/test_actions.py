@@ -216,7 +216,7 @@ def both():
 
 @pytest.mark.parametrize(
     "by",
-    [bfs(), dfs(), uniform(seed=0), pct(seed=0), guided(seed=0), simulated(runs=60)],
+    [bfs(), dfs(), uniform(seed=0), pct(seed=0), guided(seed=0), simulated(runs=60, workers=1)],
     ids=lambda by: type(by).__name__,
 )
 def test_every_strategy_finds_shrinks_and_replays_such_steps(by: Any) -> None:

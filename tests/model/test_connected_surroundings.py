@@ -28,6 +28,7 @@ from happysim.front.reporting.results import with_approximations
 from happysim.sans_io import PEERS, Timeout, connect
 from happysim.search.schedule import follow
 from properties.support.sizes import sized
+from tests.support.tables import combinations
 
 START = datetime(2024, 1, 1)
 
@@ -263,8 +264,7 @@ def run_in(style, wait):
     return World.of(Plain("a", held=adopt(Waiter))).follow("act a")
 
 
-@pytest.mark.parametrize("style", ["connected", "adopted", "plain"])
-@pytest.mark.parametrize("name", WAITS)
+@pytest.mark.parametrize(("style", "name"), combinations(["connected", "adopted", "plain"], WAITS))
 def test_a_wait_that_blocks_is_an_error_that_names_it(name, style):
     with pytest.raises(ProtocolError, match=rf"waits in {name}\(\) \(test_.*program\(\.\.\.\)"):
         run_in(style, lambda it: WAITS[name](0.01))

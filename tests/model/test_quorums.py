@@ -19,6 +19,7 @@ from happysim.model.quorums import (
     sizes,
     weights,
 )
+from properties.support.sizes import sized
 
 NODES = ("a", "b", "c", "d", "e", "f")
 
@@ -44,7 +45,7 @@ def drawn(random: Random, depth: int = 2) -> Quorums:
     return hierarchy(parts, 1 + random.below(len(parts)))
 
 
-@pytest.mark.parametrize("seed", range(60))
+@pytest.mark.parametrize("seed", range(sized(20, 60)))
 def test_disjoint_agrees_with_trying_all_sets(seed: int) -> None:
     random = Random(seed)
     one, other = drawn(random), drawn(random)

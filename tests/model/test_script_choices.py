@@ -323,7 +323,7 @@ def not_negative(world):
 BUILT_IN = [name for name, make in POLICIES.items() if make.__module__.startswith("happysim.")]
 
 
-@pytest.mark.parametrize("strategy", sized(["guided", "simulated"], BUILT_IN))
+@pytest.mark.parametrize("strategy", sized(["guided"], BUILT_IN))
 def test_choices_are_found_saved_and_replayed(strategy, tmp_path, monkeypatch, capsys) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("sys.dont_write_bytecode", True)  # The file changes within one second.

@@ -117,12 +117,15 @@ def counting(name="a"):
     return World.of(Counter(name))
 """.lstrip()
 
+# The path and the text of a trace, by its property and the files of its project.
+_TRACES: dict[tuple[object, ...], tuple[str, str]] = {}
+
 
 @contextmanager
 def fresh_imports(root: Path) -> Iterator[None]:
     """Unload the modules under `root` when the block ends, so that changed files are reread."""
     path, folder = list(sys.path), f"{root}{os.sep}"
-    before = dict(sys.modules)
+    before = sys.modules.copy()
     importlib.invalidate_caches()
     try:
         yield
@@ -196,9 +199,17 @@ class Project:
         return Said(code, *self.capsys.readouterr())
 
     def trace(self, target: str = "properties/lock.py::unfenced") -> Path:
-        """Check the broken property `target`, and return the path of its saved trace."""
-        assert self.run("check", target, "--save", "traces").code == 1
+        """Check the broken property `target`, and return the path of its saved trace.
+
+        Projects with the same files share one check.
+        """
+        key = target, *self.files().items()
+        if key in _TRACES:
+            self.write(*_TRACES[key])
+        else:
+            assert self.run("check", target, "--save", "traces").code == 1
         (path,) = self.root.glob("traces/*/*.trace")
+        _TRACES[key] = str(path.relative_to(self.root)), path.read_text(encoding="utf-8")
         return path.relative_to(self.root)
 
     def witness(self, file: str, name: str) -> Path:

@@ -55,6 +55,7 @@ def test_each_failure_is_saved_and_found_again_while_the_others_go_on(project):
     assert sorted(project.root.glob(".happysim/*/*.trace")) == traces
 
 
+@pytest.mark.slow
 def test_a_suite_has_the_same_output_for_any_workers_and_a_short_command(project, monkeypatch):
     monkeypatch.setattr(worker_searches, "_STEPS_ALONE", 0)
     project.write("mine.py", SUITE)

@@ -25,6 +25,7 @@ def edited(lock: Project, trace: Path, old: str, new: str) -> str:
     return "other.trace"
 
 
+@pytest.mark.usefixtures("short_replays")
 def test_equal_choices_diverge_if_they_lead_to_different_states(lock: Project, trace: Path) -> None:
     fenced = edited(lock, trace, "fenced = False", "fenced = True")
     said = lock.run("diff", str(trace), fenced)

@@ -1,5 +1,7 @@
 """A reviewed trace stays reviewed if a name is replaced in both the code and the trace."""
 
+import pytest
+
 MODEL = """
 from happysim import Node, World, action, always
 class Door(Node):
@@ -17,6 +19,7 @@ def stays_shut(world):
 """
 
 
+@pytest.mark.usefixtures("short_replays")
 def test_a_renamed_field_does_not_bring_the_warning_back(project):
     project.write("doors.py", MODEL.format(step=1))
     project.run("check", "doors.py", "--save", "traces")

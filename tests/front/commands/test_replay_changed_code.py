@@ -36,7 +36,7 @@ def replayed(project: Project, path: str, effort: Effort) -> Replayed:
         return replay(read(Path(path)), project.root, effort)
 
 
-# Each bug once: searched, timed or simulated on request. The small sample takes every other one.
+# Each bug once: searched, timed or simulated on request. The small sample takes two.
 EACH_BUG = [
     "lost update, simulated on request", "paid twice, timed", "stale write", "monitor, timed",
     "handler raises", "no retry", "not durable, timed", "double booking", "failed assertion, timed",

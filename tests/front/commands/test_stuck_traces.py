@@ -84,8 +84,9 @@ def test_the_trace_fails_until_the_bug_is_fixed(project):
     assert (said.code, "no longer violated" in said.out) == (0, True)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("short_replays")
-@pytest.mark.parametrize("name", ["granted", "can_be_granted"][: sized(1, 2)])
+@pytest.mark.parametrize("name", ["granted", "can_be_granted"])
 def test_a_stall_that_is_gone_after_the_same_states_warns_until_it_is_accepted(project, name):
     write(project)
     path = str(project.trace(f"p.py::{name}"))

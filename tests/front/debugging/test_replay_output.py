@@ -35,6 +35,7 @@ def test_handlers_and_scripts_print_once_under_their_steps(shop: Project) -> Non
     ]
 
 
+@pytest.mark.usefixtures("short_replays")
 def test_a_trace_that_passes_now_shows_its_output_too(shop: Project) -> None:
     trace = shop.trace("shop.py")
     shop.edit("shop.py", ("limit = 23", "limit = 99"))

@@ -111,7 +111,7 @@ def failing(project: Project, run: Runner, name: str) -> str:
     return command
 
 
-@pytest.mark.parametrize("name", [*PROJECTS][:: sized(2, 1)])
+@pytest.mark.parametrize("name", [*PROJECTS][:: sized(4, 1)])
 def test_the_printed_command_fails_as_the_test_did(
     project: Project, run: Runner, name: str
 ) -> None:
@@ -225,7 +225,7 @@ def test_the_trace_of_a_skipped_test_does_not_pass(project: Project, run: Runner
 
 
 @pytest.mark.parametrize(
-    "file", ["script.py", "odd.name.py", "../test_above.py", "{}/test_above.py"]
+    "file", ["script.py", "odd.name.py", "../test_above.py", "{}/test_above.py"][:: sized(2, 1)]
 )
 def test_a_trace_cannot_have_pytest_import_any_file(
     project: Project, run: Runner, monkeypatch: pytest.MonkeyPatch, file: str

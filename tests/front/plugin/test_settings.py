@@ -7,6 +7,7 @@ import pytest
 from happysim.front.cli import parser
 from happysim.front.policy_options import _PARAMETERS
 from happysim.front.pytest_plugin import SETTINGS
+from properties.support.sizes import sized
 from tests.front.plugin.conftest import Runner
 from tests.front.test_policy_options import EFFECTIVE, MODEL
 from tests.support.project import Project
@@ -83,7 +84,7 @@ def test_an_invalid_setting_is_rejected(
     result.stdout.fnmatch_lines([f"*{said}"])
 
 
-@pytest.mark.parametrize("more", [(), ("-o", "happysim_by=simulated")])
+@pytest.mark.parametrize("more", [(), ("-o", "happysim_by=simulated")][: sized(1, 2)])
 def test_a_setting_changes_one_field_of_a_scenarios_policy(project, run, more):
     project.count("properties/p.py", MODEL)
     result = run("-o", "happysim_runs=5", "-k", "once", *more)

@@ -154,6 +154,7 @@ class Holder(Node):
         host.send("a", Renewal("the one and only cluster", 10**12, None, self.token + 1))
 
 
+@pytest.mark.slow
 def test_a_cut_line_loses_constant_fields_and_keeps_what_the_property_reads() -> None:
     prop = always(lambda: World.of(Holder("a")))(lambda w: w["a"].token < 24)
     text = show(check(prop), ascii=True, width=80)

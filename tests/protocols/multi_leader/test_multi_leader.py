@@ -30,6 +30,7 @@ from happysim.protocols.multi_leader.records import NOTHING, joined, newest, wri
 from properties.multi_leader.safety import leaders_and_clients
 from properties.support.sizes import sized
 from tests.support.hosts import Noting, noting
+from tests.support.texts import CHARACTERS
 
 # -- records --------------------------------------------------------------------------------------
 
@@ -126,7 +127,10 @@ def test_the_newer_write_wins_regardless_of_its_leader() -> None:
 # -- trees ----------------------------------------------------------------------------------------
 
 
-@given(st.dictionaries(st.text(max_size=3), st.text(max_size=2)), st.integers(0, 4))
+@given(
+    st.dictionaries(st.text(CHARACTERS, max_size=3), st.text(CHARACTERS, max_size=2)),
+    st.integers(0, 4),
+)
 @settings(max_examples=sized(20, 60), deadline=None, derandomize=True)
 def test_a_tree_differs_exactly_on_the_paths_to_a_key_that_differs(
     contents: dict[str, str], depth: int

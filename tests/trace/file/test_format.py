@@ -21,6 +21,7 @@ from happysim.trace.file.format import ClassName, Step, Trace, TraceError, dumps
 from happysim.trace.file.parser import loads
 from happysim.trace.file.record import record
 from properties.support.sizes import sized
+from tests.support.texts import CHARACTERS
 
 # Texts that resemble the format's syntax, or that do not fit on one line.
 NASTY = [
@@ -40,7 +41,7 @@ NASTY = [
     " as call 1",
     "",
 ]
-texts = st.lists(st.sampled_from(NASTY) | st.text(max_size=3), max_size=3).map("".join)
+texts = st.lists(st.sampled_from(NASTY) | st.text(CHARACTERS, max_size=3), max_size=3).map("".join)
 
 
 @message

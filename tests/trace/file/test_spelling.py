@@ -16,6 +16,7 @@ from happysim.content.freeze import freeze
 from happysim.trace.file.canonical_values import as_described, message_as_described
 from happysim.trace.file.spelling import is_choice, odd_character, suggested_spelling
 from properties.support.sizes import sized
+from tests.support.texts import CHARACTERS
 
 
 class Role(enum.Enum):
@@ -37,7 +38,14 @@ class Held:
     item: Any
 
 
-atoms = st.none() | st.booleans() | st.integers() | st.floats() | st.text() | st.binary(max_size=3)
+atoms = (
+    st.none()
+    | st.booleans()
+    | st.integers()
+    | st.floats()
+    | st.text(CHARACTERS)
+    | st.binary(max_size=3)
+)
 hashable = st.recursive(
     atoms | st.sampled_from([Role.LEADER, Rights.READ | Rights.WRITE, frozenset(), ()]),
     lambda inner: (

@@ -182,6 +182,7 @@ def test_json_has_the_reading_and_the_evidence(project: Project) -> None:
     assert document_of(done.out) == document
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(RECORDED is None, reason="no folder shared beside this project")
 def test_the_published_verdicts_of_workloads_agree(project: Project) -> None:
     assert RECORDED is not None
