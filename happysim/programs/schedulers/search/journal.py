@@ -21,6 +21,7 @@ from happysim.programs.config import ProgramConfig
 from happysim.programs.net.connection_numbers import renumbered
 from happysim.programs.packets import End
 from happysim.programs.schedulers.search.global_state import GlobalState
+from happysim.programs.schedulers.search.option import Option
 from happysim.programs.schedulers.search.timeline import Event
 from happysim.programs.states.replay import Step
 from happysim.programs.states.waiters import thread_strand, traced_line
@@ -32,6 +33,8 @@ _REPAIRS = frozenset({"restart", "heal", "resume"})
 # Numbers and identifiers, which are removed from a text to make it name a place in the code.
 _VALUE = re.compile(r"[0-9a-f]*\d[0-9a-f]*")
 _SITE_CHARACTERS = 80
+# The name of an option: that of its method, and the name of its event or else its arguments.
+_Name = tuple[str, Hashable]
 
 
 class Journal:
@@ -60,7 +63,7 @@ class Journal:
         return self._in_mode(self)
 
     @abstractmethod
-    def decide(self, state: GlobalState, options: Mapping[str, Any]) -> str:
+    def decide(self, state: GlobalState, options: Mapping[str, Option]) -> str:
         """Return the text of the option to take among the `options` of `state`."""
 
     @abstractmethod
@@ -99,14 +102,20 @@ class Journal:
             return self._pending[event.owner][event.place]
         if packet.kind == packets.DATAGRAM:
             return packet
-        end = packet.end
-        number = self._connections.get(end.other if end.serves else end)
-        return end.client, number, "request" if end.serves else "reply"
+        return self._connection(packet.end), "request" if packet.end.serves else "reply"
 
-    def _option_name(self, state: GlobalState, option: tuple[Any, ...]) -> tuple[Any, ...]:
-        if len(option) > 2 and type(option[2]) is int:
-            return option[1].__name__, self._name(state.timeline.event(option[2]))
-        return option[1].__name__, *option[2:]
+    def _connection(self, end: End) -> Hashable:
+        """Return the name of the connection that has this `end`."""
+        return end.client, self._connections.get(end.other if end.serves else end)
+
+    def _option_name(self, state: GlobalState, option: Option) -> _Name:
+        if option.is_of_event:
+            return option.method.__name__, self._name(state.timeline.event(option.subject))
+        return option.method.__name__, option.arguments
+
+    def _chose(self, option: Option, name: Hashable) -> None:
+        if option.method.__name__ != _HAPPEN:  # `happened` notes events.
+            self._took(name)
 
 
 class Recording(Journal):
@@ -126,7 +135,7 @@ class Recording(Journal):
         self._places = {name: at for at, name in enumerate(configs)}
         self._offers: dict[Hashable, Offer] = {}
 
-    def decide(self, state: GlobalState, options: Mapping[str, Any]) -> str:
+    def decide(self, state: GlobalState, options: Mapping[str, Option]) -> str:
         offers, known = [], self._offers
         for option in options.values():
             name = self._option_name(state, option)
@@ -134,10 +143,9 @@ class Recording(Journal):
                 offer = known[name] = self._offer(state, option, name)
             offers.append(offer)
         at = self._guide.event(offers)
-        taken: Any = offers[at].key
-        if taken[0] != _HAPPEN:
-            self._took(taken)
-        return [*options][at]
+        text = [*options][at]
+        self._chose(options[text], offers[at].key)
+        return text
 
     def pick(self, program: int, kind: PickKind, count: int) -> int:
         site = traced_line() if kind is PickKind.PREEMPTION else None
@@ -149,33 +157,33 @@ class Recording(Journal):
         self.decisions.events.append(name)
         self._offers.pop(name, None)  # The next packet of a connection has the same name.
 
-    def _offer(self, state: GlobalState, option: tuple[Any, ...], name: tuple[Any, ...]) -> Offer:
-        method = name[0]
+    def _offer(self, state: GlobalState, option: Option, name: _Name) -> Offer:
+        method = option.method.__name__
         if method == _HAPPEN:
-            event = state.timeline.event(option[2])
+            event = state.timeline.event(option.subject)
             if event.packet is not None:
-                return self._arrival(event.packet, option[0], name)
+                return self._arrival(event.packet, option.text, name)
             local: Any = state.programs[self._places[event.owner]]
             offer = _pending(event, local, name)
             # A server's event for one connection, such as a commit, belongs to its client.
             key = () if local.is_live else local.events[event.place].key
-            if type(key) is tuple and key and type(key[0]) is End:
-                offer = offer._replace(program=key[0].client, strand=self._client_of(key[0]))
+            if type(key) is tuple and key and type(end := key[0]) is End:
+                offer = offer._replace(program=end.client, strand=self._client_of(end))
             return offer
-        program = name[1] if name[1:] and type(name[1]) is str else ""
+        program = option.subject if type(option.subject) is str else ""
         if method in _OF_LOOPS:
             return Offer(OfferKind.EVENT, name, program, (program, "loop"))
         return Offer(
             OfferKind.REPAIR if method in _REPAIRS else OfferKind.FAULT, name, program, method
         )
 
-    def _arrival(self, packet: packets.Packet, text: str, name: tuple[Any, ...]) -> Offer:
+    def _arrival(self, packet: packets.Packet, text: str, name: _Name) -> Offer:
         """Describe the arrival of `packet` as an option for the strategy that guides the run.
 
         A request to a server is attributed to its sender, and any other packet to its receiver.
         """
         end, program = packet.end, packet.end.owner
-        strand: Hashable = program, name[1][:2]
+        strand: Hashable = program, self._connection(end)
         if packet.kind == packets.DATAGRAM:
             strand = program, "from", end.client
         elif self._starts[end.server].server is not None:
@@ -191,7 +199,7 @@ class Recording(Journal):
         thread = int(end.port) - self._starts[end.server].server.kind.port
         if thread or self._starts[end.client].is_plain:
             return end.client, thread_strand(thread)
-        return end.client, self._connections.get(end.other if end.serves else end)
+        return self._connection(end)
 
 
 def _pending(event: Event, local: Any, name: Hashable) -> Offer:
@@ -217,12 +225,11 @@ class Repeating(Journal):
         self._events = deque(decisions.events)
         self._picks = {program: iter(each) for program, each in decisions.picks.items()}
 
-    def decide(self, state: GlobalState, options: Mapping[str, Any]) -> str:
-        wanted: Any = self._events[0] if self._events else None
+    def decide(self, state: GlobalState, options: Mapping[str, Option]) -> str:
+        wanted = self._events[0] if self._events else None
         for text, option in options.items():
             if self._option_name(state, option) == wanted:
-                if wanted[0] != _HAPPEN:
-                    self._took(wanted)
+                self._chose(option, wanted)
                 return text
         # The run has diverged, and is marked as over. Any option is a valid step of the search.
         self.is_over = True

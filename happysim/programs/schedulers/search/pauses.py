@@ -17,6 +17,7 @@ from happysim.programs.config import US_PER_S, ProgramConfig, microseconds, seco
 from happysim.programs.packets import End, Packet
 from happysim.programs.schedulers.search import pause_limit
 from happysim.programs.schedulers.search.global_state import GlobalState
+from happysim.programs.schedulers.search.option import Option
 from happysim.programs.schedulers.search.program_search import ENDS, ProgramSearch
 from happysim.programs.schedulers.search.timeline import EPOCH, NOW, Event
 from happysim.programs.schedulers.search.transition import Transition
@@ -180,68 +181,71 @@ class PausingSearch(ProgramSearch):
         self._world = configs[0]
         self._was_cut_short = False
 
-    def _options(self, state: GlobalState) -> list[Any]:
+    def _options(self, state: GlobalState) -> list[Option]:
         found = super()._options(state)
         paused = {each.owner for each in state.timeline.events if is_resume(each.packet)}
         is_busy = state.unstarted or any(each.is_busy for each in state.programs)
         if "pauses" in state.spent:
             found = [*self._while_paused(state, found, paused)]
             found = [each for each in found if is_busy or not self._has_to_wait(state, each)]
-            found.sort(key=lambda each: each[1] is PausingTransition.resume)
-        if self._has(state, "pauses") and not is_busy and found and found[0][0] != ENDS:
+            found.sort(key=lambda each: each.method is PausingTransition.resume)
+        if self._has(state, "pauses") and not is_busy and found and found[0].text != ENDS:
             found += self._pauses(state, found, paused)
         return found
 
-    def _has_to_wait(self, state: GlobalState, option: Any) -> bool:
-        if option[1] is not Transition.happen or not pause_limit.has_to_wait(
-            state.timeline, option[2]
+    def _has_to_wait(self, state: GlobalState, option: Option) -> bool:
+        at = option.subject
+        if option.method is not Transition.happen or not pause_limit.has_to_wait(
+            state.timeline, at
         ):
             return False
         programs = dict(zip(self.caches, state.programs, strict=True))
-        is_timer = _is_deadline(programs, state.timeline.event(option[2]))
+        is_timer = _is_deadline(programs, state.timeline.event(at))
         self._was_cut_short |= is_timer
         return is_timer
 
     def _while_paused(
-        self, state: GlobalState, options: list[Any], paused: set[str]
-    ) -> Iterator[Any]:
+        self, state: GlobalState, options: list[Option], paused: set[str]
+    ) -> Iterator[Option]:
         for option in options:
-            _, method, *arguments = option
-            if not arguments or type(arguments[0]) is not int:
-                if method is not Transition.cancel or arguments[0] not in paused:
+            method = option.method
+            if not option.is_of_event:
+                if method is not Transition.cancel or option.subject not in paused:
                     yield option
-            elif not is_resume((event := state.timeline.event(arguments[0])).packet):
+            elif not is_resume((event := state.timeline.event(option.subject)).packet):
                 if _actor(event, self._world) in paused:
                     continue
-                is_stalled = state.timeline.bound(arguments[0], 0) > event.most
+                is_stalled = state.timeline.bound(option.subject, 0) > event.most
                 is_stalled &= method is Transition.happen and not event.is_timer
-                yield (option[0], PausingTransition.resume, *arguments) if is_stalled else option
+                yield option._replace(method=PausingTransition.resume) if is_stalled else option
             elif method is Transition.happen:
-                yield f"resume {event.owner}", PausingTransition.resume, *arguments
+                yield Option(f"resume {event.owner}", PausingTransition.resume, option.arguments)
 
-    def _pauses(self, state: GlobalState, options: list[Any], paused: set[str]) -> list[Any]:
+    def _pauses(self, state: GlobalState, options: list[Option], paused: set[str]) -> list[Option]:
         programs = dict(zip(self.caches, state.programs, strict=True))
-        found: dict[str, Any] = {}
-        for text, method, *arguments in options:
-            event: Any = state.timeline.event(arguments[0]) if method is Transition.happen else None
-            name = "" if event is None else _actor(event, self._world)
+        found: dict[str, Option] = {}
+        for option in options:
+            if option.method is not Transition.happen:
+                continue
+            at, event = option.subject, state.timeline.event(option.subject)
+            name = _actor(event, self._world)
             if not name or name in paused or name in self._world.servers:
                 continue
             local = programs[name]
             length = self._may_pause(local, event) and self._length(state, programs, event)
             if not length:
                 continue
-            found.setdefault(name, (f"pause {name}", PausingTransition.pause, name, length))
+            found.setdefault(name, Option(f"pause {name}", PausingTransition.pause, (name, length)))
             if event.packet is None:
                 is_of_one = bool(local.waits.threads[event.place])
             else:
                 kind, end, *_ = event.packet
                 is_of_one = end.server in self._world.servers and kind == packets.DATA
             if is_of_one and local.waits.is_concurrent:
-                what = "the reply " * (event.packet is not None and event.owner == name)
-                what += text if self.is_alone else text.partition(": ")[2]
-                option = f"pause {name} before {what}", PausingTransition.delay, *arguments, length
-                found[f"{name} {arguments[0]}"] = option
+                what = "the reply " if event.packet is not None and event.owner == name else ""
+                what += option.text if self.is_alone else option.text.partition(": ")[2]
+                text = f"pause {name} before {what}"
+                found[f"{name} {at}"] = Option(text, PausingTransition.delay, (at, length))
         return [*found.values()]
 
     def _may_pause(self, local: LocalState, event: Event) -> bool:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import combinations, compress
 from operator import attrgetter
@@ -19,6 +19,7 @@ from happysim.programs.packets import Packet
 from happysim.programs.schedulers.search.control import Control
 from happysim.programs.schedulers.search.global_state import GlobalState
 from happysim.programs.schedulers.search.nontermination import nontermination_notes
+from happysim.programs.schedulers.search.option import Option
 from happysim.programs.schedulers.search.picks import Picks
 from happysim.programs.schedulers.search.timeline import Event, PlainTimeline
 from happysim.programs.schedulers.search.transition import CUT_EVERYWHERE_MAX, Transition
@@ -28,8 +29,6 @@ from happysim.programs.states.transition_cache import TransitionCache
 from happysim.programs.threads.reductions import SKIPPED, record_worker_fact
 
 BEGINS, GOES_ON, ENDS = "it begins", "it goes on", "no more faults"
-# The text of a choice, the method of `Transition` that applies it, and that method's arguments.
-_Option = tuple[Any, ...]
 
 
 class Visited(NamedTuple):
@@ -41,7 +40,7 @@ class Visited(NamedTuple):
 
     name: str
     state: GlobalState
-    options: dict[str, _Option]
+    options: dict[str, Option]
     faults: int
     wait: float
 
@@ -80,7 +79,7 @@ class ProgramSearch(Control):
         self._spent: set[str] = set()
         self._steps: dict[tuple[str, str, str], None] = {}
         # A cache of the repairs and faults of programs, keyed by everything that they depend on.
-        self._idle_options: dict[Any, tuple[list[_Option], list[_Option]]] = {}
+        self._idle_options: dict[Any, tuple[list[Option], list[Option]]] = {}
 
     def begin(self, disks: tuple[str, ...], picks: Picks) -> tuple[Visited, Transition]:
         """Start all programs, and return the resulting state and the transition to it.
@@ -103,7 +102,8 @@ class ProgramSearch(Control):
             )
         visited = self.known[name]
         if picks.journal is not None:
-            return picks.decided(picks.journal.decide(*visited[1:3]), len(visited.options))
+            text = picks.journal.decide(visited.state, visited.options)
+            return picks.decided(text, len(visited.options))
         return picks.event(tuple(visited.options), visited.faults)
 
     @contextmanager
@@ -129,7 +129,7 @@ class ProgramSearch(Control):
         before = self.known[name]
         transition = self.transition_class(self.caches, before.state, picks)
         option = before.options[text]
-        option[1](transition, *option[2:])
+        option.method(transition, *option.arguments)
         visited = self._visit(transition)
         if not picks.is_partial:  # Another value may lead to an end.
             self._steps[name, text, visited.name] = None
@@ -145,10 +145,8 @@ class ProgramSearch(Control):
             options = [] if state.is_over else self._options(state)
             if any(map(_TWINS, state.programs)):
                 options = self._without_twins(state, options)
-            faults = len(
-                [each for each in options if each[1] not in _NO_FAULTS and each[0] != ENDS]
-            )
-            bounds = [state.timeline.bound(0, e[2]) for e in options if e[1] is Transition.happen]
+            faults = len([e for e in options if e.method not in _NO_FAULTS and e.text != ENDS])
+            bounds = [state.timeline.bound(0, at) for at in due_events(options)]
             wait = int(-max(bounds, default=0)) / US_PER_S
             found = self.known[name] = Visited(name, state, _by_text(options), faults, wait)
             self._spent.update(state.spent)
@@ -168,14 +166,14 @@ class ProgramSearch(Control):
 
     # -- choices ---------------------------------------------------------------------------------
 
-    def _options(self, state: GlobalState) -> list[_Option]:
+    def _options(self, state: GlobalState) -> list[Option]:
         if state.unstarted:
             name = state.unstarted[0][0]
-            return [(self._of(name, BEGINS), Transition.start, name)]
+            return [Option(self._of(name, BEGINS), Transition.start, (name,))]
         programs = dict(zip(self.caches, state.programs))  # noqa: B905 - `strict` is slow
         busy = next(compress(programs, map(_IS_BUSY, state.programs)), "")
-        found: list[_Option] = []
-        faults: list[_Option] = []
+        found: list[Option] = []
+        faults: list[Option] = []
         timeline, loses = state.timeline, self.faults.drops or self.faults.duplicates
         for at in timeline.enabled(busy):
             event = timeline.event(at)
@@ -190,29 +188,32 @@ class ProgramSearch(Control):
             elif not config.reorders_timers and _is_behind(state, at):
                 continue
             text = self._packet_text(event) if event.packet else event.text
-            found.append((text, Transition.happen, at))
+            found.append(Option(text, Transition.happen, (at,)))
             if event.packet and not busy and (loses or event.stream):
                 faults += self._faults_of_packet(state, event.packet, text, at)
         if busy:
             cancels = self._cancels(state, busy, programs[busy])
-            return [(self._of(busy, GOES_ON), Transition.go_on, busy), *found, *cancels]
+            return [Option(self._of(busy, GOES_ON), Transition.go_on, (busy,)), *found, *cancels]
         key = state.spent, state.side, *map(_STATUS, state.programs)
         if (known := self._idle_options.get(key)) is None:
             known = self._idle_options[key] = [*self._repairs(state)], [*self._faults(state)]
-        found += known[0]
+        repairs, faults_of_programs = known
+        found += repairs
         if not found:
             self._check_quiescence(state)
-        faults += known[1]
-        # Offer an explicit end, because a world is quiescent only if it has no choice left.
-        return [*(found or [(ENDS, Transition.end)] * bool(faults)), *faults]
+        faults += faults_of_programs
+        if faults and not found:
+            # Offer an explicit end, because a world is quiescent only if it has no choice left.
+            found.append(Option(ENDS, Transition.end))
+        return found + faults
 
-    def _without_twins(self, state: GlobalState, options: list[_Option]) -> list[_Option]:
+    def _without_twins(self, state: GlobalState, options: list[Option]) -> list[Option]:
         """Symmetry reduction: return `options` without the starts of redundant pool workers.
 
         A worker's start is redundant if an older worker of the same pool can start in its place.
         """
         timeline = state.timeline
-        events = {e[2]: timeline.event(e[2]) for e in options if e[1] is Transition.happen}
+        events = {at: timeline.event(at) for at in due_events(options)}
         places = {(each.owner, each.place): at for at, each in events.items()}
         skipped = set()
         for name, local in zip(self.caches, state.programs, strict=True):
@@ -221,9 +222,7 @@ class ProgramSearch(Control):
                 if older and younger and _may_swap(timeline, older, younger):
                     skipped.add(younger)
                     record_worker_fact(self._config(name), SKIPPED)
-        return [
-            each for each in options if each[1] is not Transition.happen or each[2] not in skipped
-        ]
+        return [e for e in options if e.method is not Transition.happen or e.subject not in skipped]
 
     def _check_quiescence(self, state: GlobalState) -> None:
         for name, each in zip(self.caches, state.programs, strict=True):
@@ -241,13 +240,13 @@ class ProgramSearch(Control):
 
     def _faults_of_packet(
         self, state: GlobalState, packet: Packet, text: str, at: int
-    ) -> Iterator[_Option]:
+    ) -> Iterator[Option]:
         name = packet.end.owner
         is_segment, is_datagram = packet.kind == packets.DATA, packet.kind == packets.DATAGRAM
         if is_segment and len(packet.data) > 1:
             cuts = self._config(name).cuts
             if state.spent.count(f"cuts {name}") < cuts:
-                yield f"{text}, cut", Transition.cut, at
+                yield Option(f"{text}, cut", Transition.cut, (at,))
             if not cuts:
                 self.notes.assumptions.add(
                     assumption(
@@ -266,18 +265,18 @@ class ProgramSearch(Control):
                 )
         may_drop = self.faults.may_drop(packet.end.client, packet.end.server)
         if (is_segment or is_datagram) and may_drop and self._has(state, "drops"):
-            yield f"drop {text}", Transition.drop, at
+            yield Option(f"drop {text}", Transition.drop, (at,))
         if is_datagram and self._has(state, "duplicates"):
-            yield f"duplicate {text}", Transition.duplicate, at
+            yield Option(f"duplicate {text}", Transition.duplicate, (at,))
 
-    def _repairs(self, state: GlobalState) -> Iterator[_Option]:
+    def _repairs(self, state: GlobalState) -> Iterator[Option]:
         for name, each in zip(self.caches, state.programs, strict=True):
             if not each.is_up and not each.is_done and self._has(state, "restarts"):
-                yield f"restart {name}", Transition.restart, name
+                yield Option(f"restart {name}", Transition.restart, (name,))
         if state.side and self._has(state, "heals"):
-            yield "heal", Transition.heal
+            yield Option("heal", Transition.heal)
 
-    def _faults(self, state: GlobalState) -> Iterator[_Option]:
+    def _faults(self, state: GlobalState) -> Iterator[Option]:
         """Yield the enabled crashes, cancellations and partitions in `state`.
 
         The caller caches the result by the faults injected so far, the partition, and the `_STATUS`
@@ -288,7 +287,7 @@ class ProgramSearch(Control):
         may_crash = self._has(state, "crashes") and down < faults.down_max
         for name, each in zip(names, state.programs, strict=True):
             if may_crash and each.is_up and name in (faults.crashable or names):
-                yield f"crash {name}", Transition.crash, name
+                yield Option(f"crash {name}", Transition.crash, (name,))
             yield from self._cancels(state, name, each)
         if not state.side and self._has(state, "partitions"):
             sides = (
@@ -297,16 +296,13 @@ class ProgramSearch(Control):
             for side in faults.splits or sides:
                 here = tuple(name for name in names if name in side)
                 if here and (there := [name for name in names if name not in side]):
-                    yield (
-                        f"partition {' '.join(here)} | {' '.join(there)}",
-                        Transition.partition,
-                        here,
-                    )
+                    text = f"partition {' '.join(here)} | {' '.join(there)}"
+                    yield Option(text, Transition.partition, (here,))
 
-    def _cancels(self, state: GlobalState, name: str, local: LocalState) -> Iterator[_Option]:
+    def _cancels(self, state: GlobalState, name: str, local: LocalState) -> Iterator[Option]:
         if state.spent.count(f"cancels {name}") < self._config(name).cancels:
             for text, task in local.cancellable:
-                yield self._of(name, text), Transition.cancel, name, task
+                yield Option(self._of(name, text), Transition.cancel, (name, task))
 
     # -- for the verdict -------------------------------------------------------------------------
 
@@ -383,6 +379,11 @@ _IS_BUSY, _TWINS = attrgetter("is_busy"), attrgetter("twins")
 _STATUS = attrgetter("is_up", "is_done", "cancellable")
 
 
+def due_events(options: Iterable[Option]) -> list[int]:
+    """Return the timeline's indexes of the events that `options` let happen."""
+    return [each.subject for each in options if each.method is Transition.happen]
+
+
 def _may_swap(timeline: PlainTimeline, older: int, younger: int) -> bool:
     """Return whether the events at the indexes `older` and `younger` are interchangeable in time.
 
@@ -408,16 +409,16 @@ def _is_behind(state: GlobalState, at: int) -> bool:
     )
 
 
-def _by_text(options: list[_Option]) -> dict[str, _Option]:
+def _by_text(options: list[Option]) -> dict[str, Option]:
     """Return `options` by a unique text, which is how a trace refers to them."""
-    found = {each[0]: each for each in options}
+    found = {each.text: each for each in options}
     if len(found) == len(options):
         return found
     found = {}
     for option in options:
-        text, number = option[0], 1
+        text, number = option.text, 1
         while text in found:
             number += 1
-            text = f"{option[0]} ({number})"
+            text = f"{option.text} ({number})"
         found[text] = option
     return found

@@ -133,19 +133,21 @@ def _of_option(search: ProgramSearch, state: str, text: str, after: str) -> Prog
     if not state:
         return ProgramStep(StepKind.START, first, BEGINS)
     global_state = search.known[state].state
-    _, method, *arguments = search.known[state].options[text]
-    name = method.__name__
+    option = search.known[state].options[text]
+    name = option.method.__name__
     if name in _OF_PROGRAMS:
-        return ProgramStep(_OF_PROGRAMS[name][0], arguments[0], _OF_PROGRAMS[name][1])
+        kind, caption = _OF_PROGRAMS[name]
+        return ProgramStep(kind, option.subject, caption)
     if name in _OF_NETWORK:
         return ProgramStep(_OF_NETWORK[name], "", text)
     programs = dict(zip(search.caches, global_state.programs, strict=True))
     if name == "cancel":
-        texts = {task: each for each, task in programs[arguments[0]].cancellable}
-        return ProgramStep(StepKind.CANCEL, arguments[0], texts[arguments[1]])
-    if not arguments or type(arguments[0]) is not int:
+        program, cancelled = option.arguments
+        texts = {task: each for each, task in programs[program].cancellable}
+        return ProgramStep(StepKind.CANCEL, program, texts[cancelled])
+    if not option.is_of_event:
         return ProgramStep(StepKind.OTHER, first, text)
-    event = global_state.timeline.event(arguments[0])
+    event = global_state.timeline.event(option.subject)
     if event.packet is None:
         step = _of_pending(event.owner, programs[event.owner].pending[event.place])
     else:

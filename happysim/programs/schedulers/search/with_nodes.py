@@ -21,6 +21,7 @@ from happysim.programs.net.node_messages import letter, send_letter
 from happysim.programs.packets import LETTER, Packet
 from happysim.programs.schedulers.member import Member, check_alive
 from happysim.programs.schedulers.search.global_state import GlobalState
+from happysim.programs.schedulers.search.option import Option
 from happysim.programs.schedulers.search.picks import Picks
 from happysim.programs.schedulers.search.program_search import BEGINS, ENDS, ProgramSearch
 from happysim.programs.schedulers.search.transition import Transition
@@ -65,12 +66,12 @@ class JointSearch(ProgramSearch):
     The world, not this class, decides when a run is over, and injects and heals partitions.
     """
 
-    def _options(self, global_state: GlobalState) -> list[Any]:
+    def _options(self, global_state: GlobalState) -> list[Option]:
         for each in global_state.programs:
             check_alive(each)
         of_world = Transition.partition, Transition.heal
         found = super()._options(global_state)
-        return [each for each in found if each[0] != ENDS and each[1] not in of_world]
+        return [each for each in found if each.text != ENDS and each.method not in of_world]
 
     def _check_quiescence(self, global_state: GlobalState) -> None:
         for name, each in zip(self.caches, global_state.programs, strict=True):
@@ -106,15 +107,15 @@ class JointProgram(Member):
         return search.known[state].state if state else GlobalState(search.first)
 
     @classmethod
-    def _options(cls, state: str) -> dict[str, tuple[Any, ...]]:
+    def _options(cls, state: str) -> dict[str, Option]:
         """Return this program's enabled choices in the global state named `state`, by text."""
         if not state:
-            return {} if cls._place else {BEGINS: (BEGINS, Transition.begin, False)}
+            return {} if cls._place else {BEGINS: Option(BEGINS, Transition.begin, (False,))}
         timeline, name = cls._global_state(state).timeline, cls._cache.config.name
         return {
             text: each
             for text, each in cls._search.known[state].options.items()
-            if name == (each[2] if isinstance(each[2], str) else timeline.event(each[2]).owner)
+            if name == (timeline.event(each.subject).owner if each.is_of_event else each.subject)
         }
 
     @classmethod
@@ -166,8 +167,7 @@ class JointProgram(Member):
             if kind == "fire":
                 options = cls._options(state)
                 text = transition.picks.event(cls.happysim_at(state)[0]["options"], faults=0)
-                _, method, *arguments = options[text]
-                method(transition, *arguments)
+                options[text].method(transition, *options[text].arguments)
             elif kind != "deliver":
                 getattr(transition, kind)(*{"partition": [what], "heal": []}.get(kind, [name]))
             elif cls._accepts(host, global_state, what):

@@ -18,9 +18,10 @@ from happysim.programs.config import ProgramConfig, seconds
 from happysim.programs.net.server_link import unpacked
 from happysim.programs.packets import Packet
 from happysim.programs.schedulers.search.global_state import GlobalState
+from happysim.programs.schedulers.search.option import Option
 from happysim.programs.schedulers.search.pauses import PausingSearch
 from happysim.programs.schedulers.search.picks import Picks
-from happysim.programs.schedulers.search.program_search import BEGINS, ENDS, Visited
+from happysim.programs.schedulers.search.program_search import BEGINS, ENDS, Visited, due_events
 from happysim.programs.schedulers.search.server_transition import ServerTransition, is_start
 from happysim.programs.schedulers.search.timeline import Event
 from happysim.programs.schedulers.search.transition import Transition
@@ -99,7 +100,7 @@ class ServerSearch(PausingSearch):
         for name, each in self._servers.items():
             if each.last is not None and each.machine.is_at(each.last.after):
                 timeline, state = visited.state.timeline, each.last.after
-                due = (e[2] for e in visited.options.values() if e[1] is Transition.happen)
+                due = due_events(visited.options.values())
                 events = [e for e in map(timeline.event, due) if e.owner == name]
                 inputs = [input_of(e.packet) for e in events if e.packet]
                 inputs += [Input(event=e) for e in state.survey.events if e.at is None]
@@ -121,7 +122,7 @@ class ServerSearch(PausingSearch):
             text = kind.describe_reply(packet.data)
         return f"{end.other.owner} -> {end.owner}: {without_address(text)}"
 
-    def _options(self, state: GlobalState) -> list[Any]:
+    def _options(self, state: GlobalState) -> list[Option]:
         programs = dict(zip(self.caches, state.programs, strict=True))
         events = [each for each in state.timeline.events if each.owner]
         is_idle = not state.unstarted and not any(each.is_busy for each in state.programs)
@@ -130,12 +131,12 @@ class ServerSearch(PausingSearch):
         if is_idle and events and not any(self._repairs(state)):
             self._check_quiescence(state)
             faults = [*self._faults(state)]
-            return [*[(ENDS, ServerTransition.rest)] * bool(faults), *faults]
+            return [Option(ENDS, ServerTransition.rest), *faults] if faults else []
         starting = [(Transition.restart, each.owner) for each in events if is_start(each.packet)]
-        options = [each for each in super()._options(state) if each[1:] not in starting]
+        options = [e for e in super()._options(state) if (e.method, e.subject) not in starting]
         return self._independent(state, options) or options
 
-    def _independent(self, state: GlobalState, options: list[Any]) -> list[Any]:
+    def _independent(self, state: GlobalState, options: list[Option]) -> list[Option]:
         """Partial-order reduction: return the options of one packet that commutes with the rest.
 
         Those are its arrival and its loss. Return [] if `options` have no such packet.
@@ -143,18 +144,18 @@ class ServerSearch(PausingSearch):
         prompt = [end for each in state.programs for end in each.waits.prompt]
         if not (prompt or self.faults.drops) or any(each.is_busy for each in state.programs):
             return []
-        of_packets = [each for each in options if each[1] in (Transition.happen, Transition.drop)]
+        of_packets = [e for e in options if e.method in (Transition.happen, Transition.drop)]
         transition = ServerTransition(self.caches, state, Picks.__new__(Picks))  # It takes no step.
-        for _, _, at in of_packets:
-            packet = state.timeline.event(at).packet
+        for option in of_packets:
+            packet = state.timeline.event(option.subject).packet
             is_reply = packet and packet.end.server in self._servers and not packet.end.serves
             if packet and (transition.is_alone(packet) if is_reply else packet.end in prompt):
-                return [each for each in of_packets if each[2] == at]
+                return [each for each in of_packets if each.subject == option.subject]
         return []
 
     def _faults_of_packet(
         self, state: GlobalState, packet: Packet, text: str, at: int
-    ) -> Iterator[Any]:
+    ) -> Iterator[Option]:
         client = state.programs[self._world.names.index(packet.end.client)]
         if is_start(packet) or packet.end._replace(serves=False) in client.waits.spared:
             return
@@ -162,15 +163,12 @@ class ServerSearch(PausingSearch):
             yield from super()._faults_of_packet(state, packet, text, at)
         else:
             found = super()._faults_of_packet(state, packet._replace(data=b""), text, at)
-            yield from (each for each in found if each[1] is Transition.drop)
+            yield from (each for each in found if each.method is Transition.drop)
 
-    def _faults(self, state: GlobalState) -> Iterator[Any]:
-        for text, method, *arguments in super()._faults(state):
-            yield (
-                text,
-                ServerTransition.crash_client if method is Transition.crash else method,
-                *arguments,
-            )
+    def _faults(self, state: GlobalState) -> Iterator[Option]:
+        for each in super()._faults(state):
+            is_crash = each.method is Transition.crash
+            yield each._replace(method=ServerTransition.crash_client) if is_crash else each
 
     def _may_pause(self, local: LocalState, event: Event) -> bool:
         return local.is_up or is_start(event.packet)
