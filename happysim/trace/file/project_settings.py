@@ -1,7 +1,7 @@
 """Reads `happysim.toml`, which says how a project's traces are named and what was renamed.
 
 The file lies in the folder from which the project's modules are imported. A trace cannot name
-another one.
+another one. With `renames = "path"`, the table `[renames]` is in that file instead.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ import tomllib
 from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
+from typing import Any
 
 from happysim.trace.file.renames import Renames, SettingsError
 
@@ -37,13 +38,20 @@ class Project:
 def project_at(root: Path) -> Project:
     """Return the settings in `root`, or the defaults. Raises `SettingsError` for bad ones."""
     path = root / FILE
-    try:
-        text = path.read_text(encoding="utf-8-sig")
-    except (FileNotFoundError, NotADirectoryError):
-        text = ""
-    except (OSError, UnicodeDecodeError) as error:
-        raise SettingsError(f"{path}: cannot be read: {error}") from None
-    return _parsed(text, path)
+    settings = _toml(path, _text(path))
+    if unknown := [each for each in settings if each not in ("renames", _BY_PACKAGE)]:
+        raise SettingsError(
+            f"{path}: unknown setting {unknown[0]!r:.80}; the file may have "
+            f"`{_BY_PACKAGE}`, and then old names below `[renames]`"
+        )
+    packages = settings.get(_BY_PACKAGE, [])
+    if not isinstance(packages, list) or not all(isinstance(each, str) for each in packages):
+        raise SettingsError(f'{path}: `{_BY_PACKAGE}` must be a list, such as ["properties"]')
+    if isinstance(name := settings.get("renames"), str):
+        if not (root / name).is_file():
+            raise SettingsError(f"{path}: `renames` names {name!r:.80}, which is not a file")
+        path = root / name
+    return Project(_renames(path, _text(path)), tuple(packages))
 
 
 def project_of(module: str) -> Project:
@@ -56,22 +64,29 @@ def project_of(module: str) -> Project:
     return project_at(path.parents[depth] if depth < len(path.parents) else Path.cwd())
 
 
-@lru_cache(maxsize=8)
-def _parsed(text: str, path: Path) -> Project:
+def _text(path: Path) -> str:
     try:
-        settings = tomllib.loads(text)
+        return path.read_text(encoding="utf-8-sig")
+    except (FileNotFoundError, NotADirectoryError):
+        return ""
+    except (OSError, UnicodeDecodeError) as error:
+        raise SettingsError(f"{path}: cannot be read: {error}") from None
+
+
+@lru_cache(maxsize=8)
+def _toml(path: Path, text: str) -> dict[str, Any]:
+    try:
+        return tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
         raise SettingsError(f"{path}: is not valid TOML: {error}") from None
-    entries, packages = settings.pop("renames", {}), settings.pop(_BY_PACKAGE, [])
-    if settings:
-        raise SettingsError(
-            f"{path}: unknown setting {next(iter(settings))!r:.80}; the file may have "
-            f"`{_BY_PACKAGE}`, and then old names below `[renames]`"
-        )
-    if not isinstance(entries, dict):
+
+
+@lru_cache(maxsize=8)
+def _renames(path: Path, text: str) -> Renames:
+    settings = _toml(path, text)
+    entries = settings.get("renames", {})
+    if not isinstance(entries, dict) or settings.keys() - {"renames", _BY_PACKAGE}:
         raise SettingsError(f'{path}: write `[renames]`, and below it `"old" = "new"`')
     if _BY_PACKAGE in entries:
         raise SettingsError(f"{path}: move `{_BY_PACKAGE}` above `[renames]`")
-    if not isinstance(packages, list) or not all(isinstance(each, str) for each in packages):
-        raise SettingsError(f'{path}: `{_BY_PACKAGE}` must be a list, such as ["properties"]')
-    return Project(Renames(entries, f"{path}, [renames]"), tuple(packages))
+    return Renames(entries, f"{path}, [renames]")

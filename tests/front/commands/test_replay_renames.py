@@ -121,12 +121,23 @@ def test_new_names_are_checked_like_those_in_a_trace(
     assert not (project.root / "ran").exists()
 
 
+def test_the_table_may_have_a_file_of_its_own(project: Project, old_trace: Path) -> None:
+    project.write("happysim.toml", 'renames = "properties/old.toml"')
+    project.write("properties/old.toml", TABLE)
+    assert "as recorded" in project.run("replay", str(old_trace)).out
+    project.write("properties/old.toml", "[renames]\na = 'a'")
+    assert "old.toml, [renames]: these entries" in project.run("replay", str(old_trace)).err
+    project.write("properties/old.toml", TABLE.replace("[renames]", ""))
+    assert "old.toml: write `[renames]`" in project.run("replay", str(old_trace)).err
+
+
 @pytest.mark.parametrize(
     ("text", "error"),
     [
         ("[renames", "is not valid TOML"),
         ("[rename]", "unknown setting 'rename'"),
         ("renames = 3", "write `[renames]`"),
+        ("renames = 'old.toml'", "`renames` names 'old.toml', which is not a file"),
         ("traces_by_package = 'properties'", "must be a list"),
         ("[renames]\ntraces_by_package = []", "move `traces_by_package` above"),
         ("[renames]\na.b = 'c'", "put the key that starts with a in quotes"),
