@@ -14,12 +14,13 @@ import pytest
 from happysim.trace.file.apply_renames import renamed
 from happysim.trace.file.format import Trace
 from happysim.trace.file.parser import loads
-from happysim.trace.file.project_settings import FILE, project_at
+from happysim.trace.file.project_settings import project_at
 from happysim.trace.file.source_check import file_of
 from happysim.trace.file.storage import read
 from happysim.trace.replay import replay
 
 ROOT = Path(__file__).resolve().parents[2]
+FILE = "properties/renames.toml"
 COMMIT = "674f4e21"
 
 
