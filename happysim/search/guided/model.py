@@ -62,8 +62,13 @@ class Setup(NamedTuple):
     floods: bool
 
     # The native kernel reads the last two fields by these names.
-    has_echoes = property(lambda self: self.redelivers)
-    has_soup = property(lambda self: self.floods)
+    @property
+    def has_echoes(self) -> bool:
+        return self.redelivers
+
+    @property
+    def has_soup(self) -> bool:
+        return self.floods
 
 
 class Outcome(NamedTuple):
