@@ -18,7 +18,7 @@ def code_of(value: Any) -> str:
         return f"float('{value}')"
     if kind in (list, tuple):
         items = ", ".join(map(code_of, value))
-        return f"[{items}]" if kind is list else f"({items}{',' * (len(value) == 1)})"
+        return f"[{items}]" if kind is list else f"({items}{',' if len(value) == 1 else ''})"
     if kind is dict:
         return f"{{{', '.join(f'{code_of(k)}: {code_of(v)}' for k, v in value.items())}}}"
     if isinstance(value, Enum):

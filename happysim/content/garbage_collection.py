@@ -42,4 +42,4 @@ def no_collection(has_programs: bool) -> AbstractContextManager[None]:
     A collection between two steps would drop the references of a program's cyclic garbage. A
     later step could then finalize an object, such as a socket, that a replay keeps alive.
     """
-    return rare_collection(_OBJECTS_OF_RUNS * has_programs)
+    return rare_collection(_OBJECTS_OF_RUNS if has_programs else 0)

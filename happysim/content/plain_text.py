@@ -1,4 +1,4 @@
-"""Escapes control characters, so that untrusted text is safe to print."""
+"""Text for people: counted nouns, and escapes that make untrusted text safe to print."""
 
 from __future__ import annotations
 
@@ -19,3 +19,8 @@ def plain(text: str) -> str:
         ascii(each)[1:-1] if each not in _KEPT and unicodedata.category(each) in _ACTS else each
         for each in text
     )
+
+
+def count_of(number: int, noun: str) -> str:
+    """Return `number` with `noun` in its singular or plural, such as "1,200 runs"."""
+    return f"1 {noun}" if number == 1 else f"{number:,} {noun}s"

@@ -176,7 +176,7 @@ def _differing(before: str, after: str, dots: str) -> tuple[str, str]:
     head = common_length(before, after)
     tail = common_length(before[head:][::-1], after[head:][::-1])
     head, tail = (each - _CONTEXT if each > 3 * _CONTEXT else 0 for each in (head, tail))
-    left, right = dots * bool(head), dots * bool(tail)
+    left, right = dots if head else "", dots if tail else ""
     was, now = (f"{left}{each[head : len(each) - tail]}{right}" for each in (before, after))
     return was, now
 

@@ -70,7 +70,8 @@ class DrawnRun(Run):
 
     def __repr__(self) -> str:
         steps = [repr(str(e) if e.at is None else (str(e), e.at)) for e in self.schedule]
-        lines = "".join(f"    {e},\n" for e in steps + [f"start={self.start!r}"] * bool(self.start))
+        items = [*steps, f"start={self.start!r}"] if self.start else steps
+        lines = "".join(f"    {each},\n" for each in items)
         return f"{self._call}.after(\n{lines})" if lines else f"{self._call}.after()"
 
     def itf(self, *, quint: bool = False) -> str:

@@ -442,7 +442,7 @@ def pytest_runtest_call(item: pytest.Item) -> None:
         item.stash[FAILURE] = None
         vars(item)["runtest"] = lambda: _loaded("plugin.every_order.runner").check_test(item)
     elif item.config.getoption("every_order") and isinstance(item, pytest.Function):
-        item.user_properties += [(MARK, "not checked")] * (not hasattr(item, "prop"))
+        item.user_properties += [] if hasattr(item, "prop") else [(MARK, "not checked")]
     if _is_checked(item) or "happysim.sandbox.debugger" in sys.modules:
         import_module("happysim.sandbox.debugger").patch_pytest()
 

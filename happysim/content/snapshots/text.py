@@ -112,13 +112,15 @@ class DisplayedTexts(Texts):
         elif tag == tree.SET or (tag == tree.LIST and len(old) != len(fresh)):
             one, two = (Counter(text for _, text in each) for each in (old, fresh))
             gone, added = (_WRITERS[tag]((), [*e.elements()]) for e in (one - two, two - one))
-            found += [Edit(path, gone, "", How.REMOVED)] * bool(one - two)
-            found += [Edit(path, "", added, How.ADDED)] * bool(two - one)
+            if one - two:
+                found.append(Edit(path, gone, "", How.REMOVED))
+            if two - one:
+                found.append(Edit(path, "", added, How.ADDED))
         else:
             before, after = dict(old), dict(fresh)
             for key in before | after:
                 found += self.edits(new, path + key, before.get(key, UNSET), after.get(key, UNSET))
-        return found or [Edit(path, was, now)] * (was != now)
+        return found or ([Edit(path, was, now)] if was != now else [])
 
     def _attribute(self, part: Tree, path: str) -> str:
         if type(part) is tuple and part[0] == tree.AGAIN:
@@ -171,13 +173,13 @@ def _short(names: list[Any]) -> list[str]:
 
 def _tuple(parts: list[Tree], texts: list[str]) -> str:
     name = "" if parts[0].value is tuple else texts[0]
-    return f"{name}({', '.join(texts[1:])}{',' * (len(texts) == 2)})"
+    return f"{name}({', '.join(texts[1:])}{',' if len(texts) == 2 else ''})"
 
 
 def _reduced(parts: list[Tree], texts: list[str]) -> str:
     kind, _, arguments, state, *items = texts
     inner = [each[1:-1].rstrip(",") for each in (arguments, *items)]
-    return f"{kind}({', '.join(filter(None, [*inner, state * (parts[3] is not None)]))})"
+    return f"{kind}({', '.join(filter(None, [*inner, state if parts[3] is not None else '']))})"
 
 
 def _suspended(parts: list[Tree], texts: list[str]) -> str:

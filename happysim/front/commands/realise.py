@@ -164,7 +164,7 @@ def _realise_trace(options: argparse.Namespace, console: Console, trace: Trace) 
         ruled_out = isinstance(made.found, Unrealisable) and not is_witness
         return ResultStatus.PASSED.value if ruled_out else ResultStatus.UNDECIDED.value
     if options.save is not None:
-        words = ["--in-time", *[f"--pytest={options.pytest}"] * bool(options.pytest)]
+        words = ["--in-time", f"--pytest={options.pytest}"] if options.pytest else ["--in-time"]
         for name, each in options.timer:
             words += ["--timer", f"{name}={range_text(each)}"]
         origin = Origin(words=words, test=trace.test, options=trace.options)

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from rich.console import Console
 
+from happysim.content.plain_text import count_of
 from happysim.front.commands.hosted_traces import (
     add_host_options,
     check_options,
@@ -41,7 +42,7 @@ from happysim.front.reporting.replay_text import (
 )
 from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.results import ResultStatus
-from happysim.front.reporting.rows import Row, count_of, headline_of
+from happysim.front.reporting.rows import Row, headline_of
 from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.totals import Outcome
 from happysim.model.note import Note, NoteKind
@@ -197,7 +198,7 @@ def _replay(options: argparse.Namespace, console: Console) -> int:
         else:
             outcomes.append(result.outcome)
             warned += bool(result.warning)
-    reporter.totals(outcomes, f"{warned} with a warning" * bool(warned))
+    reporter.totals(outcomes, f"{warned} with a warning" if warned else "")
     if Outcome.FAILED in outcomes:
         return ResultStatus.FAILED.value
     is_decided = Outcome.INCONCLUSIVE not in outcomes
@@ -281,8 +282,9 @@ def _replay_untimed(trace: Trace, shared: SharedSearch) -> _Result:
     replayed = replay(trace, Path.cwd(), Effort.FULL, shared)
     verdict = verdict_of(replayed) if replayed.broken else None
     prop, lines = replayed.prop, details_of(replayed)
-    if verdict is not None and capabilities(prop.scenario.bounds.by).is_simulated:
-        lines += [_NO_TIMES] * (not has_times(verdict))
+    is_simulated = capabilities(prop.scenario.bounds.by).is_simulated
+    if verdict is not None and is_simulated and not has_times(verdict):
+        lines.append(_NO_TIMES)
     run = replayed.run if verdict is None else run_of(verdict)
     return _Result(prop, run, replayed.start, verdict, summary_of(replayed), lines, replayed)
 

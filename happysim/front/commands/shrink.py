@@ -83,7 +83,7 @@ def _shrink_trace(options: argparse.Namespace, console: Console, trace: Trace) -
         saved = save(new, options.save or _folder_of(path, trace))
     before, after = len(trace.steps), len(best.schedule or ())
     why = ", with fewer faults" if after > before and replayed.as_recorded else ""
-    sizes = f"{before} step{'s' * (before != 1)} before, {after} now{why}"
+    sizes = f"{before} {'step' if before == 1 else 'steps'} before, {after} now{why}"
     console.out(f"\n{sizes}; saved: {short_path(saved)}", highlight=False)
     return 0
 

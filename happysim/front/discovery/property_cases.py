@@ -105,6 +105,7 @@ def _distinct(texts: list[str]) -> list[str]:
     times, found = Counter(texts), list(texts)
     for at, text in enumerate(texts):
         if times[text] > 1:
-            numbered = (f"{text}{'_' * text[-1:].isdigit()}{n}" for n in range(len(texts)))
+            stem = f"{text}_" if text[-1:].isdigit() else text
+            numbered = (f"{stem}{n}" for n in range(len(texts)))
             found[at] = next(each for each in numbered if each not in found)
     return found

@@ -62,7 +62,7 @@ def _arguments(name: str, value: object) -> list[str]:
     if name == "reduce":
         if text.lower() not in _OFF + _ON:
             raise UsageError("write true or false")
-        return [option] * (text.lower() in _ON)
+        return [option] if text.lower() in _ON else []
     if name not in _TEXTS:
         text = re.sub(r"(?<=\d)_(?=\d)", "", text)
     elif not isinstance(value, str):

@@ -52,7 +52,7 @@ def _write(config: pytest.Config, text: str) -> None:
         with capture.global_and_fixture_disabled() if capture else nullcontext():
             terminal.ensure_newline()
             # With -q the line of dots is open, and pytest does not know.
-            terminal.write_line("\n" * bool(terminal._tw.width_of_current_line) + text)
+            terminal.write_line(f"\n{text}" if terminal._tw.width_of_current_line else text)
             terminal.flush()
 
 

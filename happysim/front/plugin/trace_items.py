@@ -161,12 +161,10 @@ class TraceItem(pytest.Item):
         """Replay the trace of a test or of `happysim try` in a subprocess, which sets it up."""
         origin = self._origin
         command = [sys.executable, "-m", "happysim", "replay", *origin.words]
+        if has_json:
+            command.append("--json")
         done = subprocess.run(
-            [
-                *command,
-                *["--json"] * has_json,
-                origin._replace(here=origin.folder).shown(self.file),
-            ],
+            [*command, origin._replace(here=origin.folder).shown(self.file)],
             cwd=origin.folder,
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,

@@ -64,7 +64,7 @@ def pytest_collection_finish(session: pytest.Session) -> None:
     for path, names in unused_declarations(others, [*files]):
         if any(folder in path.resolve().parents for folder in folders):
             shown = path.relative_to(config.rootpath) if config.rootpath in path.parents else path
-            some = ", ".join(names[:_NAMES_MAX]) + ", ..." * (len(names) > _NAMES_MAX)
+            some = ", ".join(names[:_NAMES_MAX]) + (", ..." if len(names) > _NAMES_MAX else "")
             lines.append(
                 f"pytest did not collect {shown} ({some}); move it to a folder `properties`, "
                 "or name it on the command line"

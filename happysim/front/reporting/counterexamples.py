@@ -118,7 +118,7 @@ def drawing(
             if number <= dead and (shown is None or number in shown or not number):
                 below.setdefault(number, []).extend(_undelivered_lines(messages, fate))
         goes_on = _DEAD if run.stall else _GOES_ON
-        below.setdefault(dead, []).extend([goes_on] * (dead < len(run.schedule)))
+        below.setdefault(dead, []).extend([goes_on] if dead < len(run.schedule) else [])
         more |= {"dead": dead, "read": outline().fields if run.stall else ()}
         title = f"{verdict.of.name}: {heading}{start}{note}"
         ending = "broken" if verdict.broken else "reached"
@@ -143,7 +143,7 @@ def _with_values(run: Run, verdict: Verdict) -> Run:
     """Add to the reason of `run` the last values of the fields that its property reads."""
     values = (clip(readable(each), _VALUE_MAX, "...") for each in fields_read(run, verdict.of))
     text = clip(", ".join(values), _READ_MAX, "...")
-    label = "\nThe goal reads " * bool(run.wrong and text)
+    label = "\nThe goal reads " if run.wrong and text else ""
     return replace(run, wrong=f"{run.wrong}{label}{text}")
 
 
@@ -163,7 +163,7 @@ def _folded(
     ranked = [*dict.fromkeys([*outline.ranked, *more])]
     ranked = ranked if run.world.tables.has_programs else ranked[:most]
     whole = {*every} - {*outline.routine} if is_cluster else {*ranked}
-    note = _ABRIDGED * (len(whole) < len(every) and not is_cluster)
+    note = _ABRIDGED if len(whole) < len(every) and not is_cluster else ""
     if (len(whole) <= most or not is_cluster) and _height(text := draw(whole, note)) <= lines:
         return text
 

@@ -51,5 +51,5 @@ def coverage_text(reports: Sequence[Report]) -> str:
 
 
 def _some(names: Sequence[str]) -> str:
-    more = f" and {len(names) - _NAMES_MAX} more" * (len(names) > _NAMES_MAX)
+    more = f" and {len(names) - _NAMES_MAX} more" if len(names) > _NAMES_MAX else ""
     return ", ".join(names[:_NAMES_MAX]) + more

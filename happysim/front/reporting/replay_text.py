@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from happysim.front.reporting.rows import count_of
+from happysim.content.plain_text import count_of
 from happysim.search.timing.validation import forbidden_by_timing
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken, Holds
@@ -83,8 +83,8 @@ def evidence_of(replayed: Replayed) -> str:
     followed = "followed exactly" if replayed.exact else "followed, but its states differ"
     if replayed.missing:
         steps = count_of(len(replayed.trace.steps), "step")
-        closest = f"; the closest run matches {searched.matched_steps}" * bool(
-            searched.nearby_worlds
+        closest = (
+            f"; the closest run matches {searched.matched_steps}" if searched.nearby_worlds else ""
         )
         followed = f"not followed exactly ({len(replayed.missing)} of {steps} differ{closest})"
     tried = []
@@ -99,7 +99,7 @@ def evidence_of(replayed: Replayed) -> str:
         count_of(n, noun) for n, noun in ((scenario.worlds, "state"), (scenario.runs, "run")) if n
     ]
     if own:
-        shared = ", in the test of its property" * scenario.is_of_check
+        shared = ", in the test of its property" if scenario.is_of_check else ""
         tried.append(f"{' and '.join(own)} of the scenario{shared}")
     extent = "not exhaustive"
     if scenario.is_complete:
@@ -116,7 +116,7 @@ def verdict_of(replayed: Replayed) -> Broken | Holds:
         return Holds(prop, schedule=run.schedule, start=trace.start)
     return Broken(
         prop,
-        reason=run.wrong or trace.reason * (prop.sort is Sort.EVENTUALLY),
+        reason=run.wrong or (trace.reason if prop.sort is Sort.EVENTUALLY else ""),
         schedule=run.schedule,
         start=trace.start,
         shortest=replayed.as_recorded and trace.found == "shortest",

@@ -88,7 +88,8 @@ def result_of(prop: Property, report: Report, *, strict: bool = False) -> Proper
         if isinstance(verdict, Broken):
             caught = error_behind(verdict) is None
             status = ResultStatus.PASSED if caught else ResultStatus.FAILED
-            return PropertyResult(prop, verdict, status, "caught: " * caught + str(verdict))
+            line = f"caught: {verdict}" if caught else str(verdict)
+            return PropertyResult(prop, verdict, status, line)
         if raised is not None:
             what = "" if is_deadlock(raised.reason) else " a handler raises"
             text = f"should be broken, but{what}: {raised.reason}"

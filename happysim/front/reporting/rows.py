@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from dataclasses import dataclass, replace
 
+from happysim.content.plain_text import count_of
 from happysim.front.reporting.evidence_text import Sample, sample_of
 from happysim.front.reporting.results import PropertyResult, ResultStatus, is_clean_sample
 from happysim.front.reporting.totals import Outcome
@@ -158,9 +159,6 @@ def _counts(report: Report) -> tuple[str, ...]:
         return (seconds,)
     states = count_of(report.worlds, "state")
     full = f"{states}, {count_of(report.steps, 'transition')}, depth {report.depth}"
-    return f"{full}{f', {runs}' * bool(report.runs)}, {seconds}", f"{states}, {seconds}", states
-
-
-def count_of(number: int, noun: str) -> str:
-    """Return `number` with `noun` in its singular or plural."""
-    return f"{number:,} {noun}{'s' * (number != 1)}"
+    if report.runs:
+        full += f", {runs}"
+    return f"{full}, {seconds}", f"{states}, {seconds}", states

@@ -43,7 +43,8 @@ def growth_in(scenario: Scenario, properties: Sequence[Property] = ()) -> str:
     if is_of_suite(scenario):
         return _growth_in_suite(scenario, tables)
     why = _growth(scenario, tables)
-    why += "; bugs beyond a bound are not found" * bool(why)
+    if why:
+        why += "; bugs beyond a bound are not found"
     if why and any(each.sort is Sort.EVENTUALLY for each in properties):
         why += (
             ". A bound would hide a livelock in which it keeps growing: for a ballot or a "

@@ -6,6 +6,7 @@ from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from happysim.content.plain_text import count_of
 from happysim.front.reporting.evidence_text import Sample, merged
 from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.results import PropertyResult, ResultStatus, is_clean_sample
@@ -87,7 +88,7 @@ class _Suite:
             alike = [each for each in self.scenarios.values() if each.how == how]
             bounds = "their bounds" if any(each.bounds for each in alike) else ""
             visited, runs = sum(e.visited for e in alike), sum(e.runs for e in alike)
-            scenarios = f"{len(alike)} scenario{'s' * (len(alike) != 1)}"
+            scenarios = count_of(len(alike), "scenario")
             rows.append((how, scenarios, _Explored(how, visited, runs, bounds)))
         return rows
 
@@ -148,7 +149,7 @@ class SuiteSummary:
 def _counted(counts: Counter[str]) -> tuple[str, str]:
     """Return the text and the color for `counts`, the number of scenarios with each result."""
     parts = [f"{word} in {counts[word]}" for word in _COLORS if counts[word]]
-    parts[0] += " scenario" + "s" * (not parts[0].endswith(" 1"))
+    parts[0] += " scenario" if parts[0].endswith(" 1") else " scenarios"
     return "; ".join(parts), next(color for word, color in _COLORS.items() if counts[word])
 
 

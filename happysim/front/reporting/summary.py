@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
+from happysim.content.plain_text import count_of
 from happysim.front.reporting.evidence_text import exception_lines
 from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.results import PropertyResult
-from happysim.front.reporting.rows import Row, count_of
+from happysim.front.reporting.rows import Row
 from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.suite_summary import SuiteSummary
 from happysim.front.reporting.totals import Outcome, totals

@@ -146,7 +146,7 @@ class Expressions:
         if kind is list:
             return f"[{self._listed(value)}]"
         if kind is tuple:
-            return f"({self._listed(value)}{',' * (len(value) == 1)})"
+            return f"({self._listed(value)}{',' if len(value) == 1 else ''})"
         if kind is dict:
             return "{" + ", ".join(f"{self.of(k)}: {self.of(v)}" for k, v in value.items()) + "}"
         if kind in _SETS:

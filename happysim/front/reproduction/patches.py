@@ -105,7 +105,7 @@ def preamble(
         done.update(new)
         lines = {name: line for line, name in expressions.imports.items()}
         imports = (
-            lines[each] + f" as {each}" * (not lines[each].endswith(f" {each}"))
+            lines[each] if lines[each].endswith(f" {each}") else f"{lines[each]} as {each}"
             for each in new
             if each in lines
         )

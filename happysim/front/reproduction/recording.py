@@ -168,7 +168,8 @@ def _copy(value: Any) -> Any:
 def _emulated(call: Call, sandbox: Any, reach: InterceptedCall, real: Any, *rest: Any) -> Any:
     """Emulate `reach` as `sandbox` does, and add its result to `call`."""
     emulate, (caller, given, named) = partial(type(sandbox).emulate, sandbox, reach), rest
-    call.intercepted += [reach.name] * (reach.name not in _SEEDING)
+    if reach.name not in _SEEDING:
+        call.intercepted.append(reach.name)
     if reach.name in CLOCKS or reach.name in _SEEDING:
         return emulate(real, *rest)
     if reach.name == "Random.seed":
@@ -176,7 +177,8 @@ def _emulated(call: Call, sandbox: Any, reach: InterceptedCall, real: Any, *rest
         return real(call.draws[-1])
     if reach.name not in _PICKING or not given:
         found = emulate(real, *rest)
-        call.draws += [found] * (found is not NotImplemented)
+        if found is not NotImplemented:
+            call.draws.append(found)
         return found
     # The same draws pick indexes, because a script must pick the options themselves, not copies.
     indexes = list(range(len(given[0])))

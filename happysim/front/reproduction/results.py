@@ -107,9 +107,8 @@ class _Addressed(NamedTuple):
     number: int
 
     def __call__(self, result: str) -> str:
-        return (
-            f"to({self.pairs(result)}, {self.receiver!r}{f', {self.number}' * bool(self.number)})"
-        )
+        number = f", {self.number}" if self.number else ""
+        return f"to({self.pairs(result)}, {self.receiver!r}{number})"
 
 
 def _parts(value: Any, path: Any, depth: int) -> Iterator[tuple[Any, Any]]:

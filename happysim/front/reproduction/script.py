@@ -104,10 +104,12 @@ def _assembled(
 ) -> Script:
     monotonic = WALL_START_NS if scenario.has_old_clocks else UPTIME_NS
     clock = f"replay_clock({WALL_START_NS:_}, {monotonic:_})"
-    patches = [clock] * bool(written.intercepted & CLOCKS)
-    patches += ["replay_dates()"] * bool(written.intercepted & DATES)
+    patches = [clock] if written.intercepted & CLOCKS else []
+    if written.intercepted & DATES:
+        patches.append("replay_dates()")
     if drawn := sorted(written.intercepted - CLOCKS):
-        drawn += ["random._urandom"] * ("os.urandom" in drawn)
+        if "os.urandom" in drawn:
+            drawn.append("random._urandom")
         patches.append(f"replay_draws({', '.join(map(repr, drawn))})")
     body = [
         f"print({plain(title)!r})",

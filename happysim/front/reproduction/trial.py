@@ -43,7 +43,7 @@ class _Frame(NamedTuple):
     function: str
 
     def __str__(self) -> str:
-        line = f", line {self.line}" * (self.file != _SCRIPT)
+        line = f", line {self.line}" if self.file != _SCRIPT else ""
         return f"{Path(self.file).name}{line}, in {self.function}"
 
 
@@ -80,7 +80,7 @@ class Script(NamedTuple):
         for name, text in () if written.has_raised else written.expected.items():
             if (found := states.get(name, "unset")) != text:
                 start = max(common_length(found, text) - _CONTEXT, 0)
-                found, wanted = ("..." * bool(start) + each[start:] for each in (found, text))
+                found, wanted = (f"...{each[start:]}" if start else each for each in (found, text))
                 return f"{name} ends as {found:.80}, and not as {wanted:.80}"
         return ""
 

@@ -176,7 +176,8 @@ class ExplorerModel:
         if isinstance(verdict, Broken) and verdict.schedule is not None and not verdict.shortest:
             verdict = shrink(verdict)
         if not isinstance(verdict, Broken | Holds) or verdict.schedule is None:
-            return {"said": plain(f"{name}{', from this state' * bool(run.schedule)}: {verdict}")}
+            origin = ", from this state" if run.schedule else ""
+            return {"said": plain(f"{name}{origin}: {verdict}")}
         start, schedule = start if run.schedule else verdict.start, run.schedule + verdict.schedule
         if verdict.of.is_of_liveness:
             whole = replace(verdict, of=self._property(name), start=start, schedule=schedule)

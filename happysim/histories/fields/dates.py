@@ -114,7 +114,7 @@ def _seconds(match: re.Match[str], day_first: bool) -> Decimal:
     if match["half"]:
         if not 1 <= hour <= 12:
             raise ValueError
-        hour = hour % 12 + 12 * (match["half"][0] in "pP")
+        hour = hour % 12 + (12 if match["half"][0] in "pP" else 0)
     if hour > 23 or minute > 59 or int(second or 0) > 60:
         raise ValueError
     zone = re.fullmatch(r"([+-])(\d{2}):?(\d{2})?", match["zone"] or "")
@@ -133,7 +133,7 @@ def _days(match: re.Match[str], day_first: bool) -> int:
         month = _MONTHS.index(match["name"].lower()) + 1
         year, day = int(match["named_year"]), int(match["named_day"])
     elif match["one"]:
-        year = int(match["late"]) + 2000 * (len(match["late"]) == 2)
+        year = int(match["late"]) + (2000 if len(match["late"]) == 2 else 0)
         day, month = int(match["one"]), int(match["two"])
         if not day_first and match["other"] != ".":
             day, month = month, day

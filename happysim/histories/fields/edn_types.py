@@ -104,7 +104,7 @@ class MapValue:
         return zip(self.keys, self.values, strict=True)
 
     def __repr__(self) -> str:
-        pairs = [f"{key!r}{':' * (type(key) is not Keyword)} {value!r}" for key, value in self]
+        pairs = [f"{key!r}{'' if type(key) is Keyword else ':'} {value!r}" for key, value in self]
         return "{" + ", ".join(pairs) + "}"
 
 

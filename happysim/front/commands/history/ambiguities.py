@@ -130,7 +130,7 @@ def _hint(error: FileError, contents: Contents) -> str:
                 f"; if {heading!r} holds transactions, pass --column "
                 f'{shlex.quote(f"value={heading}")}, and write each as [["w", "x", 1], ...]'
             )
-    return "; name its column with --column op=NAME" * isinstance(error, NoOperation)
+    return "; name its column with --column op=NAME" if isinstance(error, NoOperation) else ""
 
 
 def _has_delete_results(found: Recording) -> bool:

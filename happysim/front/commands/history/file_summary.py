@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from typing import Any
 
 from happysim.content.freeze import freeze
+from happysim.content.plain_text import count_of
 from happysim.front.commands.history.result import HistoryResult
-from happysim.histories.check.workloads.finding import counted
 from happysim.histories.fields.records import ignored_headings
 from happysim.histories.files import Contents
 from happysim.histories.recording import FAIL, INFO, OK, RETURNED, Recording
@@ -40,7 +40,7 @@ def counts_of(contents: Contents) -> dict[str, int]:
 def size_text(contents: Contents, counts: dict[str, int]) -> str:
     """Return the size of a history in words, such as "12 calls of 3 clients"."""
     noun = "transaction" if contents.are_transactions else "call"
-    return f"{counted(counts['calls'], noun)} of {counted(counts['clients'], 'client')}"
+    return f"{count_of(counts['calls'], noun)} of {count_of(counts['clients'], 'client')}"
 
 
 def reading_lines(contents: Contents, result: HistoryResult, counts: dict[str, int]) -> list[str]:
@@ -49,7 +49,7 @@ def reading_lines(contents: Contents, result: HistoryResult, counts: dict[str, i
     model = f"model {result.model}" + (f", initially {result.initial}" if result.initial else "")
     if found.keys is not None:
         source = "[key value] pairs" if found.has_pairs else repr(records.headings["key"])
-        model += f", {counted(counts['keys'], 'key')} from {source}"
+        model += f", {count_of(counts['keys'], 'key')} from {source}"
     elif not contents.are_transactions:
         model += ", no keys"
     fields = {heading: field for field, heading in records.headings.items()}
@@ -60,7 +60,7 @@ def reading_lines(contents: Contents, result: HistoryResult, counts: dict[str, i
     ]
     ignored = ignored_headings(records)
     rest = len(ignored) - _HEADINGS_SHOWN
-    unused = ", ".join(ignored[:_HEADINGS_SHOWN]) + f" and {rest:,} more" * (rest > 0)
+    unused = ", ".join(ignored[:_HEADINGS_SHOWN]) + (f" and {rest:,} more" if rest > 0 else "")
     is_left_out = counts["failed"] and not contents.are_transactions
     uncounted = " (the total above leaves out failed calls)" if is_left_out else ""
     return [
@@ -113,4 +113,6 @@ def call_records(found: Recording, rows: Sequence[int]) -> list[dict[str, Any]]:
 
 def _text(value: Any) -> str | None:
     text = repr(value)
-    return None if value is None else text[:_VALUE_MAX] + "..." * (len(text) > _VALUE_MAX)
+    if value is None:
+        return None
+    return f"{text[:_VALUE_MAX]}..." if len(text) > _VALUE_MAX else text

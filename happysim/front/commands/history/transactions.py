@@ -50,7 +50,7 @@ def check_transactions(
             **budget,
         )
     except HistoryError as error:
-        hint = "; --model registers allows repeated values and --initial" * (model == "rw")
+        hint = "; --model registers allows repeated values and --initial" if model == "rw" else ""
         raise FileError(f"{error}{hint}") from None
     if verdict.holds and found.is_coarse and stronger.order is not Order.NONE:
         return HistoryResult(None, _COARSE, model, level)

@@ -33,7 +33,7 @@ def unchecked_results(
         if is_ok or found.returned[row] is None or row in checked or plain_operation(name) in owned:
             continue
         kinds.remove(kind)
-        hint = "; see --delete-results" * (kind == "delete" and own is None)
+        hint = "; see --delete-results" if kind == "delete" and own is None else ""
         notes.append(
             f"the results of {name!r} are not checked, such as {shown(x)} on line "
             f"{found.lines[row]}{hint}"

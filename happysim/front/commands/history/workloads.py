@@ -44,7 +44,7 @@ def check_as_workload(
         finding.holds,
         f"{text}: {finding.summary}" if finding.summary else text,
         name,
-        "no stale reads" * is_strict,
+        "no stale reads" if is_strict else "",
         history=cache(partial(FileHistory.of, found)),
         notes=[*finding.notes],
     )

@@ -78,7 +78,8 @@ def _mutate(options: argparse.Namespace, console: Console) -> int:
     if not every:
         raise UsageError(f"{options.file}: nothing to mutate; name the file that has the handlers")
     chosen = sample(every, options.sample, options.seed) if options.sample else every
-    counts, of_all = Counter[MutantStatus](), f" of {len(every)}" * (len(chosen) < len(every))
+    counts = Counter[MutantStatus]()
+    of_all = f" of {len(every)}" if len(chosen) < len(every) else ""
     try:
         for mutant, fate, why in trials.in_order(chosen):
             counts[fate] += 1

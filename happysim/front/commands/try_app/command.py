@@ -13,6 +13,7 @@ from typing import Any, TextIO
 
 from rich.console import Console
 
+from happysim.content.plain_text import count_of
 from happysim.front.commands.try_app.checker import Checker, OutOfTime
 from happysim.front.commands.try_app.json_results import add_trials
 from happysim.front.commands.try_app.planner import Plan, Planner
@@ -23,7 +24,7 @@ from happysim.front.commands.try_app.traces import options_of, save_trial, trial
 from happysim.front.commands.try_app.trials import Kind, Status, Trial, trials_of
 from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.results import ResultStatus
-from happysim.front.reporting.rows import Row, count_of
+from happysim.front.reporting.rows import Row
 from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.totals import Outcome
 from happysim.model.note import Note, NoteKind, as_notes, assumption, info
@@ -102,7 +103,7 @@ def _run(options: Any, reporter: Reporter, checker: Checker, routes: list[Route]
     routes_left = f"{count_of(len(rejected), 'route')} not exercised" if rejected else ""
     untried = sum(each.is_untried for each in trials)
     outcomes = (_OUTCOMES[each.status] for each in trials if not each.is_untried)
-    reporter.totals(outcomes, f"{untried} not tried" * bool(untried), routes_left)
+    reporter.totals(outcomes, f"{untried} not tried" if untried else "", routes_left)
     add_trials(options.document, trials, rejected)
     return _exit_code(trials, rejected)
 

@@ -40,10 +40,10 @@ def creators_of(name: str, route: Route, routes: Sequence[Route]) -> list[Route]
         noun = noun_of(other)
         is_alike = other.body[1] is not None and other.body == route.body
         return (
-            4 * (is_in_path and other.shape == before)
-            + 2 * (noun in nouns)
-            + 2 * (noun in near)
-            + (is_in_path and is_id and (is_alike or not other.parameters))
+            (4 if is_in_path and other.shape == before else 0)
+            + (2 if noun in nouns else 0)
+            + (2 if noun in near else 0)
+            + (1 if is_in_path and is_id and (is_alike or not other.parameters) else 0)
         )
 
     posts = [each for each in routes if each.method == "POST" and each is not route]

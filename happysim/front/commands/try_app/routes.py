@@ -101,7 +101,7 @@ class Route:
         path = quote(_PARAMETER.sub(parameter, self.path), safe=f"/@{_KEPT}")
         query = urlencode(given["query"], doseq=True, safe=_KEPT)
         kind, schema = self.body
-        body = "{}" * (self.api is None and self.method.startswith("P"))
+        body = "{}" if self.api is None and self.method.startswith("P") else ""
         if schema is not None:
 
             def in_body(name: str, schema: Any) -> Any:
@@ -109,9 +109,8 @@ class Route:
 
             is_known = "<<" in path
             # An update must not collide with the unique fields of the item that a POST creates.
-            value = ExampleValues(
-                self.api, style, item or (self.is_update and is_known) * _UPDATED, in_body
-            ).of(schema)
+            number = item or (_UPDATED if self.is_update and is_known else 0)
+            value = ExampleValues(self.api, style, number, in_body).of(schema)
             body = json.dumps(value) if kind == JSON else urlencode(value, doseq=True, safe=_KEPT)
         headers = tuple(f"{name}: {value}" for name, value in given["header"].items())
         return Request(self.method, f"{path}?{query}" if query else path, body, kind, headers)

@@ -89,7 +89,7 @@ class TimeBudget:
     def _weight(self, trial: Trial) -> int:
         """Return the share of random runs for `trial`, where a trial unlikely to fail gets 1."""
         if trial.kind is Kind.CRASH:  # Without a disk or a server, nothing survives a crash.
-            return _WEIGHTS[trial.kind] * self.checker.is_durable
+            return _WEIGHTS[trial.kind] if self.checker.is_durable else 0
         return _WEIGHTS.get(trial.kind, 1) if trial.is_likely else 1
 
     def _sample(self, trials: Sequence[Trial], runs: int) -> None:
@@ -98,7 +98,7 @@ class TimeBudget:
         The runs are interleaved, so that the shares are fair whenever the time runs out.
         """
         turns = [
-            (run / self._weight(trial) + _UNLIKELY_DELAY * (not trial.is_likely), at)
+            (run / self._weight(trial) + (0.0 if trial.is_likely else _UNLIKELY_DELAY), at)
             for at, trial in enumerate(trials)
             for run in range(trial.runs, runs * self._weight(trial))
         ]

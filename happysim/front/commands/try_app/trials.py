@@ -134,7 +134,7 @@ class Trial:
         lines = volatile.difference(requests, allowed, answers[-len(requests) :])
         if self.kind is Kind.TWICE and not lines:
             least = min(volatile.shared(requests, each) for each in allowed)
-            lines = [_DIFFERENT_IDS] * (volatile.shared(requests, answers) < least)
+            lines = [_DIFFERENT_IDS] if volatile.shared(requests, answers) < least else []
         return "\n".join([f"{why}:", *lines]) if lines else ""
 
 
@@ -164,7 +164,7 @@ def trials_of(plans: Sequence[Plan], reads: Sequence[Plan]) -> list[Trial]:
         if not is_likely and len(reads) > _FEW_READS:
             concerned = set().union(*(topics[each] for each in writes or focus))
             later = [each for each in later if topics[each] & concerned]
-        again = [focus[0]] * (kind in (Kind.CANCEL, Kind.CRASH))
+        again = [focus[0]] if kind in (Kind.CANCEL, Kind.CRASH) else []
         sent, then = (tuple(each.request for each in some) for some in (focus, [*later, *again]))
         return Trial(kind, scene, sent, then, is_likely)
 

@@ -148,7 +148,5 @@ def _excerpts(*texts: str) -> list[str]:
     )
     start = same - _SHOWN_BEFORE if same > _SHOWN_MAX - _SHOWN_BEFORE else 0
     head = f"{texts[0][:4]}..." if start else ""
-    return [
-        f"{head}{each[start : start + _SHOWN_MAX]}{'...' * (len(each) > start + _SHOWN_MAX)}"
-        for each in texts
-    ]
+    end = start + _SHOWN_MAX
+    return [f"{head}{each[start:end]}{'...' if len(each) > end else ''}" for each in texts]

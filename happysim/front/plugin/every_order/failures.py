@@ -10,11 +10,11 @@ from typing import Any
 
 import pytest
 
+from happysim.content.plain_text import count_of
 from happysim.front.debugging.debugger import repeated_failure
 from happysim.front.debugging.output_tap import muted
 from happysim.front.plugin.every_order.traces import Traces
 from happysim.front.plugin.terminal import reporter_of
-from happysim.front.reporting.rows import count_of
 from happysim.model.raised import raised_in
 from happysim.programs.errors import Stuck
 from happysim.search.liveness.lassos import run_of

@@ -74,7 +74,7 @@ def conclude(item: pytest.Item, result: Result, is_marked: bool) -> None:
     otherwise. `--happysim-strict` fails it too, and also rejects an incomplete search.
     """
     is_strict = item.config.getoption("happysim_strict")
-    objections = [f"{result.extent.value}: {result.reason}"] * bool(result.reason)
+    objections = [f"{result.extent.value}: {result.reason}"] if result.reason else []
     objections += [note for note in result.notes if note.kind.fails_strict]
     is_unsupported = result.extent is Extent.UNSUPPORTED
     fails = (is_strict and bool(objections)) or (is_unsupported and is_marked)
@@ -125,7 +125,7 @@ def summary(reports: Iterable[Any], config: pytest.Config) -> Iterator[str]:
         yield f"tests without the mark assumed {options}; --every-order-option changes that"
         if not any(counts[each.value] for each in _CHECKED):
             is_strict = config.getoption("happysim_strict")
-            yield f"no test was checked{', and --happysim-strict is set' * is_strict}"
+            yield f"no test was checked{', and --happysim-strict is set' if is_strict else ''}"
     reasons = {name: each for name, each in said.items() if _REASON in each}
     if reporter_of(config).is_verbose:
         return

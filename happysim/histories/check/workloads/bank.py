@@ -12,12 +12,12 @@ from decimal import Decimal
 from fractions import Fraction
 from typing import Any
 
+from happysim.content.plain_text import count_of
 from happysim.histories.check.workloads.finding import (
     NOTHING_CHECKED,
     Finding,
     Settings,
     completed,
-    counted,
     listed,
 )
 from happysim.histories.fields.edn_types import MapValue
@@ -37,7 +37,7 @@ def check_bank(found: Recording, settings: Settings) -> Finding:
         return Finding(True)
     account, balance = min(reads[overdrawn[0]].items(), key=lambda pair: pair[1])
     why = f"The read on line {found.lines[overdrawn[0]]} shows {balance} in account {account}."
-    summary = f"negative balance in {counted(len(overdrawn), 'read')}"
+    summary = f"negative balance in {count_of(len(overdrawn), 'read')}"
     note = "all totals are right; --negative-balances allows overdrafts"
     return Finding(False, summary, (overdrawn[0],), why, (note,))
 
@@ -59,7 +59,7 @@ def _balances(found: Recording, read: int) -> dict[str, Any]:
             raise FileError.at(
                 found.lines[read],
                 f"the balance of account {shown(account)} is {shown(balance)}, not a number"
-                + "; --values loose reads numbers in quotes" * isinstance(balance, str),
+                + ("; --values loose reads numbers in quotes" if isinstance(balance, str) else ""),
             )
     return made
 
@@ -98,7 +98,7 @@ def _wrong_total(found: Recording, reads: dict[int, dict[str, Any]], given: Any)
         return None
     row = wrong[0]
     why = f"The balances on line {found.lines[row]} add up to {_shown(totals[row])}"
-    made = Finding(False, f"wrong total in {counted(len(wrong), 'read')}", (row,))
+    made = Finding(False, f"wrong total in {count_of(len(wrong), 'read')}", (row,))
     if given is not None:
         return replace(made, why=f"{why}, not {given}.")
     other = min((each for each in totals if totals[each] == total), key=lambda at: abs(at - row))

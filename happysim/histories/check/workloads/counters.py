@@ -11,12 +11,12 @@ from dataclasses import replace
 from itertools import accumulate
 from math import inf
 
+from happysim.content.plain_text import count_of
 from happysim.histories.check.workloads.finding import (
     NOTHING_CHECKED,
     Finding,
     Settings,
     completed,
-    counted,
 )
 from happysim.histories.recording import FAIL, FileError, Recording, shown
 
@@ -85,9 +85,9 @@ def check_bounds(found: Recording, settings: Settings) -> Finding:
     allowed = f"{low}" if low == high else f"between {low} and {high}"
     why = (
         f"The read on line {found.lines[read]} returned {shown(found.results[read])}, but after "
-        f"{counted(len(before), 'add')} the counter must be {allowed}."
+        f"{count_of(len(before), 'add')} the counter must be {allowed}."
     )
-    made = _violation(f"{counted(len(wrong), 'read')} out of bounds", before, read, why)
+    made = _violation(f"{count_of(len(wrong), 'read')} out of bounds", before, read, why)
     if check_final_reads(found, settings).holds:
         note = "the final reads are right; --model pn-counter allows the others to be stale"
         return replace(made, notes=(note,))
@@ -124,11 +124,11 @@ def check_final_reads(found: Recording, settings: Settings) -> Finding:
         return Finding(True)
     why = (
         f"The final read on line {found.lines[wrong[0]]} returned {values[wrong[0]]}"
-        f", but the sum of {counted(len(certain), 'acknowledged add')} is {total}"
+        f", but the sum of {count_of(len(certain), 'acknowledged add')} is {total}"
     )
     if len(certain) < len(adds):
-        why += f", and no choice of {counted(len(adds) - len(certain), 'indeterminate add')} fits"
-    return _violation(counted(len(wrong), "wrong final read"), adds, wrong[0], f"{why}.")
+        why += f", and no choice of {count_of(len(adds) - len(certain), 'indeterminate add')} fits"
+    return _violation(count_of(len(wrong), "wrong final read"), adds, wrong[0], f"{why}.")
 
 
 def _violation(summary: str, adds: Sequence[int], read: int, why: str) -> Finding:

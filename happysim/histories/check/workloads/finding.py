@@ -59,8 +59,3 @@ def listed(values: Sequence[Any]) -> str:
     """Return the first few of `values` as text."""
     text = ", ".join(map(shown, values[:_LISTED]))
     return text + (f" and {len(values) - _LISTED:,} more" if len(values) > _LISTED else "")
-
-
-def counted(count: int, name: str) -> str:
-    """Return a count with its noun, such as "2 calls"."""
-    return f"{count:,} {name}{'s' * (count != 1)}"

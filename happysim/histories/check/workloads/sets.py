@@ -14,11 +14,11 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from happysim.content.freeze import Frozen, thaw
+from happysim.content.plain_text import count_of
 from happysim.histories.check.workloads.finding import (
     Finding,
     Settings,
     completed,
-    counted,
     listed,
 )
 from happysim.histories.fields.edn_types import MapValue, SetValue
@@ -93,7 +93,7 @@ class _Set:
         )
         if len(missing) > 1:
             why += f" That read lacks {listed([*map(thaw, missing)])}."
-        return Finding(False, counted(len(missing), f"{kind} element"), (proof, read), why)
+        return Finding(False, count_of(len(missing), f"{kind} element"), (proof, read), why)
 
     def unexpected(self, read: int, elements: Sequence[Frozen]) -> Finding | None:
         """Return a violation if `read` has `elements` that no call tried to add."""
@@ -101,7 +101,7 @@ class _Set:
         if not extra:
             return None
         why = f"The read on line {self.found.lines[read]} has {listed(extra)}, which nobody added."
-        return Finding(False, counted(len(extra), "unexpected element"), (read,), why)
+        return Finding(False, count_of(len(extra), "unexpected element"), (read,), why)
 
     def failed_notes(self, present: set[Frozen]) -> tuple[str, ...]:
         """Return a note on the elements `present` in a read although all adds of them failed.
@@ -130,7 +130,7 @@ def check_final_set(found: Recording, settings: Settings) -> Finding:
     if wrong := calls.unexpected(last, elements):
         return wrong
     if late := len(calls.known.keys() - present):
-        why = f"no read began after the add of {counted(late, 'element')} was acknowledged"
+        why = f"no read began after the add of {count_of(late, 'element')} was acknowledged"
         return Finding(None, f"{why}; end the run with a read")
     if not present:
         return Finding(None, "no add succeeded, so nothing was checked")
@@ -180,7 +180,7 @@ def check_full_set(
 def _duplicates(found: Recording, read: int, elements: Sequence[Frozen]) -> Finding:
     twice = [thaw(each) for each, count in Counter(elements).items() if count > 1]
     why = f"The read on line {found.lines[read]} has {listed(twice)} more than once."
-    return Finding(False, counted(len(twice), "duplicate element"), (read,), why)
+    return Finding(False, count_of(len(twice), "duplicate element"), (read,), why)
 
 
 def _note_known(calls: _Set, read: int, new: Sequence[Frozen]) -> None:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from happysim.content.freeze import Frozen, freeze
-from happysim.histories.check.workloads.finding import Finding, Settings, completed, counted
+from happysim.content.plain_text import count_of
+from happysim.histories.check.workloads.finding import Finding, Settings, completed
 from happysim.histories.recording import FileError, Recording, shown
 
 
@@ -23,5 +24,5 @@ def check_unique_ids(found: Recording, settings: Settings) -> Finding:
             f"The calls on lines {found.lines[one]} and {found.lines[other]} both returned "
             f"{shown(found.results[one])}."
         )
-        return Finding(False, counted(len(repeated), "duplicate id"), (one, other), why)
+        return Finding(False, count_of(len(repeated), "duplicate id"), (one, other), why)
     return Finding(True) if first else Finding(None, "no call succeeded, so nothing was checked")
