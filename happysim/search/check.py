@@ -382,7 +382,7 @@ def _with_stop_cause(report: Report, watchdog: Watchdog) -> Report:
 
     verdicts = {prop: reworded(verdict) for prop, verdict in report.verdicts.items()}
     # These are not the end of a sample, so a pass by `unknown_passes` must mention them.
-    warnings = ["a worker process died"] * (cause == "worker")
+    warnings = ["a worker process died"] if cause == "worker" else []
     if isinstance(hang := watchdog.during, Hang):
         warnings.append(Note(NoteKind.WARNING, "a call did not return", detail=hang))
     return replace(report, verdicts=verdicts, stopped=cause, warnings=(*report.warnings, *warnings))

@@ -43,7 +43,7 @@ def verdict_without_finding(
         unasked = exploration.stopped == "memory" and search.bounds.memory_mib is None
         unbounded = search.bounds.max_depth is None and search.bounds.within is None
         needs_end = unasked or (exploration.stopped == "interrupt" and unbounded)
-        remedy = infinite_space_advice(prop.scenario) * needs_end
+        remedy = infinite_space_advice(prop.scenario) if needs_end else ""
         stop = Stop(exploration.stopped, after=after, advice=remedy)
         return Unknown(prop, reason=stop.reason)
     if exploration.stopped == "done":
@@ -85,7 +85,7 @@ def _quiescent_verdict(search: CheckedSearch, holds: Holds, repeated: Sequence[C
         notes = [f"{worlds} checked"]
         if repeated:
             steps = ", ".join(dict.fromkeys(map(str, repeated[:_SHOWN])))
-            more = ", ..." * (len(repeated) > _SHOWN)
+            more = ", ..." if len(repeated) > _SHOWN else ""
             notes.append(
                 f"some runs never become quiescent, because they can repeat: {steps}{more}"
             )

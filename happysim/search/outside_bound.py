@@ -51,7 +51,9 @@ def warning(prop: Property, reason: str, start: str, schedule: Sequence[Choice] 
     text = f"{prop.name} is violated in a state that `within` cuts off"
     steps = None if schedule is None else tuple(map(str, schedule))
     if steps is not None:
-        text += f", from {start!r}" * bool(start)
+        if start:
+            text += f", from {start!r}"
         text += f", after: {'; '.join(steps)}" if steps else ": an initial state"
-    text += f" ({reason})" * bool(reason)
+    if reason:
+        text += f" ({reason})"
     return Note(NoteKind.WARNING, text, "violated outside the bound", prop.name, steps)

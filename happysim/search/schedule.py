@@ -64,7 +64,7 @@ class Run:
 
     def __repr__(self) -> str:
         count = len(self.schedule)
-        title = f"<Run of {count} step{'s' * (count != 1)}>"
+        title = f"<Run of {count} {'step' if count == 1 else 'steps'}>"
         return "\n    ".join([title, *map(str, self.schedule)])
 
     def _repr_pretty_(self, printer: Any, cycle: bool) -> None:

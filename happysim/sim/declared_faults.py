@@ -33,7 +33,8 @@ def permitted(fault: Fault, declared: Declared) -> Iterator[Fault]:
     elif isinstance(fault, Degrade):
         yield replace(fault, link=declared.restricted(fault.link))
     elif isinstance(fault, Echo):
-        yield from [fault] * declared.duplicates
+        if declared.duplicates:
+            yield fault
     elif not isinstance(fault, LoseUnsynced) or faults.unsynced_loss:
         yield fault
 

@@ -76,4 +76,4 @@ def _links_text(pairs: list[tuple[str, str]]) -> str:
     ]
     if len(texts) > _LINKS_MAX:
         texts[_LINKS_MAX - 1 :] = [f"{len(texts) - _LINKS_MAX + 1} more"]
-    return f"link{'s' * (len(texts) > 1)} {' and '.join(texts)}"
+    return f"{'links' if len(texts) > 1 else 'link'} {' and '.join(texts)}"

@@ -13,6 +13,7 @@ from typing import Any, Protocol
 
 from happysim.cluster.forked_workers import results
 from happysim.cluster.runs import results_on
+from happysim.content.plain_text import count_of
 from happysim.errors import NotReproduced
 from happysim.model.adopted_outside import CLOCKS_ASSUMED, CONNECTED_CLOCK_ASSUMED
 from happysim.model.choice import budget_text
@@ -369,7 +370,7 @@ class RunSeries:
             )
             return Holds(prop) if is_hidden else self.witness(prop, self.reached[at])
         said = "not reached" if prop.sort is Sort.REACHABLE else "no violation"
-        runs = f"{self.made:,} simulated run{'s' * (self.made != 1)}"
+        runs = count_of(self.made, "simulated run")
         others = ", ".join(self.properties[each].name for each in sorted(self.broken))
         more = (
             f"; stopped because {others} was violated"

@@ -91,13 +91,14 @@ class Swarm(Simulated):
         forgets = self.forgets and declared.faults.unsynced_loss
         swarm = self
         if declared.is_ordered:
-            swarm = replace(self, loss_max=self.loss_max * declared.loses, duplicate_max=0.0)
+            loss_max = self.loss_max if declared.loses else 0.0
+            swarm = replace(self, loss_max=loss_max, duplicate_max=0.0)
         if declared.timing is not None:
             swarm = replace(
                 swarm,
                 timed=(declared, tuple(first.node_classes)),
-                loss_max=swarm.loss_max * bool(declared.timing.loses or declared.faults.drops),
-                duplicate_max=swarm.duplicate_max * declared.duplicates,
+                loss_max=swarm.loss_max if declared.timing.loses or declared.faults.drops else 0.0,
+                duplicate_max=swarm.duplicate_max if declared.duplicates else 0.0,
             )
         return lambda n: swarm.drawn(n, paces[self.seed_of(n) % len(paces)], is_free, forgets)
 
@@ -130,7 +131,9 @@ class Swarm(Simulated):
         link, of_links, is_lossy = self._link(random, pace, profile, is_free)
         arguments = tuple((name, random.choice(options)) for name, options in self.arguments)
         loses = not random.below(3) and forgets
-        words = [profile, *of_links, *of_faults, *["disks lose unsynced writes"] * loses]
+        words = [profile, *of_links, *of_faults]
+        if loses:
+            words.append("disks lose unsynced writes")
         words += [f"{name}={describe(freeze(value))}" for name, value in arguments]
         return Knobs(
             seed=seed,
@@ -157,7 +160,8 @@ class Swarm(Simulated):
         tempo = _scale(random, pace, 10 * pace)
         only = random.below(len(self.menu)) if self.menu else 0
         found: list[At | Randomly] = []
-        words, span = [], max(self.until, ROUNDS * pace * isinstance(self.until, DefaultUntil))
+        least = ROUNDS * pace if isinstance(self.until, DefaultUntil) else 0.0
+        words, span = [], max(self.until, least)
         for at, (name, fault) in enumerate(self.menu):
             every = _round(tempo * _scale(random, 0.5, 2.0))
             lasting = _round(tempo * _scale(random, 0.2, 2.0))
@@ -180,8 +184,8 @@ class Swarm(Simulated):
                 found.append(plan)
                 words.append(
                     f"{name} every {plan.every:g} s for {lasting:g} s"
-                    + " right after a step" * at_work
-                    + " one at a time" * plan.in_turn
+                    + (" right after a step" if at_work else "")
+                    + (" one at a time" if plan.in_turn else "")
                 )
         return found, words
 

@@ -241,7 +241,7 @@ class _MarginFinder:
         first: list[tuple[Callable[[int], None], int]]
         first = [(self._by_z3, min(_FIRST_STEPS, most)), (zones, min(_FIRST_ZONES, most))]
         # On an ordered link z3 lets a message be lost, so its answer comes first at any size.
-        return [*first * (not declared.is_ordered), (self._by_z3, most), (zones, most)]
+        return [*([] if declared.is_ordered else first), (self._by_z3, most), (zones, most)]
 
     def _find(self) -> None:
         """Try z3 and zones in turn, first with small limits."""

@@ -50,7 +50,7 @@ class Reads:
         self._keys.update(keys)
         for _, what, *where in keys:
             if what in ("field", "past"):
-                index = where[1] + self.pasts * (what == "field")
+                index = self.pasts + where[1] if what == "field" else where[1]
                 if index not in self.fields[where[0]]:
                     self.fields[where[0]].append(index)
             elif what in ("state", "timers"):

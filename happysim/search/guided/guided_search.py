@@ -22,6 +22,7 @@ from typing import Any
 
 from happysim.cluster.forked_workers import processors, results
 from happysim.cluster.runs import results_on
+from happysim.content.plain_text import count_of
 from happysim.errors import NotReproduced
 from happysim.kernel.contract import Exploration
 from happysim.model.note import info
@@ -110,8 +111,7 @@ class GuidedSearch:
     @property
     def summary(self) -> str:
         """See `Sampler`."""
-        runs, depth = self.runs, self.tally.depth
-        return f"{runs:,} guided run{'s' * (runs != 1)} of up to {depth:,} step{'s' * (depth != 1)}"
+        return f"{count_of(self.runs, 'guided run')} of up to {count_of(self.tally.depth, 'step')}"
 
     @property
     def outlook(self) -> str:
@@ -201,8 +201,10 @@ class GuidedSearch:
             is_first_due = of_first + min(self.other_work - before, of_second // 2) < of_second
             if (run := next(first if is_first_due else second, None)) is None:
                 break
-            of_first += run.work * is_first_due
-            of_second += run.work * (not is_first_due)
+            if is_first_due:
+                of_first += run.work
+            else:
+                of_second += run.work
             yield run, False
         for run in second if is_first_due else first:
             yield run, True

@@ -125,9 +125,9 @@ class Novelty:
         """Return the history, monitor state and fault state of `at`; 0 for any that is not read."""
         stepper = self._stepper
         return (
-            at.history * stepper.reads_history,
+            at.history if stepper.reads_history else 0,
             at.memory,
-            at.fault_state * stepper.reads_fault_state,
+            at.fault_state if stepper.reads_fault_state else 0,
         )
 
     def _add(self, family: int, key: Hashable, level: int = -1) -> None:

@@ -214,7 +214,7 @@ class Values:
             return self._order_atoms(one, other, by_text=False)
         if category == SET:
             mine, theirs = set(one[1:]), set(other[1:])
-            return LESS * bool(theirs - mine) | GREATER * bool(mine - theirs)
+            return (LESS if theirs - mine else 0) | (GREATER if mine - theirs else 0)
         if category == DICT:
             left, right = dict(_pairs(one)), dict(_pairs(other))
             orders = (self._progress(left.get(key), right.get(key)) for key in left | right)

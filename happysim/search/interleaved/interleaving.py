@@ -213,7 +213,7 @@ class Interleaving:
         return RecoveryRuns(self.side_search(), prop, recovery, self.seed)
 
     def recovery_work(self, spent: Spent) -> int:
-        states = _RECOVERY_STATE * spent.expanded * (spent.expanded >= _FEW)
+        states = _RECOVERY_STATE * spent.expanded if spent.expanded >= _FEW else 0
         return stuck_work(self.search.tables, self.search.bounds, states)
 
     def side_search(self) -> CheckedSearch:

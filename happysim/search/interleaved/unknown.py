@@ -23,8 +23,9 @@ def with_coverage_text(
     choices = report.depth - 2 - (verdict.of.sort is Sort.QUIESCENT)
     if not samplers and (choices < 1 or report.stopped != "seconds"):
         return verdict
-    runs = f"run of up to {max(choices, 0):,} step{'s' * (choices != 1)}"
-    runs += " within the state constraint" * (bounds.within is not None)
+    runs = f"run of up to {max(choices, 0):,} {'step' if choices == 1 else 'steps'}"
+    if bounds.within is not None:
+        runs += " within the state constraint"
     is_sought = verdict.of.sort is Sort.REACHABLE
     covered = f"no {runs} reaches it" if is_sought else f"no violation in any {runs}"
     if active := [each for each in samplers if each.runs]:
@@ -37,6 +38,8 @@ def with_coverage_text(
         return replace(verdict, reason=f"{verdict.reason}; {covered}", notes=notes)
     advice = stop.advice
     if report.stopped == "seconds":
-        advice = "; allow more time" + ", or bound it with within=" * (bounds.within is None)
+        advice = "; allow more time"
+        if bounds.within is None:
+            advice += ", or bound it with within="
     stop = replace(stop, after=f"{stop.after}; {covered}", advice=advice)
     return replace(verdict, reason=stop.reason, notes=notes)

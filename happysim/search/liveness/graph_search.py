@@ -325,8 +325,8 @@ class GraphSearch:
     def verdict(self) -> Verdict:
         """Return the verdict for the case that no counterexample was found."""
         prop, done = self.search.prop, self.exploration
-        limits = [f"depth {self.search.bounds.max_depth}"] * done.depth_limited
-        bounds = " and ".join(limits + ["the state constraint"] * done.outside)
+        limits = [f"depth {self.search.bounds.max_depth}"] if done.depth_limited else []
+        bounds = " and ".join([*limits, "the state constraint"] if done.outside else limits)
         if why := self._undecided(bounds):
             return Unknown(prop, reason=why)
         # Each assumption in full, and in brief.
@@ -353,7 +353,7 @@ class GraphSearch:
         runs += "".join(f"; {each.outlook}" for each in samplers if each.outlook)
         if stopped is not None:
             has_advice = not (bounds or stopped == "worlds" or self.space.is_synchronous)
-            remedy = infinite_space_advice(search.prop.scenario, ", or view=") * has_advice
+            remedy = infinite_space_advice(search.prop.scenario, ", or view=") if has_advice else ""
             # The graph alone cannot show that a cluster is stuck.
             made = sum(each.runs for each in samplers) if self.space.is_synchronous else None
             return Stop(stopped, "", f" after {graph.worlds:,} states{runs}", remedy, made).reason
@@ -394,4 +394,4 @@ class GraphSearch:
             return [vacuous(f"{name} is {lack}{remedy}", lack, name)]
         seen = sum(mark for mark in (ASKED, HOT) if graph.count(mark))
         is_bounded = done.depth_limited or done.outside
-        return search.never_waited(seen, " within the bounds" * is_bounded)
+        return search.never_waited(seen, " within the bounds" if is_bounded else "")

@@ -231,7 +231,7 @@ class Labels:
                 self._patience[number] = rule
         if is_named_by_rule and owed & STRONG:
             self._insistent.add(number)
-        flags = FAULT * label.kind.is_fault | PATIENT * (number in self._patience)
+        flags = (FAULT if label.kind.is_fault else 0) | (PATIENT if number in self._patience else 0)
         self.values.append(label)
         self.flags.append(flags if label.is_optional else flags | owed)
         if self.graph is not None:

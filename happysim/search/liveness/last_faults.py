@@ -62,7 +62,7 @@ def with_needed_losses(
     at = prefix
     for message, copies in _in_flight(prefix):
         drop = drops.get(message)
-        for _ in range(copies * (message in lost)):
+        for _ in range(copies if message in lost else 0):
             assert drop is not None
             if (after := _first_on_link(at, drop).then(drop)) is None:
                 return None

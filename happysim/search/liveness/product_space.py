@@ -206,9 +206,9 @@ class ProductSpace:
         """
         is_hot = self.unmet_reason(state) is not None
         if self.stays:
-            return HOT | ASKED * (not is_hot)
+            return HOT if is_hot else HOT | ASKED
         asks = is_hot if self.is_monitor else self.asks(state.world).wrong is None
-        return HOT * is_hot | ASKED * asks
+        return (HOT if is_hot else 0) | (ASKED if asks else 0)
 
     def identity(self, state: State) -> Hashable:
         """Return a key that is equal for equal states."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
+from happysim.content.plain_text import count_of
 from happysim.kernel.contract import Exploration
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.liveness.stuck_search import StuckSearch
@@ -74,7 +75,7 @@ def with_undecided_recoveries(report: Report) -> Report:
                 warnings.append(suspicion.warning(prop.name))
             if isinstance(verdict, Holds) and (count := each.undecided(report.scenario.tables)):
                 reason = (
-                    f"from {count:,} state{'s' * (count != 1)}, no run to the goal was found "
+                    f"from {count_of(count, 'state')}, no run to the goal was found "
                     f"within calm_worlds={each.worlds_max}; raise that limit"
                 )
                 verdicts[prop] = Unknown(prop, reason=reason)

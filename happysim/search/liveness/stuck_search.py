@@ -13,6 +13,7 @@ from collections.abc import Hashable, Iterator
 from dataclasses import replace
 from functools import partial
 
+from happysim.content.plain_text import count_of
 from happysim.content.prng import Random
 from happysim.model.choice import Choice
 from happysim.search.checked_search import CheckedSearch
@@ -129,8 +130,8 @@ class StuckSearch(Prober):
     @property
     def summary(self) -> str:
         """What was tried so far, for a verdict."""
-        text = f"{self.probes:,} timed run{'s' * (self.probes != 1)} from rare states"
-        undecided = f", {self.undecided:,} too long to decide" * bool(self.undecided)
+        text = f"{count_of(self.probes, 'timed run')} from rare states"
+        undecided = f", {self.undecided:,} too long to decide" if self.undecided else ""
         return f"{text} (none stuck{undecided})"
 
     @property

@@ -144,7 +144,7 @@ class Walk:
         obligations = FairnessObligations(self.space.labels.flags)
         obligations.taken.update(offer.label for offer in self.taken[begin:])
         for offers in self.offers[begin:]:
-            obligations.visit([(HELD * offer.is_held, offer.label) for offer in offers])
+            obligations.visit([(HELD if offer.is_held else 0, offer.label) for offer in offers])
         return obligations.starved()
 
     def closed(self) -> Lasso | None:
@@ -177,7 +177,7 @@ class Walk:
         unmet_reason = self.space.unmet_reason(self.states[-1])
         owed_since = dict[int, int]()
         # An "eventually always" property gets as many steps again in which to become false.
-        for step in range(steps * (1 + self.space.stays)):
+        for step in range(2 * steps if self.space.stays else steps):
             if self.since is None or self.states[-1].wrong is not None or self._has_settled():
                 return None
             if found := self.closed():

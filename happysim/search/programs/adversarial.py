@@ -7,6 +7,7 @@ from functools import cache
 from math import inf
 from typing import Any
 
+from happysim.content.plain_text import count_of
 from happysim.errors import HappysimError, ScenarioError
 from happysim.model.node import ON_LINKS
 from happysim.search.engines import ADVERSARY
@@ -65,7 +66,7 @@ class AdversarialRuns:
         if report.stopped == "interrupt":
             raise KeyboardInterrupt
         self.runs = runs = report.runs
-        self.summary = f"{runs:,} timed run{'s' * (runs != 1)}"
+        self.summary = count_of(runs, "timed run")
         self.found = {p: v for p, v in report.verdicts.items() if getattr(v, "schedule", None)}
         most = min(declared.latency_ns(name, name)[1] for name in declared.programs) / 1e9
         scales = series.knobs.probe.scales

@@ -23,6 +23,7 @@ from typing import Any, NamedTuple
 from happysim.cluster import forked_workers
 from happysim.cluster.forked_workers import results
 from happysim.cluster.runs import results_on
+from happysim.content.plain_text import count_of
 from happysim.content.prng import Random
 from happysim.model.choice import Choice
 from happysim.model.note import Note, info
@@ -150,7 +151,7 @@ class CompleteRuns:
     @property
     def summary(self) -> str:
         """See `Sampler`."""
-        return f"{self.runs:,} random run{'s' * (self.runs != 1)}"
+        return count_of(self.runs, "random run")
 
     def advance(self, work: int) -> Iterator[None]:
         """See `Sampler`."""
@@ -187,11 +188,12 @@ class CompleteRuns:
         steps, has_ended, had_choice, suspect, seen = result.walked
         count_run(self.search.bounds, seen if is_of_suite(self.search.scenario) else None)
         note_states([f"{steps} {[*result.seen.sites.values()]}"])  # It keeps no real states.
-        self.length = max(self.length, steps * has_ended)
+        if has_ended:
+            self.length = max(self.length, steps)
+            self._longest = max(self._longest, result.seen.steps)
         self.had_choice |= had_choice
         self.runs, self.work = self.runs + 1, self.work + steps + _START_WORK
         self._profile |= result.seen
-        self._longest = max(self._longest, result.seen.steps * has_ended)
         if result.learned is not None:
             self._plan.walker.programs.learn(result.learned)
         if suspect and not {self.search.properties[at] for at in suspect.found} <= {*self.found}:

@@ -112,12 +112,14 @@ class MixedScheduler(BiasedPicks):
         events, repairs, due = [], [], []
         for at, offer in enumerate(offers):
             if offer.kind is OfferKind.FAULT:
-                due += [at] * self._is_due(offer.strand)
+                if self._is_due(offer.strand):
+                    due.append(at)
             elif offer.kind is OfferKind.REPAIR:
                 repairs.append(at)
                 if offer.key not in self._repairs:
                     self._repairs[offer.key] = step + self._scale_free(self._known.steps)
-                due += [at] * (self._repairs[offer.key] <= step)
+                if self._repairs[offer.key] <= step:
+                    due.append(at)
             else:
                 events.append(at)
                 if offer.key not in self._tiers:

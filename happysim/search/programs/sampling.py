@@ -12,6 +12,7 @@ import time
 from collections.abc import Sequence
 from dataclasses import replace
 
+from happysim.content.plain_text import count_of
 from happysim.kernel.contract import Exploration
 from happysim.model.note import NoteKind, info, kind_of, sampled
 from happysim.search.checked_search import Progress
@@ -103,7 +104,7 @@ def with_samples(report: Report, bounds: Bounds, progress: Progress | None) -> R
     # The watchdog ends a step that overruns the time as an interrupt does.
     if stopped == "interrupt" and time.perf_counter() - began >= (bounds.seconds or math.inf):
         stopped = "seconds"
-    count = f"{samples.count:,} random sample{'s' * (samples.count != 1)}"
+    count = count_of(samples.count, "random sample")
     reason = sampled(
         f"draws were sampled: {samples.tables.gap}; nothing was found with the least, middle and "
         f"greatest values, or in {count}"

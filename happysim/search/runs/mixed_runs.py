@@ -11,6 +11,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
+from happysim.content.plain_text import count_of
 from happysim.errors import HappysimError
 from happysim.kernel.contract import Exploration
 from happysim.model.note import info
@@ -78,7 +79,7 @@ class MixedRuns:
     @property
     def summary(self) -> str:
         """See `Sampler`."""
-        return f"{self.runs:,} random run{'s' * (self.runs != 1)}"
+        return count_of(self.runs, "random run")
 
     @property
     def explored(self) -> Exploration:

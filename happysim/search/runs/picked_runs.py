@@ -116,7 +116,8 @@ class PickedRuns:
         found: dict[str, _Option] = {}
         for (choice, _), after in next_steps(self._follower, state).items():
             name = str(replace(choice, reading=""))
-            found[name + " late" * (name in found)] = _Option(choice, after.is_ignored, after)
+            name = f"{name} late" if name in found else name
+            found[name] = _Option(choice, after.is_ignored, after)
         return found
 
     def _after(self, state: Any, option: _Option) -> Any:

@@ -181,8 +181,8 @@ class DeltaDebugger:
             is_new = run.world.numbers not in checked
             checked.add(run.world.numbers)
             if self.prop.judge(run.world) is None:
-                return None, RECOVERY_COST * is_new
-            return run, NO_RECOVERY_COST * is_new
+                return None, RECOVERY_COST if is_new else 0
+            return run, NO_RECOVERY_COST if is_new else 0
 
         if recoveries_in(self.prop):
             search: LocalSearch = WholeRunSearch(self.best, self.prop, at_its_end, self.within)

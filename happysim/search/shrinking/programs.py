@@ -43,7 +43,7 @@ def simplified(broken: Broken, deadline: Deadline) -> Broken:
         return broken
     prop = broken.of
     bounds = Bounds(within=broken.within, history=True).seeing_messages(prop.scenario.tables)
-    search = CheckedSearch(prop.scenario, [prop] * (prop.sort is not Sort.NO_RAISE), bounds)
+    search = CheckedSearch(prop.scenario, [] if prop.sort is Sort.NO_RAISE else [prop], bounds)
     walker, findings = LiveWalker(search), search.checker.findings
     best = _Simplifier(walker, script, site_of(broken.reason), deadline).best()
     found: list[Broken] = []
@@ -124,7 +124,7 @@ def _is_fault(turn: Turn) -> bool:
 
 
 def _plain(turn: Turn, kind: PickKind) -> Turn:
-    return Turn(turn.offer, tuple((each, n * (each is not kind)) for each, n in turn.picks))
+    return Turn(turn.offer, tuple((each, 0 if each is kind else n) for each, n in turn.picks))
 
 
 def _grouped(turns: Sequence[Turn]) -> list[Turn]:

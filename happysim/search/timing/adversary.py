@@ -85,11 +85,11 @@ class Adversary:
             self._change_trouble: 3,
             self._starve: 3,
             self._release: 2,
-            self._act: 2 * acts,
-            self._hit_node: 1.5 * bool(faults.crashes or faults.fills or faults.restarts),
-            self._pause: 0.7 * bool(faults.pauses),
-            self._change_network: 2 * rare * faults.blocks_links,
-            self._hit_message: bool(faults.duplicates) + rare * bool(faults.drops),
+            self._act: 2 if acts else 0,
+            self._hit_node: 1.5 if faults.crashes or faults.fills or faults.restarts else 0,
+            self._pause: 0.7 if faults.pauses else 0,
+            self._change_network: 2 * rare if faults.blocks_links else 0,
+            self._hit_message: (1 if faults.duplicates else 0) + (rare if faults.drops else 0),
         }
         self._moves = [move for move, weight in weights.items() for _ in range(round(20 * weight))]
 
@@ -103,13 +103,13 @@ class Adversary:
         most = least + Fraction(self.duration(), NS_PER_S) if most is None else most
         # Either one clock is at odds with all others, or each is drawn on its own.
         odd = self._pick(self.steps.nodes) if self._draw() < 0.7 else -1
-        is_fast, is_ahead = self._pick(sides), self._pick(sides)
+        fast_side, ahead_side = self._pick(sides), self._pick(sides)
         if slow != NOWHERE:
-            odd, is_fast, is_ahead = slow, -1, -1
+            odd, fast_side, ahead_side = slow, -1, -1
         for slot, name in enumerate(self.steps.tables.names):
             side = 1 if slot == odd else -1 if odd >= 0 else self._pick(sides)
-            offset = round((most if side == is_ahead else least) * NS_PER_S)
-            drift = 1 / (1 - side * is_fast * timing.drift_of(name)) - 1
+            offset = round((most if side == ahead_side else least) * NS_PER_S)
+            drift = 1 / (1 - side * fast_side * timing.drift_of(name)) - 1
             is_exact = self.steps.is_script[slot] or not (offset or drift)
             found.append(EXACT if is_exact else (offset, drift))
         return tuple(found)
@@ -143,7 +143,8 @@ class Adversary:
                 odds = 0
                 continue
             after = None
-            pauses = pauses if holder == NOWHERE else 0.5 * (slot == holder)
+            if holder != NOWHERE:
+                pauses = 0.5 if slot == holder else 0.0
             if is_timer and self.steps.may_pause(moment, slot) and draw() < pauses:
                 after = self.steps.pause(moment, slot, int(at) - self._gap)
             if after is None and (cause is None or draw() < odds):
@@ -165,10 +166,9 @@ class Adversary:
         self._gap = min(1_000_000, max(1, min(steps.delays, default=NS_PER_S) // 10_000))
         self._early, self._calls_left = self._pick((0.1, 0.5, 0.5, 0.9)), self._pick((0, 2, 4, 8))
         inherited = inherited or AdversaryState({}, {})
-        self._waits = inherited.holder != NOWHERE or draw() < _WAITS * self._acts * (
-            1 + (inherited.victim != NOWHERE)
-        )
-        odds = (0.1 * (inherited.holder == NOWHERE), 0) if self._waits else (0.1, 0.4)
+        waits = _WAITS if inherited.victim == NOWHERE else 2 * _WAITS
+        self._waits = inherited.holder != NOWHERE or (draw() < waits and self._acts)
+        odds = (0.1 if inherited.holder == NOWHERE else 0.0, 0) if self._waits else (0.1, 0.4)
         self._eager = [slot for slot, each in enumerate(steps.is_script) if draw() < odds[each]]
         # No step has shown the times of timers yet, so they can be drawn again.
         times = {key: at for key, at in inherited.times.items() if key[0] not in ("timer", "act")}
@@ -387,7 +387,7 @@ class Adversary:
         late = [e for e in self.steps.coming(moment) if e.has_come or e[:4] in times]
         late, slot = [each for each in late if each.first <= at <= each.last], self.involved(moment)
         late = [each for each in late if each.target == slot and self._draw() < 0.8] or late
-        for _ in range(3 * bool(late)):
+        for _ in range(3 if late else 0):
             flight = self._pick(late) if self._draw() < 0.6 else late[-1]
             if not self._should_wait(moment, flight, at):
                 break
@@ -438,5 +438,6 @@ class Adversary:
             return None
         flight = self._pick(moment.flights[-3:] if self._draw() < 0.7 else moment.flights)
         faults = self.steps.declared.faults
-        cost = self._pick([DROP] * bool(faults.drops) + [DUPLICATE] * bool(faults.duplicates))
+        costs = [DROP] if faults.drops else []
+        cost = self._pick([*costs, DUPLICATE] if faults.duplicates else costs)
         return self.steps.drop_or_duplicate(moment, flight.number, cost, at)

@@ -30,10 +30,8 @@ def deadlines(steps: Steps, moment: Moment, pick: Callable[[list[int]], int]) ->
         shown = clock.read(moment.now)
         times, kinds = _parts(steps.tables.states[slot].values[moment.states[slot]].fields)
         constants = [e for kind in (getattr(process, "kind", object), *kinds) for e in _in(kind)]
-        times = [
-            e - (WALL_START_NS if e >= WALL_START_NS else UPTIME_NS * (e >= UPTIME_NS))
-            for e in times
-        ]
+        epochs = WALL_START_NS, UPTIME_NS
+        times = [e - next((epoch for epoch in epochs if e >= epoch), 0) for e in times]
         if constants and times and (max(times) <= shown or pick([0, 1])):
             times += [pick(times) + pick(constants), pick(times) + pick(constants + times)]
         for local in times:

@@ -206,7 +206,7 @@ class _Episode:
             ends = [last for _, last in start.timers[inherited.holder].values() if last < inf]
             left, least, until = _ISOLATION_STEPS, _ISOLATION_STEPS, max([until, *ends])
         elif inherited is not None and inherited.victim != NOWHERE and left < _STEPS_MAX:
-            left = _STEPS_MIN * (1 + (draw() < 0.4))
+            left = 2 * _STEPS_MIN if draw() < 0.4 else _STEPS_MIN
         for moment in adversary.run(start, inherited):
             self.steps, left = self.steps + 1, left - 1
             self.depth = max(self.depth, moment.depth)
@@ -271,8 +271,9 @@ class _Episode:
         stepper.at = self._position(moment, before, moment.depth)
         if choice.kind in (Kind.DROP, Kind.DUPLICATE):
             slot = NOWHERE
-        if choice.source and steps.is_script[steps.tables.slot_of[choice.source]]:
-            stepper.at.idle_calls += (moment.states == before.states) * _IDLE_CALL
+        is_call = choice.source and steps.is_script[steps.tables.slot_of[choice.source]]
+        if is_call and moment.states == before.states:
+            stepper.at.idle_calls += _IDLE_CALL
         is_step = choice.kind not in (Kind.PAUSE, Kind.RESUME)
         is_inside = not is_step or stepper.admit(before, slot, is_step=not moment.is_ignored)
         is_idle = self._checks_ends and not any(moment.timers)

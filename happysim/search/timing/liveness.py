@@ -150,7 +150,8 @@ class TimedStalls(Stalls):
         for is_slow in self.speeds:
             if (prefix := self.at(moment, is_slow)) and (ended := prefix.repaired()):
                 yield ended, Trial()
-                yield from [(ended, Trial(is_strict=True))] * self.space.stays
+                if self.space.stays:
+                    yield ended, Trial(is_strict=True)
 
     def seems_stuck(self, moment: Moment) -> bool:
         """Return whether a few short runs from `moment` miss the goal."""
@@ -178,11 +179,12 @@ class TimedStalls(Stalls):
         steps, now, is_exact = self.follower.steps, moment.now, self.space.view is None
         timers = ((at, name_of(name), a - now, b - now) for at, name, a, b in steps.timers(moment))
         flights = (
-            (e.number * is_exact, e.source, e.target, max(0, e.first - now), e.last - now)
+            (e.number if is_exact else 0, e.source, e.target, max(0, e.first - now), e.last - now)
             for e in moment.flights
             if e.is_due and (steps.is_open(moment, e) or self._has_endless_faults)
         )
-        return *moment.states * is_exact, moment.fault_state, *sorted(timers), (*sorted(flights),)
+        states = moment.states if is_exact else ()
+        return *states, moment.fault_state, *sorted(timers), (*sorted(flights),)
 
     @property
     def _has_endless_faults(self) -> bool:
@@ -202,7 +204,7 @@ class TimedStalls(Stalls):
         return Lasso(last.schedule, self._explained(last, unmet, "the run can stop here"), 0)
 
     def _explained(self, prefix: Any, *parts: str) -> str:
-        slow = ["each message takes its maximum latency"] * prefix.is_slow
+        slow = ["each message takes its maximum latency"] if prefix.is_slow else []
         return super()._explained(prefix, *parts, *slow)
 
 

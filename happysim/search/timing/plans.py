@@ -276,7 +276,7 @@ class Follower:
             causes = [each for each in events if kind is Kind.INVOKE or str(each.what) == what]
             causes = causes or [e for e in events if _form(str(e.what)) == _form(what)]
         elif kind is Kind.PAUSE:
-            causes = [None] * steps.may_pause(moment, slot)
+            causes = [None] if steps.may_pause(moment, slot) else []
         elif kind is Kind.CRASH:
             causes = (
                 [] if steps.is_script[slot] else [FAIL if FAIL in moment.timers[slot] else CRASH]
@@ -361,7 +361,7 @@ class Follower:
         if self._within is not None and self._within(world) is not None:
             return None
         if before.memory is not None:
-            memory = before.memory.after(world, [choice.node] * moves_a_process(choice))
+            memory = before.memory.after(world, [choice.node] if moves_a_process(choice) else [])
             return Point(moment, memory, memory.wrong)
         if sort in (Sort.NO_RAISE, Sort.EVENTUALLY):
             return Point(moment)

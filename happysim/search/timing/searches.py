@@ -241,15 +241,17 @@ class Zones(Search):
 
     def _verdict(self, prop: Property, zones: ZoneSearch) -> Verdict:
         search, depth = self.search, self.search.bounds.max_depth
-        limits = [f"depth {depth}"] * (depth is not None)
-        limits += ["the state constraint"] * (search.bounds.within is not None)
-        bounds = " and ".join(limits * zones.counts.was_cut)
+        limits = [f"depth {depth}"] if depth is not None else []
+        if search.bounds.within is not None:
+            limits.append("the state constraint")
+        bounds = " and ".join(limits) if zones.counts.was_cut else ""
         under = f"under {search.tables.declared.timing}"
         if not zones.counts.states:
             return Unknown(prop, reason="no initial state satisfies the constraint `within`")
         if prop.sort is not Sort.REACHABLE:
             is_mid_run = not all(schedule_start(each).is_fresh for each in search.starts.values())
-            return Holds(prop, bounds=bounds, assumed=under, notes=(_JUST_SET,) * is_mid_run)
+            notes = (_JUST_SET,) if is_mid_run else ()
+            return Holds(prop, bounds=bounds, assumed=under, notes=notes)
         if bounds:
             return Unknown(prop, reason=f"not reached within {bounds}")
         return Broken(prop, reason=f"no state satisfies it {under}")

@@ -187,7 +187,8 @@ class _Shrinker:
                     continue
                 cost, plan = self._cost, self.plan
                 self.attempt([*plan[: like[at] + 1], *plan[like[at + span] + 1 :]], _LOOSE)
-                at += max(span, len(like) // 6) * (cost == self._cost)
+                if cost == self._cost:
+                    at += max(span, len(like) // 6)
 
     # -- local search ------------------------------------------------------------------------------
 
@@ -244,8 +245,9 @@ class _Shrinker:
             for keeps_offset in (False, True):
                 clocks = [*self.points[0].moment.clocks]
                 offset, drift = clocks[slot]
-                ahead = Fraction(offset * keeps_offset, NS_PER_S)
-                clocks[slot] = self._follower.nearest_clock(slot, ahead, drift * (not keeps_offset))
+                ahead = Fraction(offset if keeps_offset else 0, NS_PER_S)
+                kept_drift = Fraction(0) if keeps_offset else drift
+                clocks[slot] = self._follower.nearest_clock(slot, ahead, kept_drift)
                 if clocks[slot] != (offset, drift):
                     any(self.attempt(self.plan, e, tuple(clocks)) for e in (_LOOSE, _PATIENT))
 

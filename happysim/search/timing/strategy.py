@@ -22,6 +22,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, ClassVar, cast
 
+from happysim.content.plain_text import count_of
 from happysim.errors import ProtocolError, reads_clock
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice
@@ -179,13 +180,15 @@ class TimedCheck:
                 wanted = [each for each in wanted if each.must_break]
             if wanted and all(map(is_companion, wanted)):
                 is_broken = any(each.broken for each in self.verdicts.values())
-                witnesses_until = min(witnesses_until, work + _WORK_FOR_WITNESSES * (not is_broken))
+                extra = 0 if is_broken else _WORK_FOR_WITNESSES
+                witnesses_until = min(witnesses_until, work + extra)
             if not wanted or work >= witnesses_until:
                 return "done" if asked else None
             if time.perf_counter() > self._deadline:
                 return "seconds"
             limit = self._limit_of_runs()
-            able = [e for e in (*self.proofs, *self.runs * (not limit)) if e.can_check(wanted)]
+            searches = self.proofs if limit else (*self.proofs, *self.runs)
+            able = [each for each in searches if each.can_check(wanted)]
             if not able:
                 stops = [each.explored.stopped for each in self.proofs]
                 return next(
@@ -271,7 +274,7 @@ class TimedCheck:
 
     def _decide(self, prop: Property, verdict: Verdict, by: str) -> bool:
         if isinstance(verdict, Broken) and verdict.schedule:
-            notes = (info(f"found by {by}"),) * bool(by)
+            notes = (info(f"found by {by}"),) if by else ()
             verdict = replace(verdict, course=Course(verdict.schedule[-1].at or 0), notes=notes)
         self.verdicts[prop] = verdict
         if (found := announcer_of(self._progress)) is not None:
@@ -293,14 +296,14 @@ class TimedCheck:
         runs = sum(each.runs for each in self.runs if prop not in each.declined)
         runs += self._side.runs if runs else 0
         said = "not reached" if prop.sort is Sort.REACHABLE else "no violation"
-        said += (
-            f" in {runs:,} timed run{'s' * (runs != 1)}"
-            if runs
-            else " was found" * (said[0:3] != "not")
-        )
+        if runs:
+            said += f" in {count_of(runs, 'timed run')}"
+        elif prop.sort is not Sort.REACHABLE:
+            said += " was found"
         why = next((e.why_not(prop) for e in reversed(self.proofs) if e.why_not(prop)), "")
         more = f"; {'only sampled' if runs else 'not proved'}, because {why}" if why else ""
-        more += "; the default strategy makes timed runs" * (not self.runs and stopped == "done")
+        if not self.runs and stopped == "done":
+            more += "; the default strategy makes timed runs"
         return Unknown(prop, reason=after_runs(said, stopped, more, runs))
 
 

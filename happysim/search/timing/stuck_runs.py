@@ -48,7 +48,8 @@ class Stuck(Search):
     def advance(self, properties: list[Property]) -> None:
         """See `Search`."""
         series, prop, before = self._series, self._prop, self._series.work
-        series.run([prop] * (prop.sort is Sort.MONITOR) + [self.search.properties[-1]])
+        last = self.search.properties[-1]
+        series.run([prop, last] if prop.sort is Sort.MONITOR else [last])
         self._hits = [(each, *hit) for each, hit in series.hits.items() if each in properties]
         self.work, self.runs = self.work + series.work - before, series.runs
         # The probes count too, so that a limit on the steps bounds the work.

@@ -223,9 +223,9 @@ class CheckedRun:
         if self.paused.pop(name, None) is None:
             raise ForbiddenError(f"{name} is not paused")
         for key, (first, last) in self.timers.items():
-            self.timers[key] = first, max(last, self.now * (key[0] == name))
+            self.timers[key] = first, max(last, self.now if key[0] == name else 0)
         for each in self.trips:
-            each.last = max(each.last, self.now * (each.content.target == name))
+            each.last = max(each.last, self.now if each.content.target == name else 0)
 
     # -- steps -----------------------------------------------------------------------------------
 

@@ -98,7 +98,7 @@ def _scope(
     tables = start.tables
     if not (report.is_simulated or any(_follows_runs(each, start) for each in properties)):
         return None
-    within = " within the state constraint" * (bounds.within is not None)
+    within = " within the state constraint" if bounds.within is not None else ""
     if report.complete:
         return None if tables.gap else within
     is_sample = report.stopped == "runs" and report.runs and not tables.has_programs

@@ -60,13 +60,13 @@ class Witnesses:
             not report.complete and any(each.broken for each in verdicts.values())
         )
         is_sample = report.stopped == "runs" and report.runs > 0
-        within = " within the state constraint" * self._is_constrained
+        within = " within the state constraint" if self._is_constrained else ""
         scope = in_runs(report.runs) if is_sample else within
         has_raised = any(p.sort is Sort.NO_RAISE and v.broken for p, v in verdicts.items())
         is_whole = (report.complete or is_sample) and not has_raised
         warnings = [
             vacuous(
-                f"{prop.name} is vacuous: {lack}{scope * is_inferred}",
+                f"{prop.name} is vacuous: {lack}{scope if is_inferred else ''}",
                 lack,
                 prop.name,
                 Missing(name) if name else None,

@@ -126,7 +126,8 @@ class Checks:
             except PropertyError as error:
                 new = MonitorState(prop, old.monitor, noted(error, world))
             self._moves[key] = self._numbers.setdefault((prop, new.content), len(self._states))
-            self._states += [new] * (self._moves[key] == len(self._states))
+            if self._moves[key] == len(self._states):
+                self._states.append(new)
             self._check_reads([(0, *each) for each in reads])
         return self._moves[key]
 

@@ -321,7 +321,8 @@ class Steps:
             if self.kind == "ordered" and (link == _CLOSED or last == NEVER):
                 last = NEVER if link == _CLOSED else self.trip(message).last
             if last == LOST or (last == OVERDUE and link == _CLOSED):
-                trips += [Trip(message, NEVER, LOST, False)] * self.sees_messages
+                if self.sees_messages:
+                    trips.append(Trip(message, NEVER, LOST, False))
                 continue
             if last != NEVER and not (last == OVERDUE and link == _HELD):
                 span = SAME if is_due and self.has_exact_deadlines else EARLIER
@@ -375,7 +376,8 @@ class Steps:
 
 
 def _window(trip: Trip) -> tuple[Guard, ...]:
-    return ((trip.first, 0, 0),) * bool(trip.first) + ((0, trip.last, 0),) * bool(trip.last)
+    earliest = ((trip.first, 0, 0),) if trip.first else ()
+    return (*earliest, (0, trip.last, 0)) if trip.last else earliest
 
 
 def _spliced(items: tuple[Any, ...], at: int, *new: Any) -> tuple[Any, ...]:

@@ -43,7 +43,8 @@ def constraints_of(path: Sequence[Edge]) -> Constraints:
         old, points = points, []
         for base, span in edge.sources:
             points.append(old[base] if span == SAME else next(fresh))
-            made.spans.extend([(points[-1], old[base], span)] * (span != SAME))
+            if span != SAME:
+                made.spans.append((points[-1], old[base], span))
         now = next(fresh)
         made.spans.append((now, old[0], LATER))
         made.bounds.extend((now, points[each], slack) for each, slack in edge.deadlines)

@@ -56,7 +56,8 @@ class ProgramAdversary(ProgramRun):
         self._saves_until = period.begin + busy * draw() * pick((0, 0.5, 1))
         self._moves = [""] * pick((1, 3, 6))
         for budget in "partitions", "cuts", "crashes", "pauses":
-            self._moves += [budget] * pick((0, 3, 8)) * bool(self._left[budget])
+            weight = pick((0, 3, 8))
+            self._moves += [budget] * (weight if self._left[budget] else 0)
 
     def _disturb_start(self, started: int) -> None:
         """Let one node hear, or be heard, late until after `started`.
@@ -89,7 +90,8 @@ class ProgramAdversary(ProgramRun):
         self._seen[key], delay = now, least + int(draw() * self._quick)
         if self._has_slow_kinds and data and now >= self._period.begin:
             is_slow = self._is_slow.setdefault(key[2][:_KIND_LETTERS], draw() < _SLOW_KINDS)
-            delay += int(0.9 * self._unit * draw()) * (is_slow and draw() < _SLOW_MESSAGES)
+            extra = int(0.9 * self._unit * draw())
+            delay += extra if is_slow and draw() < _SLOW_MESSAGES else 0
         if now < self._calm_until:
             return [delay]
         if draw() * (len(self._seen) + 4) < surprise**2 * self._rate:
@@ -112,15 +114,16 @@ class ProgramAdversary(ProgramRun):
         if is_doomed and (self._is_lossy or (may_drop and self._spends("drops"))):
             return []
         repeats = not route.ordered and draw() < surprise / 8 and self._spends("duplicates")
-        return [delay, *[self._duration()] * repeats]
+        second_delay = self._duration()
+        return [delay, second_delay] if repeats else [delay]
 
     def _strike(self, budget: str, near: str, other: str) -> None:
         """Start a fault of `budget` around `near`, which talks to `other`, or else a trouble."""
         pick, now, faults = self._pick, self.now, self._declared.faults
         lasting = self._duration() + pick((0, 0, 1, 3)) * self._unit or self._unit
-        out, back = pick(((1, 1), (1, 1), (1, 0), (0, 1)))
+        out, back = pick(((True, True), (True, True), (True, False), (False, True)))
         peers = [other] if budget else pick(([other], [*self.processes]))
-        links = [(near, each) for each in peers * out] + [(each, near) for each in peers * back]
+        links = [(near, each) for each in peers if out] + [(each, near) for each in peers if back]
         if not budget:
             effect = pick((Effect.HOLD, Effect.LAG, Effect.LOSE))
             self._troubles |= dict.fromkeys(links, (effect, self._duration(), now + lasting))
@@ -151,5 +154,6 @@ class ProgramAdversary(ProgramRun):
     def _inject(self, fault: Fault, budget: str, repairs: str, lasting: int) -> None:
         if self._spends(budget):
             is_repaired = not repairs or self._spends(repairs)
-            self._permanent += [fault] * (not is_repaired)
+            if not is_repaired:
+                self._permanent.append(fault)
             self.nemesis.hold(fault, lasting if is_repaired else None)

@@ -87,7 +87,8 @@ class ProgramRun(LossRecordingSimulation):
         # As in a search, a run without scripts is over once only daemons without work are left.
         programs: list[Any] = [self.processes[name] for name in self._declared.programs]
         awaited = [each for each in programs if not each.kind.happysim_is_daemon]
-        self._awaited = awaited * (awaited != programs and len(self.nodes) == len(self.processes))
+        may_end = awaited != programs and len(self.nodes) == len(self.processes)
+        self._awaited = awaited if may_end else []
         if is_lossy:  # A message that is late for ever keeps the run from being quiescent.
             self.event_queue.at(2**62, lambda *_: None)
 

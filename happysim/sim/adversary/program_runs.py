@@ -109,11 +109,14 @@ class Draws:
         loss = 0.5 if is_lossy or faults.drops else 0.0
         duplicate = 0.5 if faults.duplicates else 0.0
         link = Link(uniform_latency(0, _HORIZON * unit / NS), loss=loss, duplicate=duplicate)
-        kinds: list[Any] = [Partition()] * bool(faults.partitions)
-        kinds += [Partition(one_way=True)] * bool(faults.cuts)
+        kinds: list[Any] = [Partition()] if faults.partitions else []
+        if faults.cuts:
+            kinds.append(Partition(one_way=True))
         for name in faults.crashable or ("",):
-            kinds += [Crash(name, faults.down_max)] * bool(faults.crashes)
-            kinds += [Pause(name)] * bool(faults.pauses)
+            if faults.crashes:
+                kinds.append(Crash(name, faults.down_max))
+            if faults.pauses:
+                kinds.append(Pause(name))
         return Knobs(
             seed,
             until=0,

@@ -115,7 +115,7 @@ class ZoneMargin:
         self.declared, self.timing = declared, declared.timing or Timing()
         self.scenario = prop.scenario.afresh()
         self.nodes = [*next(iter(self.scenario.worlds.values())).node_classes]
-        self.least = exact(self.timing.latency[0], "") * (parameter.kind == "latency")
+        self.least = exact(self.timing.latency[0] if parameter.kind == "latency" else 0, "")
         self.best: tuple[Fraction | float, Broken] | None = None
 
     def run(self, bounds: Bounds, states_max: int, deadline: float) -> bool:
