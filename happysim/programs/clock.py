@@ -46,9 +46,9 @@ def _is_discarded(package: str, caller: FrameType) -> bool:
 
 def monotonic_start_ns(config: ProgramConfig) -> int:
     """Return the value at which the monotonic clock starts for the program with `config`."""
-    return (
-        config.real_clocks.monotonic_ns if config.real_clocks else UPTIME_NS * bool(config.servers)
-    )
+    if config.real_clocks:
+        return config.real_clocks.monotonic_ns
+    return UPTIME_NS if config.servers else 0
 
 
 class Clock:

@@ -157,7 +157,8 @@ async def _ask(
     body = request.body.encode()
     lines = [f"{request.method} {request.path} HTTP/1.1", "host: localhost"]
     lines += (*headers, *request.headers)
-    lines += [f"content-type: {request.content_type}", f"content-length: {len(body)}"] * bool(body)
+    if body:
+        lines += [f"content-type: {request.content_type}", f"content-length: {len(body)}"]
     writer.write("\r\n".join([*lines, "", ""]).encode() + body)
     data = b""
     try:

@@ -297,7 +297,8 @@ async def recorded(operation: Any, call: Awaitable[_T]) -> _T:
         return await call
     name = sandbox.loop.config.name
     check_immutable(operation, f"program {name}: the operation")
-    lane = next(each for n in count(1) if (each := name + f"/{n}" * (n > 1)) not in sandbox.calls)
+    lanes = (name if n == 1 else f"{name}/{n}" for n in count(1))
+    lane = next(each for each in lanes if each not in sandbox.calls)
     sandbox.calls.add(lane)
     sandbox.records.append(("invoke", lane, operation))
     try:

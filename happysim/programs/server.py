@@ -141,7 +141,7 @@ def server(
     if setup is not None and not callable(setup):
         raise ProtocolError(
             f"{kind.function}({name!r}, setup={setup!r}): pass a function without calling it"
-            + ", or SQL as one string" * (kind is Postgres)
+            + (", or SQL as one string" if kind is Postgres else "")
         )
     try:
         made = program(name, _no_code, latency=latency, daemon=True, overlaps=0)

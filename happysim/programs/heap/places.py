@@ -134,7 +134,7 @@ class Items(Place):
 
     def changes(self, held: Held) -> list[tuple[str, Any]]:
         if self.kind is set:  # Its order may change while its elements stay.
-            return [(self.name, set(held))] * (set(held) != set(self.first))
+            return [(self.name, set(held))] if set(held) != set(self.first) else []
         return [(self.name, list(held))]
 
 

@@ -327,7 +327,8 @@ class Reachable:
             words += [each for each in function.__globals__ if each[:2] != "__"]
         if not _BY_STRING.isdisjoint(words):
             texts = [each for part in nested_code(code) for each in part.co_consts]
-            texts += [function.__module__] * ("__name__" in words)
+            if "__name__" in words:
+                texts.append(function.__module__)
             yield from ((each, sys.modules.get(each)) for each in texts if type(each) is str)
         spaces = [function.__globals__]
         if imports_in(code):

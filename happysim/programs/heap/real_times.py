@@ -250,7 +250,7 @@ class RealTimes:
                 self.names.append(name)
                 self._used.add((each.clock, (each.ns - offset) // _S))
                 # Some time has passed since the reading, and code may divide by that.
-                ns = self._starts[each.clock] + offset - _MS * (each.step < _S)
+                ns = self._starts[each.clock] + offset - (_MS if each.step < _S else 0)
                 return _with_time(value, ns, each.unit)
         return value
 
@@ -264,7 +264,7 @@ class RealTimes:
         if step >= _S:
             offsets = [ns - (each - each % step) for each in named]
             # `round` gives one second more than `int` half of the time.
-            offsets = [each - _S * (each % (10 * _S) == _S) for each in offsets]
+            offsets = [each - _S if each % (10 * _S) == _S else each for each in offsets]
         else:
             slots = ((ns // _US + each) % _MS for each in range(-2, 3))
             alike = [each for slot in slots for each in self._by_fraction.get((clock, slot), ())]
@@ -301,7 +301,7 @@ class RealTimes:
 
         In seconds, such a reading has six to nine decimals.
         """
-        suffix = "_ns" * (type(value) is int)
+        suffix = "_ns" if type(value) is int else ""
         if not any(f"{name}{suffix}" in self._words for name in _OF_MONOTONIC):
             return False
         is_short = abs(round(value, 9) - value) <= 2 * math.ulp(value)
@@ -341,4 +341,4 @@ def _name(place: Place, at: int) -> str:
 
 def _listed(names: list[str]) -> str:
     first, *more = dict.fromkeys(names)
-    return f"`{first}`" + f" and {len(more)} more" * bool(more)
+    return f"`{first}` and {len(more)} more" if more else f"`{first}`"

@@ -152,7 +152,7 @@ class Mail:
         if not hasattr(task, "happysim_client"):
             self.clients += 1
             number = self.loop.scheduler.boots() * _CALLS_A_BOOT + self.clients
-            task.happysim_client = self.name + f"~{number}" * (number > 1)
+            task.happysim_client = f"{self.name}~{number}" if number > 1 else self.name
         return str(task.happysim_client)
 
     def post(self, asked: Request | Post, client: str) -> None:

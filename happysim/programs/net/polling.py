@@ -30,10 +30,11 @@ def _events(endpoint: Endpoint | None, asked: int) -> int:
     if endpoint is None:
         return _NVAL
     is_over = endpoint.has_ended or (endpoint.is_peer_gone and endpoint.twin is not None)
-    found = _IN * endpoint.is_readable() | _OUT * endpoint.is_writable()
-    found |= _RDHUP * (endpoint.has_heard_end or endpoint.is_reset)
-    always = _HUP * (endpoint.is_reset or (is_over and endpoint.has_heard_end))
-    return found & asked | always | _ERR * bool(endpoint.error)
+    found = (_IN if endpoint.is_readable() else 0) | (_OUT if endpoint.is_writable() else 0)
+    if endpoint.has_heard_end or endpoint.is_reset:
+        found |= _RDHUP
+    always = _HUP if endpoint.is_reset or (is_over and endpoint.has_heard_end) else 0
+    return found & asked | always | (_ERR if endpoint.error else 0)
 
 
 def _wait(

@@ -71,7 +71,8 @@ class RequestBridge(Endpoint):
     def send(self, data: bytes) -> int:
         decoder = self.decoder
         plain = data if decoder is None else decoder.decode(data.removeprefix(tls.SERVER_HELLO))[0]
-        self.written += plain * bool(self.unanswered)
+        if self.unanswered:
+            self.written += plain
         self._answer(is_all=decoder is not None and decoder.is_closed)
         return len(data)
 
@@ -112,8 +113,10 @@ def _response(request: HttpRequest, data: bytes, is_all: bool) -> Any:
     h11 = parser()
     http = h11.Connection(h11.CLIENT)
     http.send(h11.Request(method=request.method, target="/", headers=[("host", "")]))
-    for part in [data] * bool(data) + [b""] * is_all:
-        http.receive_data(part)
+    if data:
+        http.receive_data(data)
+    if is_all:
+        http.receive_data(b"")
     status, body = 0, b""
     try:
         for event in iter(http.next_event, h11.NEED_DATA):

@@ -102,7 +102,8 @@ def open_file(sock: Any, mode: str, buffering: int | None, text: dict[str, Any])
         raise ValueError(f"invalid mode {mode!r} (only r, w, b allowed)")
     writes = "w" in mode
     reads = "r" in mode or not writes
-    raw = _RawFile(sock, "r" * reads + "w" * writes)  # type: ignore[arg-type]
+    access = ("r" if reads else "") + ("w" if writes else "")
+    raw = _RawFile(sock, access)  # type: ignore[arg-type]
     sock._io_refs += 1
     if buffering == 0:
         if "b" not in mode:

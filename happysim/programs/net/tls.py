@@ -91,7 +91,7 @@ class _Session:
         if not self.server_side and not self.token:
             self._offer()
         expected = CLIENT_HELLO if self.server_side else SERVER_HELLO
-        size = len(expected) + len(NO_TOKEN) * self.server_side
+        size = len(expected) + (len(NO_TOKEN) if self.server_side else 0)
         while len(self.greeting) < size:
             if not (more := self._pull(size - len(self.greeting))):
                 raise _ragged_end()
@@ -134,7 +134,7 @@ class _Session:
         if self.server_side and not self.terms.is_real:
             network.loop.note(CERTIFICATES.note())
         else:
-            unchecked = ", and its client trusted the server" * (not self.terms.is_real)
+            unchecked = "" if self.terms.is_real else ", and its client trusted the server"
             text = f"TLS did not encrypt the data{unchecked}"
             network.loop.note(assumption(text, "no encryption"))
         if self.server_side and self.terms.server_fails_late:

@@ -188,10 +188,11 @@ class Instance:
             *islice(vars(loop).items(), self._of_loop, None),
         ]
         factory: Any = loop.get_task_factory()
-        found += [True] * loop.is_asleep
+        if loop.is_asleep:
+            found.append(True)
         executor = vars(loop)["_default_executor"]
-        if type(executor) is not TransientWorkers or executor._threads:
-            found += [executor] * (executor is not None)
+        if executor is not None and (type(executor) is not TransientWorkers or executor._threads):
+            found.append(executor)
         return [*found, factory] if factory or any(found) else []
 
     @property

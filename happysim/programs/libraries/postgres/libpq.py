@@ -237,7 +237,7 @@ class Call:
             self._wait(
                 link.is_readable, None if milliseconds < 0 else math.ceil(milliseconds / 1000)
             )
-        found = (select.POLLIN * link.is_readable() | select.POLLOUT) & asked
+        found = (select.POLLIN | select.POLLOUT if link.is_readable() else select.POLLOUT) & asked
         ctypes.memmove(self.args[0], _POLL.pack(descriptor, asked, found), _POLL.size)
         return bool(found)
 

@@ -38,15 +38,15 @@ def _steps(
     try:
         while True:
             try:
-                wish = steps.send(ready)
+                wanted = steps.send(ready)
             finally:
                 libpq.raise_caught()
-            number, wish = (descriptor, wish) if descriptor else wish
+            number, wanted = (descriptor, wanted) if descriptor else wanted
             if (link := libpq.link_at(sandbox.loop, number)) is None:
                 raise sys.modules["psycopg"].OperationalError("connection socket closed")
-            if wish == _READ and not link.is_readable():
+            if wanted == _READ and not link.is_readable():
                 yield link
-            ready = (_READ * link.is_readable() | _WRITE) & int(wish)
+            ready = (_READ | _WRITE if link.is_readable() else _WRITE) & int(wanted)
     except StopIteration as end:
         if link := libpq.link_at(sandbox.loop, descriptor or 0):
             link.steps += _has_more(steps)

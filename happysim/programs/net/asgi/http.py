@@ -263,7 +263,8 @@ class _Request:
         if not self.has_begun:
             self.has_begun, self.owes_continue = True, False
             status, headers = message["status"], list(message.get("headers", ()))
-            headers += [(b"connection", b"close")] * connection.is_stopping
+            if connection.is_stopping:
+                headers.append((b"connection", b"close"))
             reason = responses.get(status, "")
             self.head = http.send(h11.Response(status_code=status, headers=headers, reason=reason))
             self.flush = connection.loop.call_soon(self._write, b"")

@@ -46,13 +46,11 @@ async def serve(app: Any, shutdown_after: tuple[int, int] | None = None) -> None
     server = await loop.create_server(factory, sock=sock, backlog=_BACKLOG, start_serving=False)
     server._start_serving()
     is_endless = shutdown_after is None and not lifespan.task.done()
-    loop.note(
-        assumption(
-            f"idle connections to app {loop.config.name} did not time out"
-            + ", and it was never shut down (set shutdown_after= to check that)" * is_endless,
-            "no idle timeout" + " or shutdown" * is_endless,
-        )
-    )
+    text, brief = f"idle connections to app {loop.config.name} did not time out", "no idle timeout"
+    if is_endless:
+        text += ", and it was never shut down (set shutdown_after= to check that)"
+        brief += " or shutdown"
+    loop.note(assumption(text, brief))
     signal = loop.create_future()
     if shutdown_after is not None:
         handle = asyncio.Handle(settle, (signal,), loop)

@@ -125,7 +125,8 @@ class RandomRun(Scheduler):
                 _, least, most, is_timer, is_thread = loop.pending[key][0]
                 most = least if is_thread and self.sample(4) else most
                 at, tie = self._when(least, most)
-                tie *= run.config.reorders_timers or not is_timer
+                if is_timer and not run.config.reorders_timers:
+                    tie = 0
                 heapq.heappush(event_queue, (at, tie, next(self.numbers), run, key))
         for packet in loop.network.sent:
             if self._drain.working:

@@ -46,9 +46,9 @@ class Visited(NamedTuple):
 
 
 def _latency_note(names: list[str], least: float, most: float, overlaps: float) -> str:
-    took = seconds(least) + f" to {seconds(most)}" * (least != most)
+    took = seconds(least) if least == most else f"{seconds(least)} to {seconds(most)}"
     text = f"each packet or job result on its way to program {', '.join(names)} took {took}"
-    at_once = f"; up to {overlaps + 1} arrived at once" * (overlaps != math.inf)
+    at_once = f"; up to {overlaps + 1} arrived at once" if overlaps != math.inf else ""
     return assumption(text + at_once, f"latency {took}", detail="latency")
 
 

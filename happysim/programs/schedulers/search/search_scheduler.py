@@ -71,7 +71,8 @@ class SearchScheduler(Scheduler):
         `without` names the other.
         """
         happens = self._has(budget) and self.picks.choose((without, text), PickKind.FAULT) == text
-        self.spent += [budget] * happens
+        if happens:
+            self.spent.append(budget)
         return bool(happens)
 
     # -- Scheduler -------------------------------------------------------------------------------

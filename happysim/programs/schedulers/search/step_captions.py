@@ -165,7 +165,7 @@ def _with_fault(step: ProgramStep, method: str) -> ProgramStep:
         return step._replace(detail=f"{step.detail}, cut")
     if method == "delay":
         stalled = step.peer if step.kind is StepKind.REQUEST else step.program
-        what = "the reply " * (step.kind is StepKind.REPLY) + step.detail
+        what = f"the reply {step.detail}" if step.kind is StepKind.REPLY else step.detail
         return ProgramStep(StepKind.PAUSE, stalled, f"pause before {what}")
     return step
 

@@ -146,7 +146,8 @@ class PlainTimeline:
 
         With `is_now`, no time passes.
         """
-        self._zone = zone.as_first(self._zone, at, (*self._coming(), *[0] * is_now))
+        later = (*self._coming(), 0) if is_now else (*self._coming(),)
+        self._zone = zone.as_first(self._zone, at, later)
         self.replace(at, self.events[0])
         self.keep([at, *range(1, at), *range(at + 1, len(self.events))])
 

@@ -276,7 +276,8 @@ class Transition(SearchScheduler):
             if not paid or self._has(paid)
         }
         paid, left = self._pick(ways)
-        self.spent += [paid] * bool(paid)
+        if paid:
+            self.spent.append(paid)
         return File(file.name, (left,))
 
     def _step(self, name: str, kind: str, what: Any) -> None:

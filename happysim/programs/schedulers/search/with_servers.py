@@ -186,7 +186,8 @@ class ServerSearch(PausingSearch):
         for each in self._servers.values():
             path = each.moves[:1]
             for move in each.moves[1:]:
-                path += [move] * (move.before.name == path[-1].after.name)
+                if move.before.name == path[-1].after.name:
+                    path.append(move)
             if path:
                 sandboxed(None, each.machine.confirm, path)
 
@@ -202,7 +203,7 @@ class ServerSearch(PausingSearch):
         ]
         for name, each in self._servers.items():
             least, most = each.config.latency
-            took = seconds(least) + f" to {seconds(most)}" * (least != most)
+            took = seconds(least) if least == most else f"{seconds(least)} to {seconds(most)}"
             text = (
                 f"server {name} never failed; a request reached it after {took}, and a program "
                 "with nothing else to do handled the reply in the same step"

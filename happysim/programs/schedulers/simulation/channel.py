@@ -69,10 +69,10 @@ class Channel:
         """Return the segment for `packet`. If `is_reliable`, keep it for retransmission."""
         self.sent += is_reliable
         kind, end, data, host = packet
-        made = Segment(
-            kind, data, self.sent * is_reliable, self.taken, tuple(end), host, self.boots
-        )
-        self.unacknowledged += [made] * is_reliable
+        number = self.sent if is_reliable else 0
+        made = Segment(kind, data, number, self.taken, tuple(end), host, self.boots)
+        if is_reliable:
+            self.unacknowledged.append(made)
         return made
 
     def take(self, segment: Segment) -> list[Packet]:

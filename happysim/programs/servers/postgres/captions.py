@@ -157,11 +157,11 @@ def of_reply(reply: bytes) -> str:
             texts.append(f"NOTIFY {_sql(channel)}, {_value(payload, 25, False)}")
         elif kind == wire.COPY_IN:
             texts.append("ready for COPY data")
-    return "; ".join(texts + [_rows(rows, columns)] * bool(rows)) or "ok"
+    return "; ".join([*texts, _rows(rows, columns)] if rows else texts) or "ok"
 
 
 def _rows(rows: list[bytes], columns: list[tuple[int, int, int]]) -> str:
     types, formats = [each[1] for each in columns], [each[2] for each in columns]
     shown = (", ".join(_values(wire.row_of(each), types, formats)) for each in rows[:_ROWS_MAX])
-    more = f", ... ({len(rows)} rows)" * (len(rows) > _ROWS_MAX)
+    more = f", ... ({len(rows)} rows)" if len(rows) > _ROWS_MAX else ""
     return _cut(", ".join(f"({each})" for each in shown), _SQL_MAX) + more

@@ -190,7 +190,7 @@ class Catalog:
             each for each in zip(self._tables, contents, strict=False) if each[0].name in emptied
         ]
         names = b",".join(b"only " + table.name for table, _ in pairs)
-        statements = [b"truncate %b cascade" % names] * bool(pairs)
+        statements = [b"truncate %b cascade" % names] if pairs else []
         statements += [
             b"insert into %b %b overriding system value select %b from unnest(%b::text[]::%b[])"
             % (
@@ -214,7 +214,7 @@ class Catalog:
     def lines(self, contents: Contents) -> tuple[str, ...]:
         """Return a line for a trace for each row in `contents`, skipping the large tables."""
         return tuple(
-            f"{table.title} has {row[:_LINE_MAX]}{'...' * (len(row) > _LINE_MAX)}"
+            f"{table.title} has {row[:_LINE_MAX]}{'...' if len(row) > _LINE_MAX else ''}"
             for table, rows in zip(self._tables, contents, strict=False)
             if rows.count(b"(") <= _LINES_MAX
             for row in decoded(_TEXT_ARRAY, rows)
@@ -232,4 +232,5 @@ def leases_in(contents: Contents, now: int) -> tuple[int, ...]:
         with suppress(ValueError):  # It only looks like one.
             since = dt.datetime.fromisoformat(text.decode()) - dt.datetime(1970, 1, 1)
             found.add(since // dt.timedelta(microseconds=1))
-    return tuple(sorted(each for each in found if each > now)) or (now + HOUR_US,) * bool(found)
+    later = tuple(sorted(each for each in found if each > now))
+    return (now + HOUR_US,) if found and not later else later

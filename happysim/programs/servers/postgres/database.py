@@ -226,7 +226,7 @@ class Database:
             session.is_timed = (self.keeps_time or self.catalog.has_times) and is_open
             outcome.reads_clock |= session.is_timed
             outcome.ticks |= session.is_timed
-            outcome.notes += [_JOINT_BEGIN] * bool(begin and session.is_timed)
+            outcome.notes += [_JOINT_BEGIN] if begin and session.is_timed else []
         if (
             backend.wait_state is WaitState.LOCKED and has_locks
         ):  # It may become part of a deadlock.
@@ -245,7 +245,8 @@ class Database:
         It is offered only if the commit may publish a write or release a lock.
         """
         outcome = self.outcome
-        outcome.notes += [rows.JOINT_COMMIT.note()] * features.copies_in
+        if features.copies_in:
+            outcome.notes.append(rows.JOINT_COMMIT.note())
         is_possible = features.fits_transaction and late_commit.can_stop(kinds)
         if (
             is_possible
@@ -306,7 +307,8 @@ class Database:
         is_uncommitted = was_open and session.backend.status != wire.IDLE
         is_uncommitted &= not _ends_transaction(found)
         self.has_new_schema |= session.has_ddl and not is_uncommitted
-        outcome.notes += [rows.ROW_LOCKS.note()] * session.row_locks.has_contended(shown)
+        if session.row_locks.has_contended(shown):
+            outcome.notes.append(rows.ROW_LOCKS.note())
         shown = with_sorted_rows(shown) if traits and traits.is_unordered else shown
         if (late := session.late) is not None:
             late.hold(shown)

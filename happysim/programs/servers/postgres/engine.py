@@ -150,7 +150,7 @@ class Postgres(Engine):
 
     def send(self, now: int, request: Request) -> Effect:
         startup = request.handshake[-1] if request.handshake else b""
-        data = late_commit.MARK * bool(request.variant) + request.data
+        data = late_commit.MARK + request.data if request.variant else request.data
         overdue = [Input(now, event=each) for each in self._overdue_commits(request)]
         return self._effect(*overdue, Input(now, request.end, startup, data))
 
@@ -184,10 +184,12 @@ class Postgres(Engine):
             else:
                 replies.append((end, data))
         notes = *_ASSUMED, *self._schema.catalog.notes, *outcome.notes
-        notes += (POLLING.note(),) * (len(inputs) > 1)
+        if len(inputs) > 1:
+            notes += (POLLING.note(),)
         # A request that was queued behind a waiting one runs at an event, which has no variants.
         variants = outcome.variants if given.request else ()
-        notes += (JOINT_COMMIT.note(),) * (variants != outcome.variants)
+        if variants != outcome.variants:
+            notes += (JOINT_COMMIT.note(),)
         return Effect(tuple(replies), outcome.reads_clock, 1, notes, outcome.ticks, variants)
 
     def _apply(self, given: Input) -> Outcome:
@@ -241,7 +243,8 @@ class Postgres(Engine):
             saved = each.saved(database.has_new_schema)
             if saved is None:
                 return
-            sessions += [saved] * (saved != Saved(each.end, each.startup))
+            if saved != Saved(each.end, each.startup):
+                sessions.append(saved)
         if database.has_new_schema:
             inputs = tuple(each.given for each in self._log)
             has_types = any(bootstrap.NEW_TYPE in each.outcome.reports for each in self._log)
@@ -373,7 +376,9 @@ class Postgres(Engine):
         try:
             rows = rows_of(found)
         except ServerError as error:
-            hint = "; write $1, $2 and so on for parameters" * bool(parameters and "$1" not in sql)
+            hint = (
+                "; write $1, $2 and so on for parameters" if parameters and "$1" not in sql else ""
+            )
             raise ServerError(f"query({sql!r}) failed: {error}{hint}") from None
         types = [each[1] for each in wire.columns_of(dict(found).get(wire.COLUMNS, b""))]
         return [tuple(map(decoded, types, row)) for row in rows]

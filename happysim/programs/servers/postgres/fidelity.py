@@ -77,20 +77,23 @@ def features_of(sql: str, definitions: str, volatile: Mapping[str, str]) -> Feat
     called = set(_CALL.findall(everything))
     bodies = [*blocks, *(_code(volatile[each]) for each in sorted(called) if volatile.get(each))]
     queries = sum(_count_queries(text) for kind, text in statements if kind in _QUERIES)
-    queries += sum(_count_queries(each) * (1 + ("loop" in each)) for each in bodies)
+    queries += sum(_count_queries(each) * (2 if "loop" in each else 1) for each in bodies)
     may_write = any(_WRITE.search(each) for each in (code, *bodies))
     commits = bool(kinds & _ENDS) or any(map(_COMMIT.search, bodies))
 
     unknown = [each.upper() for each in sorted(kinds) if each not in rows.STATEMENTS.names]
-    unknown += ["CONCURRENTLY"] * ("concurrently" in _WORD.findall(code))
+    if "concurrently" in _WORD.findall(code):
+        unknown.append("CONCURRENTLY")
     fits_transaction = not (unknown or commits or kinds & _CONTROL)
     unknown += _unknown_settings(statements, f"{sql};{definitions}")
     unknown += [f"{each}()" for each in sorted(called) if _is_unknown(each, volatile)]
     notes = [rows.UNKNOWN.note(each) for each in unknown]
     words = set(_WORD.findall(everything))
     notes += [rows.INTERNALS.note(each) for each in rows.INTERNALS.names if each in words]
-    notes += [rows.SEVERAL.note()] * (queries > 1)
-    notes += [rows.JOINT_COMMIT.note()] * (may_write and commits and queries > 0)
+    if queries > 1:
+        notes.append(rows.SEVERAL.note())
+    if may_write and commits and queries > 0:
+        notes.append(rows.JOINT_COMMIT.note())
     return Features(
         tuple(notes),
         may_write,

@@ -51,7 +51,9 @@ class LateCommit:
         """
         if not self._is_simple:
             return [], [*request[:-1], (wire.FLUSH, b"")]
-        no_timeout = b"; set local idle_in_transaction_session_timeout = 0" * has_idle_timeout
+        no_timeout = (
+            b"; set local idle_in_transaction_session_timeout = 0" if has_idle_timeout else b""
+        )
         return [(wire.QUERY, b"begin%b\0" % no_timeout)], request
 
     def commit(self) -> wire.Message:

@@ -87,7 +87,8 @@ class Session:
         if saved.prepared:
             parses = [(wire.PARSE, each.body()) for each in saved.prepared]
             request += wire.joined([*parses, (wire.SYNC, b"")])
-        rows_of(self.backend.send(request, wire.QUERY + wire.SYNC * bool(saved.prepared)))
+        awaited = wire.QUERY + wire.SYNC if saved.prepared else wire.QUERY
+        rows_of(self.backend.send(request, awaited))
         self.read_timeouts()
 
     @property

@@ -21,7 +21,7 @@ def run_script(sql: str, machine: Machine, state: State) -> State:
     if wire.ERROR in messages:
         fields = wire.fields_of(messages[wire.ERROR])
         line = sql[: int(fields.get(b"P", 0))].count("\n") + 1
-        at = f" in line {line}" * (b"P" in fields)
+        at = f" in line {line}" if b"P" in fields else ""
         raise ScenarioError(
             f"the setup of server {machine.name} failed{at}: {fields[b'M'].decode()}"
         )

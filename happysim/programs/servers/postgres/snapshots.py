@@ -115,7 +115,7 @@ def _with_prompt_commits(log: list[Logged], passes: tuple[Kind, ...]) -> list[Lo
 
     `passes` are the kinds of input that a read commutes with at the current isolation level.
     """
-    unaware = Kind.NOTHING, Kind.PRIVATE, *[Kind.READ] * bool(passes)
+    unaware = [Kind.NOTHING, Kind.PRIVATE, Kind.READ] if passes else [Kind.NOTHING, Kind.PRIVATE]
     made: list[Logged] = []
     # The position of the last input that others can notice, if it is an uncommitted statement.
     at = None

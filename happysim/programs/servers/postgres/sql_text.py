@@ -71,7 +71,9 @@ class Isolation(enum.IntEnum):
 def isolation_in(text: str) -> Isolation:
     """Return the strongest isolation level that `text` names."""
     lower = text.lower()
-    return Isolation(max("repeatable" in lower, 2 * ("serializable" in lower)))
+    if "serializable" in lower:
+        return Isolation.SERIALIZABLE
+    return Isolation.REPEATABLE_READ if "repeatable" in lower else Isolation.READ_COMMITTED
 
 
 class Traits(NamedTuple):

@@ -86,7 +86,8 @@ def _client_of(number: int, handshake: Handshake, session: Session | None) -> Cl
         made |= {b"sub": b"%d" % kinds.count(b"SUBSCRIBE")}
         made |= {b"psub": b"%d" % kinds.count(b"PSUBSCRIBE")}
         is_open = session.queued is not None
-        made[b"flags"] = b"P" * bool(kinds) + b"x" * is_open + b"b" * bool(session.blocked) or b"N"
+        flags = {b"P": kinds, b"x": is_open, b"b": session.blocked}
+        made[b"flags"] = b"".join(flag for flag, is_set in flags.items() if is_set) or b"N"
         made[b"multi"] = b"%d" % (len(session.queued or ()) if is_open else -1)
     return made
 
@@ -140,4 +141,4 @@ def _info(reply: Frame, connected: int) -> Frame:
 
 def _like(reply: Frame, text: bytes) -> Frame:
     """Return `text` in the type of `reply`. A verbatim string of RESP3 begins with its format."""
-    return Frame(reply.kind, reply.value[:4] * (reply.kind == b"=") + text)
+    return Frame(reply.kind, reply.value[:4] + text if reply.kind == b"=" else text)

@@ -172,7 +172,9 @@ def is_unrepeatable(script: bytes, is_open: bool = True) -> bool:
 
     If `is_open`, a call of a command with a computed name counts too.
     """
-    patterns = _SCRIPT_IS_RANDOM, _SCRIPT_IS_UNORDERED, *[_SCRIPT_IS_OPEN] * is_open
+    patterns = [_SCRIPT_IS_RANDOM, _SCRIPT_IS_UNORDERED]
+    if is_open:
+        patterns.append(_SCRIPT_IS_OPEN)
     return any(each.search(script) for each in patterns)
 
 

@@ -150,7 +150,8 @@ class Redis(RedisProtocol):
 
     def fire(self, now: int, event: Event) -> Effect:
         self._begin(now)
-        self._output.notes += [_ON_TIME] * bool(event.key)
+        if event.key:
+            self._output.notes.append(_ON_TIME)
         return self._finish()
 
     def _end(self, end: End) -> None:
@@ -263,7 +264,7 @@ class Redis(RedisProtocol):
         If that is impossible, as in a Lua `script`, add a note to the verdict.
         """
         name = command[0]
-        source = commands.random_in(script) or name.decode() * (name in commands.RANDOM)
+        source = commands.random_in(script) or (name.decode() if name in commands.RANDOM else "")
         if name in commands.RANDOM and session.queued is None:
             session.sock.sendall(resp.encoded(commands.RANDOM[name], *command[1:2]))
             size = session.read()

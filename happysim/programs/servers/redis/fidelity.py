@@ -43,7 +43,7 @@ def notes_on(name: bytes, script: bytes) -> tuple[str, ...]:
     ]
     unordered = commands.UNORDERED | commands.SCANS
     found += [rows.ORDER_IN_SCRIPT.note(each.decode()) for each in called if each in unordered]
-    return *found, *[rows.COMPUTED.note()] * commands.is_open_script(script)
+    return (*found, rows.COMPUTED.note()) if commands.is_open_script(script) else (*found,)
 
 
 @lru_cache(maxsize=1 << 8)

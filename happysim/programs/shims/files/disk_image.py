@@ -75,7 +75,7 @@ def after_crash(file: File) -> Iterator[tuple[str, str, bytes]]:
     yield f"{name} is whole", "", contents[-1]
     for lost in range(1, len(contents)):
         old, new = contents[-1 - lost], contents[-lost]
-        writes = f"{lost} write{'s' * (lost > 1)}"
+        writes = f"{lost} {'writes' if lost > 1 else 'write'}"
         yield f"{name} loses {writes}", "", old
         half = (len(os.path.commonprefix([old, new])) + len(new)) // 2  # noqa: RUF071
         if (torn := new[:half] + old[half:]) not in (old, new):

@@ -28,7 +28,7 @@ _Fd = int | None
 def _trailing_slash(path: Any) -> str:
     """Return the "/" or "/." at the end of `path`, which requires a folder there, or else ""."""
     text = os.fsdecode(path)
-    return "/." if text.endswith("/.") else "/" * text.endswith("/")
+    return next((ending for ending in ("/.", "/") if text.endswith(ending)), "")
 
 
 def _entry(path: Any) -> Any:

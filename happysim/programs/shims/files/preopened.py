@@ -93,7 +93,7 @@ class _File:
                 file.write(system.pread(raw.fileno(), size, 0) if raw.readable() else bytes(size))
                 return os.dup(file.fileno())
         access = os.O_RDONLY if not raw.writable() else os.O_RDWR if raw.readable() else os.O_WRONLY
-        descriptor = os.open(self.path, access | os.O_APPEND * ("a" in raw.mode))
+        descriptor = os.open(self.path, access | os.O_APPEND if "a" in raw.mode else access)
         # The declared folder may have been copied before the original was flushed.
         if raw.writable() and (known := os.lseek(descriptor, 0, os.SEEK_END)) < size:
             os.write(descriptor, sandboxed(None, read_file, self.path)[known:])

@@ -428,7 +428,8 @@ class VirtualDisk:
             )
             if self._is_declared(path):
                 name = os.path.basename(self.loop.config.folder) + path[len(self.declared) :]
-                earlier = node.unsynced * (self.loop.config.faults.tracks_writes > node.is_database)
+                is_tracked = self.loop.config.faults.tracks_writes and not node.is_database
+                earlier = node.unsynced if is_tracked else ()
                 disk.append(File(name, () if data is None else (*earlier, data), node.older, link))
         deleted = [each for each in overlay.owned if not overlay.status(each) and status_of(each)]
         self._scanned = tuple(sorted(disk)), rest + sorted(deleted)

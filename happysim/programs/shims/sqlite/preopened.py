@@ -111,7 +111,8 @@ def _detect_types(connection: sqlite3.Connection) -> int:
             _rows(connection, "create temp table happysim_probe as select cast(1 as int)")
             by_type = _rows(connection, "select * from happysim_probe")
             _rows(connection, "drop table happysim_probe")
-    return by_name * sqlite3.PARSE_COLNAMES | (by_type == [(None,)]) * sqlite3.PARSE_DECLTYPES
+    found = sqlite3.PARSE_COLNAMES if by_name else 0
+    return found | sqlite3.PARSE_DECLTYPES if by_type == [(None,)] else found
 
 
 def _only_reads(file: str, action: int, *details: Any) -> int:

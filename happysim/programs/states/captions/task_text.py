@@ -127,5 +127,5 @@ def _text(value: Any, depth: int = 2) -> str:
     if kind is list:
         return f"[{', '.join(parts)}]"
     if kind is tuple:
-        return f"({', '.join(parts)}{',' * (len(parts) == 1)})"
+        return f"({', '.join(parts)}{',' if len(parts) == 1 else ''})"
     return f"{{{', '.join(sorted(parts))}}}" if parts else "set()"

@@ -97,7 +97,7 @@ def _text(value: Any) -> str:
     if type(value) in (list, deque):
         return f"[{', '.join(map(_text, value))}]"
     if type(value) is tuple:
-        return f"({', '.join(map(_text, value))}{',' * (len(value) == 1)})"
+        return f"({', '.join(map(_text, value))}{',' if len(value) == 1 else ''})"
     return repr(value)
 
 
