@@ -79,12 +79,13 @@ class Scratch:
 
     def pytest(self, package: Package, *arguments: str, has_happysim: bool = True) -> None:
         """Run pytest in the source of `package`, with its own settings but for `addopts`."""
-        plugins = ["happysim.front.pytest_plugin"] * has_happysim
+        plugins = ["happysim.front.pytest_plugin"] if has_happysim else []
         plugins += ["corpus_plugin", "pytest_timeout"]
         command = [self.python, "-P", "-m", "pytest", "-q", "-o", "addopts=", "--timeout=0"]
         command += [f"-p{each}" for each in (*plugins, *package.plugins, "no:cacheprovider")]
         command += [f"--basetemp={self.folder / 'tmp'}"]
-        command += [f"--happysim-save={self.folder / 'tmp' / 'traces'}"] * has_happysim
+        if has_happysim:
+            command.append(f"--happysim-save={self.folder / 'tmp' / 'traces'}")
         if ASYNCIO in package.plugins:  # Its warning about this setting is an error in some suites.
             command += ["-W", "ignore::pytest.PytestDeprecationWarning"]
         environment = os.environ | {

@@ -99,7 +99,7 @@ def main() -> int:
         if check.package in options.names or not options.names:
             result = result_of(check, options.scratch)
             differs |= result != check.expected
-            note = f"; expected: {check.expected}" * (result != check.expected)
+            note = f"; expected: {check.expected}" if result != check.expected else ""
             print(f"{check.package:<18}{check.version:<8}{result}{note}", flush=True)
     print(f"the logs and traces are in {options.scratch}")
     return differs

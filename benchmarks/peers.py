@@ -265,9 +265,8 @@ def in_one_node(managers: int, built: dict[str, str]) -> None:
     seconds: dict[str, float] = {}
     # They take turns, so that a busy machine slows all of them.
     for name, command in [*commands.items()] * 3:
-        ended = timed(
-            ["taskset", "-c", "0"] * bool(shutil.which("taskset")) + [*command, str(managers)], ROOT
-        )
+        pinned = ["taskset", "-c", "0"] if shutil.which("taskset") else []
+        ended = timed([*pinned, *command, str(managers)], ROOT)
         assert re.search(rf"(^|unique=){STATES[managers]}\b", ended.output), ended.output
         seconds[name] = min(ended.seconds, seconds.get(name, ended.seconds))
     print(f"two-phase commit in one node, {managers} managers, {STATES[managers]:,} states")

@@ -170,7 +170,7 @@ def find(case, options):
             cells.append(f"{name} {'none' if error is None else type(error).__name__}")
         else:
             text = "" if name == "happysim" else explanation(name, case.main, seed)
-            cells.append(f"{name} {seed + 1}" + f" ({words(text)} words)" * bool(text))
+            cells.append(f"{name} {seed + 1}" + (f" ({words(text)} words)" if text else ""))
     return f"{said}, {words(show(verdict, width=100))} words; runs: {', '.join(cells)}"
 
 

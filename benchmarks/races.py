@@ -72,7 +72,8 @@ def in_child(method: str, name: str, given: argparse.Namespace) -> float:
     """Return `measure` from a new process, or infinity if its time was not enough."""
     command = [sys.executable, "-m", "benchmarks.races", name, "--seconds", str(given.seconds)]
     command += ["--child", method, *["--fixed"] * given.fixed]
-    command[:0] = ["frontrun"] * (method == "frontrun")
+    if method == "frontrun":
+        command.insert(0, "frontrun")
     done = subprocess.run(
         command, cwd=Path(__file__).parents[1], capture_output=True, text=True, check=False
     )

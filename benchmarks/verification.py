@@ -52,7 +52,7 @@ def sandbox(scenario: Scenario) -> str:
     said = [f"{name} {budget:g}" for name, budget in budgets if budget]
     said += ["unsynced_loss"] * faults.unsynced_loss
     kind = world.tables.network.kind
-    return ", ".join([*said, *[kind] * (kind != "unordered")])
+    return ", ".join(said if kind == "unordered" else [*said, kind])
 
 
 def bounds(scenario: Scenario) -> str:

@@ -157,7 +157,8 @@ def new_paths() -> dict[str, str]:
     paths = {}
     for (source, target), modules in _MOVES.items():
         for old, _, new in (each.partition(">") for each in modules.split()):
-            paths[f"happysim.{source}.{old}"] = f"happysim.{target}{'.' * bool(target)}{new or old}"
+            package = f"happysim.{target}" if target else "happysim"
+            paths[f"happysim.{source}.{old}"] = f"{package}.{new or old}"
     return paths
 
 

@@ -118,7 +118,7 @@ class MutantRunner:
             job = Job(check, self.checks.run, (check, _CHECK_SECONDS_MAX), 2 * _CHECK_SECONDS_MAX)
             (ended,) = run_forked(iter([job]), 1)
             outcome: Outcome = ended.result
-            if why := ended.fault or outcome.wrong or outcome.is_cut * TIME_RAN_OUT:
+            if why := ended.fault or outcome.wrong or (TIME_RAN_OUT if outcome.is_cut else ""):
                 raise RuntimeError(f"with nothing changed, {check}: {why}")
             self.passed[check] = outcome.seconds
             self.state.add_measure(replace(self.state.measures[check], seconds=outcome.seconds))
@@ -135,7 +135,9 @@ class MutantRunner:
         merit: Counter[str] = Counter()
         for other, trials in self.state.trials.items():
             for trial in trials.values() if other.rpartition("/")[0] == folder else ():
-                merit[trial.by] += 0.1 + (other == file) * 20 / (1 + abs(trial.line - mutant.line))
+                merit[trial.by] += 0.1 + (
+                    20 / (1 + abs(trial.line - mutant.line)) if other == file else 0
+                )
         measures = [self.state.measures[name] for name in self.names]
         running = {
             each.check for each in measures if not marks.isdisjoint(each.marks.get(file, ()))

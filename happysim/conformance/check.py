@@ -106,8 +106,10 @@ def check_log(
         verdict._module = mapping.function.__module__
     _note_skipped_lines(verdict, files)
     skipped = [each.name for each in stated if each not in checked]
-    skipped += ["the Timing"] * (worlds[0].tables.declared.timing is not None)
-    verdict.notes += [f"not checked on a log: {', '.join(skipped)}"] * bool(skipped)
+    if worlds[0].tables.declared.timing is not None:
+        skipped.append("the Timing")
+    if skipped:
+        verdict.notes.append(f"not checked on a log: {', '.join(skipped)}")
     if names := ", ".join(dict.fromkeys(each.name for each in others)):
         verdict.notes.append(f"not checked, being over other arguments: {names}; pass properties=")
     return verdict
@@ -215,10 +217,9 @@ def _violation(search: Search, free: Search, scenario: Scenario) -> LogVerdict:
         again = (e._replace(checkers=checkers) for e in free.furthest[0].path())
         all(map(search.passes, again))
     prop, (message, candidate) = next(iter(search.violations.items()))
-    reason = "in one explanation, " * bool(doubt) + f"{prop.name} is violated"
-    made = LogVerdict(
-        "unknown" if doubt else "broken", reason + f": {message}" * bool(message), scenario
-    )
+    reason = f"{'in one explanation, ' if doubt else ''}{prop.name} is violated"
+    reason = f"{reason}: {message}" if message else reason
+    made = LogVerdict("unknown" if doubt else "broken", reason, scenario)
     made._path, made.violated = candidate.path(), prop
     if entry := next((each.entry for each in reversed(made._path) if each.entry), None):
         made.file, made.line, made._written = entry.file, entry.line, entry.written
@@ -242,11 +243,12 @@ def _mismatch(search: Search, scenario: Scenario) -> LogVerdict:
     if search.stopped:  # The explanation may be among the candidates that were not tried.
         return made
     made._node, world = entry.node, candidate.world
-    made.differences, made.possible, made.notes = [*wrong], possible, [reason] * bool(doubt)
+    made.differences, made.possible, made.notes = [*wrong], possible, [reason] if doubt else []
     if not has_step and entry.node in world.node_classes:
         view = world[entry.node]
         fields = (f"{name}={shown(getattr(view, name))}" for name in view.happysim_fields)
-        made.notes += [f"{entry.node} has {', '.join(fields)}"] * bool(view.happysim_fields)
+        if view.happysim_fields:
+            made.notes.append(f"{entry.node} has {', '.join(fields)}")
     is_allowed = any({"crash"} < each.names for log in search.logs for each in log.entries)
     if "restart" in entry.names | entry.previous and not is_allowed:
         made.notes.append(_LOST_LINE)
@@ -276,8 +278,10 @@ def _misses(search: Search, candidate: Candidate) -> Iterator[tuple[Any, ...]]:
             reason = f"{what} differs in the model" if wrong else "the search ended here"
             yield (not wrong, behind, 0, len(wrong)), blamed or entry, candidate, reason, wrong, []
         what = f"`{entry.choice or ' or '.join(sorted(entry.names))}`"
-        what += f" from {event.source}" * bool(event.source and not entry.choice)
-        what += f" with {shown(event.arguments)}" * bool(event.arguments)
+        if event.source and not entry.choice:
+            what += f" from {event.source}"
+        if event.arguments:
+            what += f" with {shown(event.arguments)}"
         reason = f"{entry.node or 'the model'} cannot take the step {what}"
         named = matcher.named(world, entry)
         reason += _guard_text(world, entry, bool(named))
@@ -287,7 +291,8 @@ def _misses(search: Search, candidate: Candidate) -> Iterator[tuple[Any, ...]]:
                 yield (waits, behind, 1, len(wrong)), entry, candidate, nearest, wrong, []
         steps = matcher.steps(world, entry.node, ["restart"])
         possible = [str(e.choice) for e in sorted(steps, key=lambda e: e.name not in entry.names)]
-        reason += '; if crashes are not logged, pass unlogged="crash"' * ("restart" in entry.names)
+        if "restart" in entry.names:
+            reason += '; if crashes are not logged, pass unlogged="crash"'
         yield (waits, behind, 2), entry, candidate, reason, (), possible or ["(nothing)"]
 
 

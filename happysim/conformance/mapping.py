@@ -144,7 +144,7 @@ class Entry:
         elif event.choice is not None:
             raise LogError(f"{event.choice!r} is not the text of a step, such as 'fire n1 retry'")
         self.names = frozenset([event.name] if isinstance(event.name, str) else event.name or ())
-        self.event, self.node = event, event.node or known[0] * (len(known) == 1)
+        self.event, self.node = event, event.node or (known[0] if len(known) == 1 else "")
         for name in event.node, event.source:
             if name not in (None, "", *known) or not (self.node or self.names):
                 raise LogError(f"the model has no node {name!r}; it has {', '.join(known)}")

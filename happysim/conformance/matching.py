@@ -145,11 +145,13 @@ class Matcher:
         faults, left = world.tables.faults, world.faults_left
         names = [e for e in choice.budgets or [BUDGET_OF[choice.kind]] if not left.get(e)]
         down = sum(not each.is_up for each in world.nodes())
-        names += ["down_max"] * (choice.is_crash and down >= faults.down_max)
+        if choice.is_crash and down >= faults.down_max:
+            names.append("down_max")
         names += [e for kind, e in _LIMITS.items() if kind is choice.kind and getattr(faults, e)]
         if choice.kind is Kind.CRASH and faults.crashable:
             is_logged = "crash" not in self.mapping.unlogged
-            names += ["crashable"] * (is_logged and choice.node not in faults.crashable)
+            if is_logged and choice.node not in faults.crashable:
+                names.append("crashable")
         self.limits |= {f"Faults({name}={getattr(faults, name)!r})" for name in names}
 
     def _compared(self, world: World, entry: Entry, choice: Choice, *move: Any) -> Outcome:

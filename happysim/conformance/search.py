@@ -112,7 +112,8 @@ class Search:
             history = each.history_number if "history" in self.reads else -1
             world = World(each.tables, each.cells, each.ledger, history)
             first = Candidate(world, (0,) * len(self.logs), [*map(checker_of, self.properties)])
-            found += [first] * self.passes(first)
+            if self.passes(first):
+                found.append(first)
         while True:
             for made in found:
                 # A candidate without rivals needs no key, which would copy its monitors.
@@ -125,7 +126,8 @@ class Search:
                 heapq.heappush(queue, (2 * sizes[level].bit_length() - level, len(seen), made))
                 if level > self.level:
                     self.level, self.furthest = level, []
-                self.furthest += [made] * (level == self.level)
+                if level == self.level:
+                    self.furthest.append(made)
                 if sizes[level] > most:
                     self.stopped = f"over {most:,} states fit; log more, or raise max_states"
             self.stopped = self.stopped or limits.over()

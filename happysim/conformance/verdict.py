@@ -82,11 +82,13 @@ class LogVerdict:
             lines.append(f"  > {written[:_WIDTH] if isinstance(written, str) else shown(written)}")
         for name, logged, model in self.differences[:_LISTED]:
             lines += [f"  {name}", f"    log:   {shown(logged)}", f"    model: {shown(model)}"]
-        lines += ["  The model could take:"] * bool(self.possible)
+        if self.possible:
+            lines.append("  The model could take:")
         lines += [f"    {each[:_WIDTH]}" for each in self.possible[:_LISTED]]
         if more := len(self.differences[_LISTED:] or self.possible[_LISTED:]):
             lines.append(f"  and {more:,} more")
-        lines += [f"  never exercised: {', '.join(self.unexercised)}"] * bool(self.unexercised)
+        if self.unexercised:
+            lines.append(f"  never exercised: {', '.join(self.unexercised)}")
         lines += [f"  warning: {each}" for each in self.warnings]
         text = "\n".join(map(plain, [*lines, *(f"  note: {each}" for each in self.notes)]))
         steps, title = [each for each in self._path if each.step], "The last matched steps"

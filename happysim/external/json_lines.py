@@ -47,7 +47,7 @@ def encode(value: Any) -> bytes:
 def shown(line: bytes) -> str:
     """Return the start of `line`, for an error message."""
     text = line[:_SHOWN].decode(errors="replace").rstrip("\r\n")
-    return text + "..." * (len(line) > _SHOWN)
+    return f"{text}..." if len(line) > _SHOWN else text
 
 
 def parse(line: bytes) -> Object:

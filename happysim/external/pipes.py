@@ -74,7 +74,7 @@ class Pipes:
         self._poll = select.poll()
         for each in (self._in, self._out, self._err):
             os.set_blocking(each, False)
-            self._poll.register(each, select.POLLIN * (each != self._in))
+            self._poll.register(each, 0 if each == self._in else select.POLLIN)
 
     @property
     def is_open(self) -> bool:
@@ -174,7 +174,7 @@ class Pipes:
         except BrokenPipeError:
             self._unsent.clear()  # The end of stdout, or the timeout, reports it.
         with suppress(FileNotFoundError):  # It is unregistered once the child has closed it.
-            self._poll.modify(self._in, select.POLLOUT * bool(self._unsent))
+            self._poll.modify(self._in, select.POLLOUT if self._unsent else 0)
 
     def _read_stdout(self) -> None:
         data = os.read(self._out, _CHUNK)

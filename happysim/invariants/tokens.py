@@ -127,7 +127,9 @@ def fencing_monotonic(
         """A later grant of a lock has a higher fencing token."""
         return next(filter(None, (token_violation(*each) for each in pairs(world))), True)
 
-    lack = "no lock was granted twice" + "; pass token= for a lock of your own" * (token is None)
+    lack = "no lock was granted twice"
+    if token is None:
+        lack += "; pass token= for a lock of your own"
     lack += field_hint(token) + "; to read nodes instead of calls, pass order= or of="
     witness = Witness(lambda world: any(pairs(world)), lack, name="second grants")
     return make_property(fencing_monotonic, scenario, arguments, witness)
@@ -180,8 +182,9 @@ def _held_violation(first: _Held, second: _Held) -> str:
         if first.order != second.order:
             first, second = (first, second) if first.order < second.order else (second, first)
         elif first.node != second.node:
-            is_same = bool(first.token == second.token)
-            return f"{first.node} and {second.node} both got token {shown(first.token)}" * is_same
+            if first.token == second.token:
+                return f"{first.node} and {second.node} both got token {shown(first.token)}"
+            return ""
         if first.token < second.token:
             return ""
     except TypeError:

@@ -14,6 +14,7 @@ from typing import Any
 
 from happysim.content.describe import describe
 from happysim.content.freeze import Frozen, freeze, thaw
+from happysim.content.plain_text import count_of
 from happysim.errors import ProtocolError
 from happysim.model.host import listed
 
@@ -140,7 +141,7 @@ def declare(name: str, method: Any, when: Any, over: Any) -> Action:
     takes_values = when is not None and _accepts(when, 1 + arity)
     if when is not None and not takes_values and not _accepts(when, 1):
         raise ProtocolError(
-            f"{where}: its guard must take the node and {arity} value{'s' * (arity > 1)}, as the "
+            f"{where}: its guard must take the node and {count_of(arity, 'value')}, as the "
             "method does, or only the node"
         )
     # An enum class is both callable and iterable.

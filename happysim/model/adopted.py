@@ -12,7 +12,7 @@ import inspect
 import math
 import threading
 from collections.abc import Callable, Generator, Iterator
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from functools import cache, lru_cache, partial
 from types import FunctionType, GeneratorType
 from typing import Any, NamedTuple, Protocol, TypeVar, overload
@@ -81,7 +81,7 @@ class _Call(NamedTuple):
         assert self.given is not None
         function, arguments, keywords = _recorded(self).given.copy()
         sandbox = AdoptedSandbox(self.outside, repeated=self.drawn, readings=self.readings)
-        with suppress(*[Exception, GeneratorExit] * self.has_raised):
+        with suppress(Exception, GeneratorExit) if self.has_raised else nullcontext():
             return sandboxed(sandbox, partial(function, *target, *arguments, **keywords))
 
 

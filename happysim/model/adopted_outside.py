@@ -148,7 +148,7 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
             slept = now - self._before.now_ns
             is_timed = self._host is not None and self._host._site.has_timing
             if slept or not is_timed:
-                now = [*self.readings.values()][-1] + slept + MOMENT_NS * (not is_timed)
+                now = [*self.readings.values()][-1] + slept + (0 if is_timed else MOMENT_NS)
         return tuple.__new__(Outside, (now, self.draws, seeded, is_timed))
 
     @property

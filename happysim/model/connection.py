@@ -219,8 +219,9 @@ def parameters_of(construct: Any, problems: Problems) -> tuple[tuple[inspect.Par
             unknown.append(f"`{each.name}`")
     with problems:
         if unknown:
+            noun = "parameters" if len(unknown) > 1 else "parameter"
             raise ProtocolError(
-                f"connect: no value for the constructor's parameter{'s' * (len(unknown) > 1)} "
+                f"connect: no value for the constructor's {noun} "
                 f"{', '.join(unknown)}; {remedy}, with any of the parameters "
                 f"{', '.join(_PARAMETERS)}"
             )
@@ -249,7 +250,8 @@ def timers_of(
             if timeout.name and name in found:
                 remedy = f"another timer is named {name}; choose another name"
                 raise _bad("timeouts", timeout, remedy)
-            name += f"_{len(found) + 1}" * (name in found)
+            if name in found:
+                name += f"_{len(found) + 1}"
             longest = seconds_pair(timeout.seconds, "connect: Timeout")[1]
             found[name] = timeout, longest if tick is None else 0.0
     return found

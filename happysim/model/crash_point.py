@@ -79,7 +79,8 @@ class CrashPoint(NamedTuple):
     def budgets(self) -> tuple[str, ...]:
         """The names of the budgets that this crash uses."""
         is_partial = bool(self.unsent) and not self.severs
-        return tuple(filter(None, ("crashes", budget_of(self.disk), "partial_sends" * is_partial)))
+        partial = "partial_sends" if is_partial else ""
+        return tuple(filter(None, ("crashes", budget_of(self.disk), partial)))
 
 
 class Stop(NamedTuple):

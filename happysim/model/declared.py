@@ -78,9 +78,9 @@ class Declared:
     def restricted(self, link: Link) -> Link:
         """Return `link` without the loss and the duplication that are not declared."""
         return link.with_(
-            loss=link.loss * self.loses,
-            corrupt=link.corrupt * self.loses,
-            duplicate=link.duplicate * self.duplicates,
+            loss=link.loss if self.loses else 0.0,
+            corrupt=link.corrupt if self.loses else 0.0,
+            duplicate=link.duplicate if self.duplicates else 0.0,
         )
 
     def latency_ns(self, source: str, target: str) -> Window:

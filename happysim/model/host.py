@@ -503,11 +503,10 @@ def seconds_pair(seconds: Any, where: str) -> tuple[float, float]:
     delay = seconds if isinstance(seconds, tuple) else (seconds, seconds)
     numbers = len(delay) == 2 and isinstance(delay[0], _NUMBERS) and isinstance(delay[1], _NUMBERS)
     if not numbers or not 0 <= delay[0] <= delay[1] < inf:
+        hint = "; to pass data, write set_timer(name, data, seconds=...)"
         raise ProtocolError(
             f"{where}: seconds={seconds!r} is not a delay; give a number, or a pair of numbers "
-            "with 0 <= low <= high"
-            + "; to pass data, write set_timer(name, data, seconds=...)"
-            * where.endswith("_timer")
+            f"with 0 <= low <= high{hint if where.endswith('_timer') else ''}"
         )
     return delay
 

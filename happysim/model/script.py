@@ -270,7 +270,8 @@ class Calls(Script):
 
     def __repr__(self) -> str:
         calls, timeout = thaw(self.arguments)
-        return call_code("Calls", self.name, calls, *[timeout] * (timeout is not None))
+        optional = [] if timeout is None else [timeout]
+        return call_code("Calls", self.name, calls, *optional)
 
 
 def _calling(calls: list[tuple[str, Any]], timeout: float | None) -> Iterator[object]:

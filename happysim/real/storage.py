@@ -157,7 +157,9 @@ class Storage:
                 thaw(value)
         except Exception as error:
             why = error if isinstance(error, ValueError) else repr(error)
-            caution = ". First make sure that no other node class wrote this file" * is_anonymous
+            caution = (
+                ". First make sure that no other node class wrote this file" if is_anonymous else ""
+            )
             raise SpawnError(
                 f"{self.path} is intact, but does not fit the classes of this program: {why}"
                 f"{caution}"

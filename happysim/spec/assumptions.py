@@ -20,7 +20,8 @@ def assumption(
     """
     assumed = [f"no handler depends on {' or '.join(allows)}"] if allows else []
     assumed += [f"no link {does} a message" for does in links]
-    assumed += ["the scenario's random draws are representative"] * is_drawn
+    if is_drawn:
+        assumed.append("the scenario's random draws are representative")
     text = " and ".join(assumed)
     return Note(NoteKind.ASSUMPTION, f"assuming that {text}", text) if assumed else ""
 
@@ -41,7 +42,9 @@ def ignored_of_links(tables: Tables, properties: Collection[Property]) -> tuple[
     sees_ends = Sort.QUIESCENT in sorts or any(prop.is_of_liveness for prop in properties)
     if kind == "ordered" or sees_ends:
         spared = (links[ends] for ends in links if not (faults.drops and faults.may_drop(*ends)))
-        found += ["loses"] * any(link and (link.loss or link.corrupt) for link in spared)
-    if not faults.duplicates and kind != "duplicating":
-        found += ["duplicates"] * any(link and link.duplicate for link in links.values())
+        if any(link and (link.loss or link.corrupt) for link in spared):
+            found.append("loses")
+    may_duplicate = faults.duplicates or kind == "duplicating"
+    if not may_duplicate and any(link and link.duplicate for link in links.values()):
+        found.append("duplicates")
     return tuple(found)

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, fields, replace
 from typing import Any, NamedTuple
 
+from happysim.content.plain_text import count_of
 from happysim.errors import HappysimError
 from happysim.model.choice import Kind
 from happysim.model.note import Note, NoteKind
@@ -97,7 +98,7 @@ class Evidence:
         """Return a note with the traceback of each `uncaught` exception. Its `detail` is `self`."""
         notes = []
         for each in self.uncaught:
-            brief = f"{each} in {self.raised[each]:,} of {self.runs:,} run{'s' * (self.runs != 1)}"
+            brief = f"{each} in {self.raised[each]:,} of {count_of(self.runs, 'run')}"
             notes.append(Note(NoteKind.UNHANDLED, f"{brief}\n{each.traceback}", brief, "", self))
         return notes
 

@@ -48,7 +48,8 @@ def with_partial_samples(report: Report, policy: Any, seconds: float | None) -> 
         if size is None or made >= size or (is_declared and not is_empty):
             return verdict
         text = f"{limit} ended the sample after {made:,} of {size:,} {unit}"
-        text += ", before its first run" * (is_empty and unit == "states")
+        if is_empty and unit == "states":
+            text += ", before its first run"
         note = Note(NoteKind.UNEXPLORED, text, detail=PartialSample(is_empty))
         return replace(verdict, notes=(*verdict.notes, note))
 

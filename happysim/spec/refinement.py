@@ -224,7 +224,8 @@ class _AbstractModel:
         state = process.disk.tracked(NodeState(UP, fields))
         for event in process.events(state):
             for outcome in process.run(state, event):
-                text = f"{event.what}{' choosing ' * bool(outcome.choosing)}{outcome.choosing}"
+                choosing = f" choosing {outcome.choosing}" if outcome.choosing else ""
+                text = f"{event.what}{choosing}"
                 if outcome.raised is not None:
                     raise PropertyError(
                         f"{self.name} raised in the mapped state {_text(process, fields)}: "
@@ -278,5 +279,5 @@ def _are_equal(one: State, other: State) -> bool:
 
 
 def _some(lines: list[str]) -> list[str]:
-    more = [f"and {len(lines) - _SHOWN:,} more"] * (len(lines) > _SHOWN)
+    more = [f"and {len(lines) - _SHOWN:,} more"] if len(lines) > _SHOWN else []
     return [f"  {line}" for line in (*lines[:_SHOWN], *more)]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from happysim.content.plain_text import count_of
 from happysim.model.choice import Choice
 from happysim.model.note import Note, NoteKind, as_notes, kind_of
 
@@ -123,7 +124,7 @@ class Holds(Verdict):
         how = "proved" if self.proved else "exhaustive"
         within = f" within {self.bounds}" if self.bounds else ""
         reduction = f", {self.reduction}" if self.reduction else ""
-        states = f"{self.waiting:,} state{'s' * (self.waiting != 1)}"
+        states = count_of(self.waiting, "state")
         waiting = f"; deadlock in {states}: a client waits forever" if self.waiting else ""
         endless = "; some runs never become quiescent" if self.endless else ""
         assumed = f", {self.assumed}" if self.assumed else ""
@@ -230,4 +231,4 @@ class Unknown(Verdict):
 
 
 def _steps(schedule: tuple[Choice, ...]) -> str:
-    return f"{len(schedule)} step{'s' * (len(schedule) != 1)}"
+    return "1 step" if len(schedule) == 1 else f"{len(schedule)} steps"

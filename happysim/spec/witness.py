@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
+from happysim.content.plain_text import count_of
 from happysim.worlds.world import World
 
 
@@ -61,4 +62,4 @@ def is_companion(prop: Any) -> bool:
 
 def in_runs(runs: int) -> str:
     """Return a suffix such as " in 3 runs", for a warning that is based on `runs` random runs."""
-    return f" in {runs:,} run{'s' * (runs != 1)}"
+    return f" in {count_of(runs, 'run')}"

@@ -33,7 +33,7 @@ def describe_difference(handler: str, kind: type[Node], first: Outcome, second: 
             path, was, now = differences(field, one, two)[0]
             same = next((at for at, each in enumerate(was) if each != now[at : at + 1]), len(was))
             cut = same - 30 if same > 50 else 0
-            shown = " and ".join(f"{'...' * bool(cut)}{each[cut:]:.60}" for each in (was, now))
+            shown = " and ".join(f"{'...' if cut else ''}{each[cut:]:.60}" for each in (was, now))
             return f"{where}: field `{path}` became {shown} in two identical runs; {advice}"
     timers = (first.state, first.delays) != (second.state, second.delays)
     part = "its timers" if timers else "the messages it sent"

@@ -22,7 +22,8 @@ def outcomes_of_programs(process: Any, state: NodeState, where: str) -> list[Out
         if disk.is_plain:
             after = NodeState(UP, fields, timers, full=state.full)
         else:
-            after = disk.written(state, fields, [fields] * bool(disk.names))._replace(timers=timers)
+            writes = [fields] if disk.names else []
+            after = disk.written(state, fields, writes)._replace(timers=timers)
         frozen = records and [(what, lane, freeze(value, where)) for what, lane, value in records]
         delays = () if wait is None else ((timers[0], wait, wait),)
         found.append(Outcome(after, (), tuple(frozen), choosing, None, delays))

@@ -241,7 +241,7 @@ class ScriptProcess:
         if branch.event == _CHOOSE:
             return branch.options
         is_post = isinstance(self._step((*state.answers, *branch.options)).asked, Post)
-        return branch.options + (None,) * is_post
+        return (*branch.options, None) if is_post else branch.options
 
     def _resume(
         self,

@@ -214,7 +214,7 @@ class BugSearch:
         is_settled = self._needs_no_search and self.trace.cycle is None
         if is_settled or (self._fails_as_recorded and timed.is_possible()):
             return BugSearchResult()
-        found = timed.violation(self._share * any_failure)
+        found = timed.violation(self._share if any_failure else 0.0)
         if found is not None:
             course = course_of(found[1].schedule)
             return BugSearchResult(found, 0, timed.runs, timed.followed, course=course)

@@ -302,7 +302,8 @@ def _advised(drift: str, missing: Sequence[str]) -> str:
     `missing` describes the choices that could not be taken. A trace has only a digest of the
     initial messages in flight, so a difference in order shows only at their delivery.
     """
-    return drift + ADVICE * (ADVICE not in drift and any(ADVICE in each for each in missing))
+    needs_advice = ADVICE not in drift and any(ADVICE in each for each in missing)
+    return drift + ADVICE if needs_advice else drift
 
 
 def _check_taken(trace: Trace, step: Step, here: World) -> None:
@@ -377,7 +378,9 @@ def _drift_of_step(
     for name, recorded, found in _differences(saved, now):
         return f"{at}: {_field(name, recorded, found)}{advice_on(recorded, found)}"
     sent = ", ".join(f"{what} to {to}" for to, what in _sent(before, after)) or "nothing"
-    what = "the saved part, " * bool(unlisted) + "the messages in flight or the fault budgets"
+    what = "the messages in flight or the fault budgets"
+    if unlisted:
+        what = f"the saved part, {what}"
     return f"{at}: {what} differ; the step now sends {sent}"
 
 

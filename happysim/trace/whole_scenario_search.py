@@ -184,7 +184,7 @@ def _results(report: Report, properties: Sequence[Property]) -> list[ScenarioSea
 def _explore(properties: Sequence[Property], policy: Policy, worlds_max: int | None) -> Report:
     """Check `properties` in at most `worlds_max` states, with the scenario's fault budgets."""
     given = with_idle(properties[0].scenario, ())
-    form = ON_LINKS * (given.form == ON_LINKS and capabilities(policy).is_simulated)
+    form = ON_LINKS if given.form == ON_LINKS and capabilities(policy).is_simulated else ""
     scenario = Scenario(given.function, given.arguments, errors=given.errors, form=form)
     asked = {replace(p, scenario=scenario, case_of=p.case_of or p): p for p in properties}
     if alone := capabilities(policy).in_one_process:

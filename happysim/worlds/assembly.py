@@ -139,7 +139,7 @@ def _declare_timing(tables: Tables, timing: Timing) -> None:
             kept: Any = {key: each for key, each in getattr(timing, what).items() if key in known}
             timing = replace(timing, **{what: kept})
         elif unknown:
-            has = ", ".join(map(repr, known[:8])) + ", ..." * (len(known) > 8) or "none"
+            has = ", ".join(map(repr, known[:8])) + (", ..." if len(known) > 8 else "") or "none"
             raise ScenarioError(
                 f"Timing({what}=...): this world has no {unknown[0]!r}; it has {has}"
             )

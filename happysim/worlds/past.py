@@ -133,7 +133,7 @@ class Past(Generic[_T]):
             raise
         except Exception as error:
             raise_if_internal(error)
-            advice = "; to skip this class, pass of=" * (self._of is Node)
+            advice = "; to skip this class, pass of=" if self._of is Node else ""
             raise ScenarioError(
                 f"{self.name} raised {type(error).__name__} on {node.name}: {error}{advice}"
             ) from error

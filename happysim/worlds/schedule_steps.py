@@ -139,9 +139,8 @@ def _at_start(
     process = world.tables.processes[world.tables.slot_of[name]]
     if isinstance(process, ScriptProcess):
         return timers
-    outcomes = process.run(
-        process.initial(), LocalEvent("start", readings=(0,) * process.site.has_timing)
-    )
+    readings = (0,) if process.site.has_timing else ()
+    outcomes = process.run(process.initial(), LocalEvent("start", readings=readings))
     delays = delays_of(outcomes[0]) if len(outcomes) == 1 else {}
     return {timer: delays.get(timer) for timer in timers}
 

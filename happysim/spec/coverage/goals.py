@@ -74,7 +74,9 @@ def branch_goals(traced: dict[str, Arcs]) -> Lacks:
     for file, arcs in traced.items():
         linecache.checkcache(file)
         for branch in branches("".join(linecache.getlines(file)), arcs):
-            lacks = ("",) * (not branch.is_reached) + (branch.never,) * (not branch.is_taken)
+            lacks: tuple[str, ...] = () if branch.is_reached else ("",)
+            if not branch.is_taken:
+                lacks += (branch.never,)
             yield (
                 Goal("branches", _shown(file), branch.line, f"`{branch.text}`", branch.never),
                 lacks,

@@ -29,7 +29,7 @@ def violation_text(part: Partition, violation: Violation) -> str:
     rows = violation.calls
     lines = [call_text(part.events, row) for row in rows[-_SHOWN:]]
     title = f"not linearizable{_of(part)}: {violation.reason}:"
-    return "\n  ".join([title, *["..."] * (len(rows) > _SHOWN), *lines])
+    return "\n  ".join([title, "...", *lines] if len(rows) > _SHOWN else [title, *lines])
 
 
 def progress(part: Partition) -> str:

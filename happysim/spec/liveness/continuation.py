@@ -330,7 +330,9 @@ class Continuation:
         if gap > 0:
             self.now += gap
             self._arrivals = {link: due + gap for link, due in self._arrivals.items()}
-            self._queue = [(due + gap * (at >= ticket), at, *rest) for due, at, *rest in live]
+            self._queue = [
+                (due + gap if at >= ticket else due, at, *rest) for due, at, *rest in live
+            ]
             heapify(self._queue)
 
     # -- steps -----------------------------------------------------------------------------------

@@ -164,8 +164,8 @@ class DeadStates:
     ) -> Continuation:
         lasting = _FOR_LONG if trial.is_strict else _BRIEFLY
         demand = Demand(
-            after=_TRIGGER_ROUNDS * (self.goal == "recurring"),
-            lasting=lasting * (self.goal == "lasting"),
+            after=_TRIGGER_ROUNDS if self.goal == "recurring" else 0,
+            lasting=lasting if self.goal == "lasting" else 0,
         )
         phase = seed if trial.phase is None else trial.phase
         run = (start.kind or Continuation)(self.steps, start, demand, phase, seed)

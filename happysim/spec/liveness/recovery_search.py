@@ -172,7 +172,8 @@ def _repaired(first: World) -> list[tuple[World, tuple[Choice, ...]]]:
         world, taken = left.pop()
         steps = filter(None, (find(world, each) for each in repairs(world)))
         allowed = [each for each in steps if _is_fault_free(each[0], each[2])]
-        ends += [(world, taken)] * (not allowed)
+        if not allowed:
+            ends.append((world, taken))
         for step in allowed:
             if frozenset(more := (*taken, step[0])) not in seen:
                 seen.add(frozenset(more))

@@ -76,7 +76,9 @@ class SetTimer(NamedTuple):
     def __str__(self) -> str:
         low, high = self.seconds or (0, 0)
         delay = f"{low:g} s" if low == high else f"{low:g} to {high:g} s"
-        notes = [delay] * (self.seconds is not None) + ["never fires"] * (not self.fires)
+        notes = [] if self.seconds is None else [delay]
+        if not self.fires:
+            notes.append("never fires")
         return f"{self.name} ({', '.join(notes)})" if notes else self.name
 
 
@@ -157,19 +159,21 @@ class Suspicion(NamedTuple):
         if self.schedule:
             shown = "; ".join(_short(str(each)) for each in self.schedule[-_STEPS_MAX:])
             count = len(self.schedule)
-            where = f"after {f'{count} steps that end in ' * (count > _STEPS_MAX)}`{shown}`"
+            omitted = f"{count} steps that end in " if count > _STEPS_MAX else ""
+            where = f"after {omitted}`{shown}`"
         changing = ", ".join(map(str, self.changing[:_FIELDS_MAX]))
         return (
             f"{name} may be stuck {where}: {self.unmet or 'the goal is unmet'}, also after "
-            f"{self.steps:,} more steps{f' ({changing})' * bool(changing)}; but {self.why}"
+            f"{self.steps:,} more steps{f' ({changing})' if changing else ''}; but {self.why}"
         )
 
 
 def _repeat_text(repeat: Repeat) -> str:
-    lost = [f"never arrives: {_short(', '.join(repeat.never_arrive))}"] * bool(repeat.never_arrive)
-    others = [f"also to {', '.join(repeat.also_to)}"] * bool(repeat.also_to)
-    notes = "; ".join(filter(None, [*others, "values vary" * repeat.varies, repeat.effect, *lost]))
-    return _short(unwrapped(repeat.step)) + f"  <- {notes}" * bool(notes)
+    lost = f"never arrives: {_short(', '.join(repeat.never_arrive))}" if repeat.never_arrive else ""
+    others = f"also to {', '.join(repeat.also_to)}" if repeat.also_to else ""
+    varies = "values vary" if repeat.varies else ""
+    notes = "; ".join(filter(None, [others, varies, repeat.effect, lost]))
+    return _short(unwrapped(repeat.step)) + (f"  <- {notes}" if notes else "")
 
 
 def _fields(heading: str, changes: tuple[Change, ...], read: Container[str]) -> Iterator[str]:
@@ -180,7 +184,8 @@ def _fields(heading: str, changes: tuple[Change, ...], read: Container[str]) -> 
 
 def _listed(heading: str, items: list[str], most: int) -> Iterator[str]:
     shown = items if len(items) <= most else items[: most - 1]
-    yield from [heading] * bool(items)
+    if items:
+        yield heading
     yield from (f"  {each}" for each in shown)
     if len(shown) < len(items):
         yield f"  and {len(items) - len(shown)} more, which the JSON output lists"

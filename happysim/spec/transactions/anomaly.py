@@ -52,6 +52,6 @@ def shown(content: Any) -> str:
         left_out = 0
         while len(items) - left_out > 1 and sum(map(len, items[left_out:])) > _SHOWN:
             left_out += 1
-        return f"[{', '.join(['...'] * bool(left_out) + items[left_out:])}]"
+        return f"[{', '.join(['...', *items[left_out:]] if left_out else items)}]"
     text = repr(thaw(content))
     return text if len(text) <= _SHOWN else f"{text[:_SHOWN]}..."

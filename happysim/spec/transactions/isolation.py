@@ -154,7 +154,8 @@ def _check_level(seen: Observed, asked: Level, budget: int | None, limits: Limit
 def _broken(name: str, anomalies: tuple[Anomaly, ...], held: list[Level]) -> Isolation:
     text = [f"not {name}: {anomalies[0].name}"]
     for each in anomalies:
-        text += [each.name] * (each is not anomalies[0])
+        if each is not anomalies[0]:
+            text.append(each.name)
         text.append(each.explanation if "\n" in each.explanation else f"  {each.explanation}")
     levels = _implied(held)
     if levels:

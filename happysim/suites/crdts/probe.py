@@ -104,7 +104,8 @@ def _trials(data_type: DataType, new: Saved) -> Iterator[_Trial]:
                 if isinstance(outcome, Called) and seconds < longest:
                     is_pure = outcome.after.snapshot == replica.snapshot
                     after = _plainly_after(outcome) if is_pure else outcome.after
-                    replicas += [(after, seconds + 1)] * (after not in seen)
+                    if after not in seen:
+                        replicas.append((after, seconds + 1))
                     seen.add(after)
 
 

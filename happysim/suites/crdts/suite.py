@@ -191,7 +191,9 @@ def _check(law: _Law, definition: Definition) -> Check:
     def checked(*worlds: World) -> bool | str:
         return law(*worlds)
 
-    advice = "it must change its replica" + " or return the new one" * definition.is_state_based
+    advice = "it must change its replica"
+    if definition.is_state_based:
+        advice += " or return the new one"
     vars(checked)["happysim_witnesses"] = tuple(
         Witness(partial(can_update, index), f"{each.label} never changed a replica; {advice}")
         for index, each in enumerate(definition.updates)

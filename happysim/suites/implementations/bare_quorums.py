@@ -50,7 +50,7 @@ class _Quorums(Rounds):
                         elif each in self._enabled:
                             yield self._enabled.index(each)
                 for each in [e for e in held if random.unit() < _ARRIVES]:
-                    yield from self._take([each] * (each in self._enabled))
+                    yield from self._take([each] if each in self._enabled else [])
                 held = self._due()
                 self._late.update(held)
                 crashes = [each for each in self._of(Kind.CRASH) if each.node in reached]

@@ -154,7 +154,7 @@ class Interface:
                         yield sleep(self.timeout)
                 has_failed, kind = isinstance(outcome, Failure), getattr(operation, "kind", None)
                 is_retry = kind is not None and (has_failed or kind == last == "acquire")
-                last, retries = kind, (retries + 1) * is_retry
+                last, retries = kind, retries + 1 if is_retry else 0
                 # Random, so that the clients do not keep preempting each other.
                 pause: Pause = (0.25, 2) if is_paced else None
                 pause = client.pause(made, operation, retries) if client.pause else pause
@@ -207,7 +207,7 @@ class Interface:
             advice = "; name responses without a result in no_effect= or unknown="
             raise ScenarioError(
                 f"{self.suite}: {role}= raised {type(error).__name__} on {shown(value)}: {error}"
-                + advice * (role == "value")
+                + (advice if role == "value" else "")
             ) from error
 
     def attempts(self, history: History, client: Client) -> Iterator[Attempt]:

@@ -140,7 +140,7 @@ def read_with_frames(read: Read, node: Any) -> None:
 
 def _text(error: Exception) -> str:
     first_line = str(error).partition("\n")[0]
-    return type(error).__name__ + f": {first_line}" * bool(first_line)
+    return f"{type(error).__name__}: {first_line}" if first_line else type(error).__name__
 
 
 def _frames(error: BaseException | None) -> str:

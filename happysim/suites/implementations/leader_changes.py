@@ -60,7 +60,8 @@ class _Leaders(PlannedPicker):
     def _run(self) -> Iterator[int]:
         random, leader = self._random, ""
         while True:
-            for cut_off in (*[_CUT_OFF] * (1 + (random.unit() < _THIRD_LEADER)), _LAST_CUT_OFF):
+            earlier = 2 if random.unit() < _THIRD_LEADER else 1
+            for cut_off in (*[_CUT_OFF] * earlier, _LAST_CUT_OFF):
                 last, leader = leader, random.choice([e for e in self._servers if e != leader])
                 yield from self._term(leader, last, cut_off)
             self.has_ended = True

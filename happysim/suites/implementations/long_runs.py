@@ -73,7 +73,7 @@ def readers_and_writers(repeats: bool, keys: int, is_faulty: bool) -> list[Clien
 
     def client(number: int) -> Client:
         random = Random(number, "operations")
-        mixed = range(count // 2 + 8 * (not is_faulty))
+        mixed = range(count // 2 + (0 if is_faulty else 8))
         kinds = [random.choice(("write", "write", "write", "read")) for _ in mixed]
         kinds += ["read"] * (count - len(kinds))
         used = [random.choice(names) for _ in kinds]

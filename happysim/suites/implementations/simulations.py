@@ -171,7 +171,7 @@ def permanent_crashes(subject: Subject, name: str) -> Case:
     """
     crash, down = Crash(down_max=subject.lasting_crashes), range(subject.lasting_crashes)
     plans = [_at_leader(subject, 0.5, crash, rank=n, probability=0.2 / (n + 1)) for n in (0, 1)]
-    plans += [_at_leader(subject, 5 + 2 * (n > 0), crash) for n in down]
+    plans += [_at_leader(subject, 7 if n > 0 else 5, crash) for n in down]
     return _lasting(subject, name, plans)
 
 

@@ -4,7 +4,7 @@ import asyncio
 import inspect
 import time
 from collections.abc import Callable, Sequence
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from functools import partial
 from types import SimpleNamespace
 from typing import Any
@@ -73,7 +73,7 @@ async def _contend(app: SimpleNamespace) -> None:
             await _sleep(app, works / app.slices)
         app.grant = None
         await _sleep(app, overruns)
-        with suppress(*[Exception] * bool(app.errors or overruns)):
+        with suppress(Exception) if app.errors or overruns else nullcontext():
             await _call(app, app.release, grant)
 
 

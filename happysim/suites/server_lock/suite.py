@@ -128,7 +128,7 @@ def server_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
 def _name_for(function: Any, name: str) -> list[str]:
     """Return the arguments for `function`: the contender's `name` if it needs one."""
     wanted = inspect.signature(function).parameters.values() if callable(function) else ()
-    return [name] * any(e.default is e.empty and e.kind < e.VAR_POSITIONAL for e in wanted)
+    return [name] if any(e.default is e.empty and e.kind < e.VAR_POSITIONAL for e in wanted) else []
 
 
 def _with(process: Program, **changes: Any) -> Program:

@@ -170,7 +170,7 @@ class PlanEditor:
         """Take `step` this many `times`, and deliver its messages among the processes `reach`."""
         follower, random, everyone = self._follower, self._random, range(len(at.world.cells))
         for _ in range(times):
-            event, nodes, steps = self.copies([step])[0], reach, ROUND_STEPS * bool(reach)
+            event, nodes, steps = self.copies([step])[0], reach, ROUND_STEPS if reach else 0
             if step.choice.kind is Kind.INVOKE:
                 # A client cannot repeat its call, but another may have one to spare.
                 alike = [e for e in self.events(at) if e.choice.kind is Kind.INVOKE]
@@ -215,8 +215,9 @@ class PlanEditor:
             for move in tables.moves(node, world.cells[node])[1]:
                 if tables.can_take(world.ledger, move, node) and not move.choice.source:
                     yield Step(new_id(), move.choice, node), NOWHERE
-        kinds = [Kind.DROP] * bool(tables.faults.drops)
-        kinds += [Kind.DUPLICATE] * bool(tables.faults.duplicates)
+        kinds = [Kind.DROP] if tables.faults.drops else []
+        if tables.faults.duplicates:
+            kinds.append(Kind.DUPLICATE)
         for message in follower.deliverable(at) if kinds else ():
             if (step := follower.delivery(message)).node == node and message > NOWHERE:
                 choice = replace(step.choice, kind=self._random.choice(kinds))

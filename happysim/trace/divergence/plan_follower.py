@@ -140,7 +140,8 @@ class PlanFollower(PlanStepper):
                 # A class that was split off has only saved values, and may lack some.
                 agrees = not lost or (not is_alike and is_part(text, step.choice.what))
                 is_close = is_direct and (is_alike or agrees)
-                rank = is_close, prefers_newest * age, is_caused, agrees, is_alike, -lost, -gained
+                recency = age if prefers_newest else 0
+                rank = is_close, recency, is_caused, agrees, is_alike, -lost, -gained
                 ranked.append((rank, age, message, is_same))
         if not ranked:
             return self._renamed_event(at, step) if is_receipt else self._redirected(at, step)
@@ -272,7 +273,7 @@ class PlanFollower(PlanStepper):
         slots, turn = range(len(start.world.cells)), style.turn
         near_first = [*nodes, *(each for each in slots if each not in nodes and later is None)]
         events = [e for slot in near_first for e in self.events(start, slot) if is_allowed(e)]
-        for event in (None, *events[: _DETOUR_EVENTS * style.adds_events]):
+        for event in (None, *events[:_DETOUR_EVENTS]) if style.adds_events else (None,):
             at, tried = start, set[int]()
             own = [] if event is None else [event] * _TICKS
             if event is not None:

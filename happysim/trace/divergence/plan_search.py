@@ -252,7 +252,8 @@ class PlanSearch:
         self.worlds.update(each.world.numbers for each in (start, *points))
         self._other_work += len(points)
         if self._trace.cycle is not None:
-            self._other_work += PLAN_LONG_CHECK * is_new
+            if is_new:
+                self._other_work += PLAN_LONG_CHECK
             return is_new
         if sort.is_of_runs:
             self._other_work += PLAN_CHECK * len(end.since())

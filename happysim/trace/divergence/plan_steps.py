@@ -235,7 +235,8 @@ class PlanStepper:
     def _enabled_in(self, node: int, state: int) -> tuple[list[Choice], dict[int, None]]:
         """Return the events of `node` in its local `state`, and the numbers of its receipts."""
         choices, numbers = [], dict[int, None]()
-        self.work += _GUARDS_WORK * bool(self.saved.receivers[node])
+        if self.saved.receivers[node]:
+            self.work += _GUARDS_WORK
         with suppress(NoClock):
             for event in self.tables.events(node, state):
                 choice = _choice_of(event.kind, str(event.what))

@@ -113,7 +113,7 @@ class Matcher:
         found = self._distance(step.action, step.is_stale, action)
         if not found:
             return found
-        return found + _OTHER_POSITION * (step.action.position != action.position)
+        return found + (_OTHER_POSITION if step.action.position != action.position else 0)
 
     def fits_another_better(self, index: int, action: Action) -> bool:
         """Return whether `action` is closer to some other saved step than to step `index`."""
@@ -130,8 +130,9 @@ class Matcher:
             return None
         if saved.name != action.name and not is_stale:
             return None
-        found = _OTHER_DRAWS * (saved.draws != action.draws)
-        found += _OTHER_SENDER * (saved.source != action.source and saved.source in self._processes)
+        found = _OTHER_DRAWS if saved.draws != action.draws else 0
+        if saved.source != action.source and saved.source in self._processes:
+            found += _OTHER_SENDER
         if saved.text != action.text:
             # Tokens that are new cost nothing, so a message that gained a field still matches.
             before = self._tokens_of(saved.text)

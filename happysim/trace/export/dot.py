@@ -5,7 +5,7 @@ from __future__ import annotations
 import textwrap
 from collections.abc import Iterable, Iterator
 
-from happysim.content.plain_text import plain
+from happysim.content.plain_text import count_of, plain
 from happysim.spec.property import Sort
 from happysim.trace.export.state_graph import Edge, State, StateGraph
 from happysim.trace.render.program_captions import program_caption
@@ -37,7 +37,7 @@ def dot(graph: StateGraph) -> str:
 def description(graph: StateGraph) -> list[str]:
     """Return lines that give the size of `graph`, and say what its drawing leaves out."""
     states, edges = len(graph.states), len(graph.edges)
-    lines = [f"{states:,} state{'s' * (states != 1)}, {edges:,} transition{'s' * (edges != 1)}"]
+    lines = [f"{count_of(states, 'state')}, {count_of(edges, 'transition')}"]
     if graph.scenario.tables.declared.timing is not None:
         lines.append("the graph ignores the world's timing, so some of its paths may be impossible")
     if graph.is_truncated:

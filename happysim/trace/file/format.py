@@ -258,7 +258,7 @@ def dumps(trace: Trace) -> str:
         "test": trace.test and ascii(trace.test),
         "options": " ".join(trace.options),
         "start": trace.start,
-        "budgets": UNLIMITED * trace.loose,
+        "budgets": UNLIMITED if trace.loose else "",
         "packets": trace.form,
         "hash seeds": str(trace.hash_seeds or ""),
         "reason": trace.reason,
@@ -289,7 +289,7 @@ def is_name(name: str, test: str) -> bool:
 
 def accept_text(steps: int) -> str:
     """Return the value of the header `accept` for a replay that follows this many `steps`."""
-    return f"{steps} step{'s' * (steps != 1)}"
+    return "1 step" if steps == 1 else f"{steps} steps"
 
 
 def _course_lines(course: Course | None) -> Iterator[str]:

@@ -70,12 +70,12 @@ class Cluster:
             step = self.steps[number] or ProgramStep(StepKind.OTHER, "", "")
             sent |= {step.packet: senders[number - 1]} if choice.kind is Kind.DELIVER else {}
             texts, is_idle = [], self._alike[number] > _ROUTINE and number not in senders
-            for part in [step] * (not step.packet) + [*step.arrivals]:
+            for part in step.arrivals if step.packet else (step, *step.arrivals):
                 end = getattr(part.packet, "end", None)
                 if part.kind is StepKind.HEAD:
                     heads[end] = f"{part.detail} "
                 elif part.kind not in _MINOR and not (part.kind is StepKind.TIMER and is_idle):
-                    source = f"from {part.peer}: " * (part.peer != step.peer)
+                    source = f"from {part.peer}: " if part.peer != step.peer else ""
                     texts.append(source + heads.pop(end, "") + part.detail)
                     sender = sent.get(part.packet) if part.packet else senders[number - 1]
                     if sender and not choice.is_fault:

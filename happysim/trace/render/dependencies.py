@@ -96,8 +96,8 @@ def dependencies_of(
     elif is_stuck:
         # Steps after the last change of the goal's fields only tidy up.
         settled = max(goal, default=0) if max(goal, default=0) > dead else len(run.schedule)
-        extra = [far + _ANY * (number > settled) for number, far in enumerate(extra)]
-        roots = [(far + _ANY * (number > settled), number) for far, number in roots]
+        extra = [far + _ANY if number > settled else far for number, far in enumerate(extra)]
+        roots = [(far + _ANY if number > settled else far, number) for far, number in roots]
         roots += [(extra[number] - (number <= dead), number) for number in goal]
         roots += [(_ANY + e, n) for n, e in enumerate(extra) if e <= _FREQUENT or not is_timed]
     roots += [(2 * _ANY, number) for number in graph.turning_points()] if is_timed else ()
@@ -292,7 +292,7 @@ class _Graph:
             if earlier := bisect_left(writers, number):
                 yield _DATA, writers[earlier - 1]
         for later in self.fates[number] if self.is_stuck else ():
-            yield _FATE * (self.run.schedule[later - 1].kind is not Kind.DROP), later
+            yield _FATE if self.run.schedule[later - 1].kind is not Kind.DROP else 0, later
 
     def _timer_set(self, number: int, fire: Choice) -> int:
         """Return the step since which the timer that step `number` fires has been pending."""

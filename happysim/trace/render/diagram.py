@@ -26,6 +26,7 @@ import shutil
 from collections.abc import Container, Mapping, Sequence
 from dataclasses import replace
 
+from happysim.content.plain_text import count_of
 from happysim.content.styled_text import Span, cells, clip, in_ascii, painted, wrapped
 from happysim.model.choice import Kind
 from happysim.search.schedule import Run
@@ -204,7 +205,7 @@ class _Diagram:
     def _left_out(self, numbers: Sequence[int]) -> str:
         """Count the steps with these `numbers`. If nodes took them, say what they were."""
         steps = [self.run.schedule[number - 1] for number in numbers]
-        text = f"{self.glyphs.dots} {len(steps):,} step{'s' * (len(steps) != 1)}"
+        text = f"{self.glyphs.dots} {count_of(len(steps), 'step')}"
         return text if self.run.world.tables.has_programs else f"{text}: {summary_of(steps)}"
 
     def _rows_below(self, lines: Sequence[str], states: Sequence[int]) -> list[list[Span]]:
@@ -254,7 +255,8 @@ class _Diagram:
         for name, at in zip(self.columns, self.at, strict=True):
             start = max(at - (len(name) - 1) // 2, self.digits + 3)
             row = next((row for row, text in enumerate(rows) if len(text) < start), len(rows))
-            rows += [""] * (row == len(rows))
+            if row == len(rows):
+                rows.append("")
             rows[row] = rows[row].ljust(start) + name
         return rows
 
@@ -311,7 +313,8 @@ class _Diagram:
         if len(texts) <= most:
             return texts
         rest = " ".join(each.strip() for each in texts[most - 1 :])
-        return [*texts[: most - 1], clip("    " * (most > 1) + rest, room, self.glyphs.dots)]
+        rest = f"    {rest}" if most > 1 else rest
+        return [*texts[: most - 1], clip(rest, room, self.glyphs.dots)]
 
     def _note_lines(self, caption: Caption, room: int) -> list[str]:
         """Pack the notes of `caption` into lines of width `room`, splitting only a longer note."""
@@ -324,7 +327,8 @@ class _Diagram:
                 rows = _BRIEF_ROWS_MAX - (caption.kept > 0 and cells(note) > room // 2)
                 if len(lines) >= (_EVENT_ROWS_MAX if caption.number in self.detailed else rows):
                     end = f", {self.glyphs.dots}"
-                    return [*lines[:-1], lines[-1] + end * (cells(lines[-1] + end) <= room)]
+                    ended = lines[-1] + end
+                    return [*lines[:-1], ended] if cells(ended) <= room else [*lines]
                 lines, is_open = [*lines, clip(note, room, self.glyphs.dots)], True
             elif len(lines) >= _NOTE_ROWS_MAX and at >= caption.kept and not caption.is_whole:
                 return [*lines, f"(+{len(notes) - at} more)"]

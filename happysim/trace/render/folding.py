@@ -128,9 +128,9 @@ def summary_of(steps: Sequence[Choice]) -> str:
         names[node, kind, count].append(name)
     nodes: dict[tuple[Kind, str], list[str]] = defaultdict(list)
     for (node, kind, count), alike in names.items():
-        nodes[kind, _and(alike) + f" {count} times" * (count > 1)].append(node)
+        nodes[kind, f"{_and(alike)} {count} times" if count > 1 else _and(alike)].append(node)
     parts = [
-        f"{_and(who)} {_VERBS[kind]}{'s' * (len(who) == 1)} {what}"
+        f"{_and(who)} {_VERBS[kind]}{'s' if len(who) == 1 else ''} {what}"
         for (kind, what), who in nodes.items()
     ]
     others = Counter(

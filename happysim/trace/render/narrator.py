@@ -166,7 +166,7 @@ class Narrator:
     def _cancellation(self, cause: Cause) -> str:
         actor = self._actor(cause.actor)
         site = self._names.site(cause.site, cause.actor, _CANCEL_DEPTH)
-        woken = ", after it was woken and before it could run" * cause.was_woken
+        woken = ", after it was woken and before it could run" if cause.was_woken else ""
         return f"{actor} is cancelled {site}".rstrip() + woken
 
     def _timer(self, cause: Cause) -> str:

@@ -69,5 +69,7 @@ def _nested(text: str) -> Iterator[tuple[int, int, int]]:
     for at, letter in enumerate(text):
         if letter in "([{":
             starts.append(at + 1)
-        elif letter in ")]}" and starts and at - (start := starts.pop()) >= _NESTED_MIN:
-            yield from [(len(starts), start, at)] * (len(starts) > 1)
+        elif letter in ")]}" and starts:
+            start = starts.pop()
+            if len(starts) > 1 and at - start >= _NESTED_MIN:
+                yield len(starts), start, at

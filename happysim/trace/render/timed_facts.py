@@ -175,7 +175,8 @@ class TimedFacts:
             source, target = trip.content[:2]
             bound = checked.declared.latency_ns(source, target)[1]
             limit = "no bound on latency" if bound == inf else f"the bound is {seconds(bound)}"
-            limit += ", not counting a cut link, a crash or a pause" * (age > bound)
+            if age > bound:
+                limit += ", not counting a cut link, a crash or a pause"
             kind = "a packet" if self._run.world.tables.has_programs else self._class_of(trip)
             which = f"{kind} from {source} to {target}"
             yield f"the slowest message, {which}, {text.format(seconds(age))}{limit})"
@@ -187,7 +188,7 @@ class TimedFacts:
         if lost:
             most = [f"{count} from {link}" for link, count in links.most_common(_LINKS_MAX)]
             are = "1 message is" if len(lost) == 1 else f"{len(lost):,} messages are"
-            yield f"{are} lost ({', '.join(most)}{', ...' * (len(links) > _LINKS_MAX)})"
+            yield f"{are} lost ({', '.join(most)}{', ...' if len(links) > _LINKS_MAX else ''})"
 
     def _pauses(self) -> Iterator[str]:
         schedule, limit = self._run.schedule, self._checked.declared.pause_max_ns

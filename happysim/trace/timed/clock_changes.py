@@ -41,7 +41,8 @@ class ClockChange(NamedTuple):
         if self.is_wall:
             return wall_text(clock.read(at) - at)
         drifting = f" drifting {clock.drift}" if clock.drift else ""
-        return f"by {seconds_text(clock.read(at) - at)} s{drifting}{' stopped' * clock.frozen}"
+        stopped = " stopped" if clock.frozen else ""
+        return f"by {seconds_text(clock.read(at) - at)} s{drifting}{stopped}"
 
 
 def clock_changes(choices: Iterable[Choice]) -> dict[int, ClockChange]:

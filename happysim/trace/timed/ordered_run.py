@@ -398,7 +398,7 @@ class OrderedRun(GuidedSimulation):
     def steps(self) -> int:
         """The length of `schedule`."""
         kind = self.cluster.delivery
-        return len(self.recorder) + (self._losses + self._copies) * (kind == "unordered")
+        return len(self.recorder) + (self._losses + self._copies if kind == "unordered" else 0)
 
     @property
     def faults(self) -> int:

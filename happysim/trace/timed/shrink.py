@@ -328,7 +328,8 @@ class _Shrinker:
                 rules = self.best.rules
                 self.attempt(order, replace(rules, loses_freely=rules.loses_freely and not is_loss))
                 self.best = replace(self.best, rules=rules)
-                at += size * (len(self.removable(is_loss)) >= len(left))
+                if len(self.removable(is_loss)) >= len(left):
+                    at += size
             size //= 2
 
     def remove_clock_starts(self) -> None:

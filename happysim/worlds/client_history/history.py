@@ -306,7 +306,8 @@ class History(_WithOrigin):
         lanes = self.lanes
         at = bisect_left(lanes, client, key=_first)
         following = at + (at < len(lanes) and lanes[at][0] == client)
-        return History(lanes[:at] + ((client, calls),) * bool(calls) + lanes[following:])
+        lane = ((client, calls),) if calls else ()
+        return History(lanes[:at] + lane + lanes[following:])
 
     def of(self, client: str) -> tuple[Call, ...]:
         """Return the calls of `client` in order, or an empty tuple if it has made none."""

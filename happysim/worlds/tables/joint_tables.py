@@ -79,7 +79,7 @@ class JointProcess(NodeProcess):
             values, has = self.kind.happysim_at(joint_state)
             fields = tuple(freeze(values[name]) for name in self.kind.happysim_fields)
             kind = _Waiting if "waiting" in has else NodeState
-            state = kind(DOWN if "down" in has else UP, fields, ("next",) * ("fire" in has))
+            state = kind(DOWN if "down" in has else UP, fields, ("next",) if "fire" in has else ())
             self._known[joint_state] = state, has
         return self._known[joint_state]
 

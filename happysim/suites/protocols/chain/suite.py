@@ -276,4 +276,4 @@ def _stuck(chains: ChainScenarios, environment: Environment) -> Iterator[Case]:
         done = clients.are_done(world)
         return invariants.converges(world) if done is True else done
 
-    return stuck_cases(environment, make, recovered, down=(size - 1) * bool(check_seconds))
+    return stuck_cases(environment, make, recovered, down=size - 1 if check_seconds else 0)

@@ -140,7 +140,9 @@ class _Cluster:
         def make(digests: bool = False, timeout: float = 1.0, has_ids: bool = False) -> World:
             stores = [
                 role.make(
-                    name, node_id=f"id{-at}" * has_ids, digests=role.option("digests", digests)
+                    name,
+                    node_id=f"id{-at}" if has_ids else "",
+                    digests=role.option("digests", digests),
                 )
                 for at, name in enumerate(self.names)
             ]

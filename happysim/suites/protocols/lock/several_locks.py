@@ -55,9 +55,8 @@ def _use_any(handle: DistributedLock | None) -> Generator[Any, Any, None]:
     """In each request, acquire or try any lock, or release or renew any grant."""
     grants: list[Any] = []
     for hold in range(_REQUESTS):
-        verb = yield choose(
-            ["acquire", *["try"] * bool(handle), *["release", "renew"] * bool(grants)]
-        )
+        verbs = ["acquire", "try"] if handle else ["acquire"]
+        verb = yield choose([*verbs, "release", "renew"] if grants else verbs)
         if verb == "release":
             yield _release(handle, grants.pop((yield choose(range(len(grants))))))
         elif verb == "renew":
@@ -68,7 +67,8 @@ def _use_any(handle: DistributedLock | None) -> Generator[Any, Any, None]:
                 grant = yield handle.named(lock).try_acquire()
             else:
                 grant = yield _acquire(handle, lock, hold)
-            grants += [grant] * isinstance(grant, LockGrant)
+            if isinstance(grant, LockGrant):
+                grants.append(grant)
 
 
 def one_client(handle: DistributedLock | None) -> list[Script]:

@@ -105,7 +105,10 @@ def _fault_free(
         "linearizable": lambda scenario: linearizable(scenario, load.machine),
     }
     return Case(
-        "fault_free" + "_patient" * patient, make, checks, plan.env.simulated(2, 2 * idle, ())
+        "fault_free_patient" if patient else "fault_free",
+        make,
+        checks,
+        plan.env.simulated(2, 2 * idle, ()),
     )
 
 

@@ -52,6 +52,6 @@ def multi_paxos_stuck_cases(
         n for n in range(size) if all(map(cluster.are_enough, combinations(names, size - n)))
     )
     # Without `progress_seconds`, a leader that sends but cannot receive blocks the others.
-    cuts = 2 * (down > 0 and sample.progress_seconds is not None)
+    cuts = 2 if down > 0 and sample.progress_seconds is not None else 0
     goals = clients.are_done, has_stable_leader
     yield from stuck_cases(plan.env, make, *goals, down=down, cuts=cuts)

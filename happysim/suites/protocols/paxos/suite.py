@@ -225,4 +225,5 @@ def _stuck(plan: ClassUnderTest[PaxosNode], sample: PaxosNode) -> Iterator[Case]
         return not behind or f"{', '.join(behind)} did not learn the decision"
 
     down = (len(names) - 1) // 2
-    return stuck_cases(plan.env, make, clients.are_done, all_learn, down=down, cuts=2 * bool(down))
+    cuts = 2 if down else 0
+    return stuck_cases(plan.env, make, clients.are_done, all_learn, down=down, cuts=cuts)

@@ -266,4 +266,5 @@ def _stuck(groups: PrimaryBackupScenarios, environment: Environment) -> Iterator
         done = clients.are_done(world)
         return invariants.converges(world) if done is True else done
 
-    return stuck_cases(environment, make, recovered, down=(size - 1) * bool(timing.check_seconds))
+    down = size - 1 if timing.check_seconds else 0
+    return stuck_cases(environment, make, recovered, down=down)

@@ -44,8 +44,10 @@ def described(configuration: Configuration | None) -> str:
     if configuration is None:
         return "no configuration"
     parts = [f"voters {listed(configuration.voters)}"]
-    parts += [f"old voters {listed(configuration.old_voters)}"] * configuration.is_joint
-    parts += [f"learners {listed(configuration.learners)}"] * bool(configuration.learners)
+    if configuration.is_joint:
+        parts.append(f"old voters {listed(configuration.old_voters)}")
+    if configuration.learners:
+        parts.append(f"learners {listed(configuration.learners)}")
     return f"({'; '.join(parts)})"
 
 

@@ -113,14 +113,14 @@ class Nemesis:
         menu: dict[str, list[Plan]] = {
             "leader churn": self._churn(may_echo),
             "partitions": self._partitions(),
-            "crashes": self._crashes() + self._unsynced_crashes() * with_crashes,
+            "crashes": self._crashes() + (self._unsynced_crashes() if with_crashes else []),
             "clogs": [randomly(Clog(), every=2 * pace, lasting=3 * pace)],
             "pauses": [randomly(Pause(), every=5 * pace, lasting=pace, at_work=True)],
-            "echoes": [randomly(Echo(), every=pace, lasting=4 * pace)] * may_echo,
+            "echoes": [randomly(Echo(), every=pace, lasting=4 * pace)] if may_echo else [],
         }
         budgets = {"partitions": faults.partitions, "crashes": faults.crashes}
         if self.env.timing:
-            menu["clogs"] *= self.env.is_timely(Clog())
+            menu["clogs"] = menu["clogs"] if self.env.is_timely(Clog()) else []
             menu["pauses"], budgets["pauses"] = self.env.pauses(self.until), faults.pauses
         if faults.cuts and len(self.names) > 1:
             links = permutations(self.names, 2)
@@ -128,7 +128,9 @@ class Nemesis:
             menu["cuts"] = list(self._budgeted(one_way, faults.cuts, faults.mends))
             budgets["cuts"] = faults.cuts
         chosen = {name for name, budget in budgets.items() if budget < unlimited}
-        chosen.update([name for name in menu if not random.below(4)], ["crashes"] * with_crashes)
+        chosen.update([name for name in menu if not random.below(4)])
+        if with_crashes:
+            chosen.add("crashes")
         chosen.add("leader churn" if random.below(8) else "partitions")
         return {name: plans for name, plans in menu.items() if plans and name in chosen}
 
@@ -136,10 +138,9 @@ class Nemesis:
         """Draw the latency, loss, duplication and reordering of all links, with a description."""
         random, mean = self.random, self.latency
         latency = exponential(mean) if random.below(2) else uniform_latency(mean / 2, 3 * mean / 2)
-        loss = random.choice((0, 0, 0.03, 0.1)) * (
-            self.faults.drops == unlimited and not self.faults.droppable
-        )
-        duplicate = random.choice((0, 0.03, 0.1)) * may_duplicate
+        loss, duplicate = random.choice((0, 0, 0.03, 0.1)), random.choice((0, 0.03, 0.1))
+        loss = loss if self.faults.drops == unlimited and not self.faults.droppable else 0
+        duplicate = duplicate if may_duplicate else 0
         reorder = random.choice((0, 0.03, 0.1))
         late = exponential(self.pace * random.choice((0.5, 3)))
         link = Link(latency, loss=loss, duplicate=duplicate, reorder=reorder, reorder_by=late)
@@ -150,8 +151,9 @@ class Nemesis:
     def _churn(self, may_echo: bool) -> list[Plan]:
         faults = self.faults
         may_crash = self.may_crash and not faults.crashable and faults.down_max == unlimited
-        cuts = (CUT,) * 3 * self.may_cut + (ONE_WAY,) * self.may_cut_one_way
-        means = (*(DELAY,) * self.env.is_timely(Clog()), *cuts, *(CRASH,) * may_crash)
+        allowed = {DELAY: self.env.is_timely(Clog()), CUT: self.may_cut}
+        allowed |= {ONE_WAY: self.may_cut_one_way, CRASH: may_crash}
+        means = tuple(each for each in (DELAY, CUT, CUT, CUT, ONE_WAY, CRASH) if allowed[each])
         seed = self.random.below(SEEDS)
         churn = DeposeLeaders(seed, means, self.latency, self.pace, may_echo and seed % 3 == 0)
         return [at(0.0, churn)] if means else []

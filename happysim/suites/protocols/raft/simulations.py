@@ -173,7 +173,8 @@ class _Churn:
             drawn = subject.draw(random)
         features = [name for name in ("reads", "transfers") if random.below(2) > self.piles_up]
         has_changes = random.below(5) < 3 + self.piles_up
-        features += ["changes"] * (has_changes and size > 1 and not self.is_lasting)
+        if has_changes and size > 1 and not self.is_lasting:
+            features.append("changes")
         voters = size
         if "changes" in features and not self.piles_up:
             voters = max(1, size - random.choice((0, 0, 0, 0, 1, 1, 2)))

@@ -67,7 +67,8 @@ def raft_stuck_cases(subject: RaftUnderTest) -> Iterator[Case]:
     reader = names[::-1], [ClientRequest("c", 1), ReadRequest("read")]
     # Otherwise a server that cannot hear the leader deposes it again and again.
     is_protected = options["pre_vote"] and options["check_quorum"] and size > 2
-    yield from cases({"c1": writer, "c2": reader}, down=(size - 1) // 2, cuts=2 * is_protected)
+    cuts = 2 if is_protected else 0
+    yield from cases({"c1": writer, "c2": reader}, down=(size - 1) // 2, cuts=cuts)
     if options["pre_vote"] and options["no_op"] and size > 1:
         steps = (names[1:], ()), (names[1:], names[:1]), (names, ())
         changes = [ChangeMembership(*each, serial) for serial, each in enumerate(steps, 1)]

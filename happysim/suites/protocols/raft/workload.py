@@ -173,14 +173,17 @@ def _next_configuration(
     moved = list(servers)
     random.shuffle(moved)
     # A change that moves no server must be committed like any other.
-    count_moved = random.choice((0, 1, 1, 1, 1, 1, *(2, 2, 3, 4) * changes.is_joint))
+    several = (2, 2, 3, 4) if changes.is_joint else ()
+    count_moved = random.choice((0, 1, 1, 1, 1, 1, *several))
     for name in moved[:count_moved]:
         if name in voters and len(voters) > 1:
             voters.remove(name)
-            learners.update([name] * random.below(2))
+            if random.below(2):
+                learners.add(name)
         elif name in learners:
             learners.remove(name)
-            voters.update([name] * (random.below(5) > 0))
+            if random.below(5) > 0:
+                voters.add(name)
         elif name not in voters:
             # An impatient client also requests promotions that the leader must reject.
             may_vote = changes.is_impatient or not changes.learners_first

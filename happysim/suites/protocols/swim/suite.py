@@ -215,7 +215,8 @@ def _random_faults(groups: SwimScenarios, environment: Environment) -> Iterator[
         joining: Joining = "static",
         leaves: bool = False,
     ) -> World:
-        clients = [Script("c", leaver, f"m{size}", (0.0, until), 2 * groups.period)] * leaves
+        script = Script("c", leaver, f"m{size}", (0.0, until), 2 * groups.period)
+        clients = [script] if leaves else []
         return groups.timed(*groups.members(size, profile, joining), *clients)
 
     sizes = environment.sizes(2, 3, 4, 5, 6)
