@@ -42,6 +42,7 @@ has to happen. `hot: 1000` is a run that continued fairly for that many more ste
 its goal. `stuck: 1000` is one after which timed runs of up to that many steps all missed it; a
 replay makes such runs again.
 
+`start` names the initial state, if the scenario has several.
 `test: 'tests/test_NAME.py::safe'` names the pytest test that sets the property up; see `hosted.py`.
 `options: --slow` lists the project's options that pytest was given, without their values. A name
 with unusual characters is written as a string literal.
