@@ -260,20 +260,20 @@ def _parts_of(job: object) -> list[object]:
     found: dict[int, object] = {}
     waiting = [job]
     while waiting:
-        value = waiting.pop()
+        if id(value := waiting.pop()) in found:
+            continue
+        found[id(value)] = value
         if isinstance(value, dict):
             waiting += value.values()
         elif isinstance(value, list | tuple):
             waiting += value
-        elif not isinstance(value, _PLAIN) and id(value) not in found:
-            found[id(value)] = value
-            if isinstance(value, partial):
-                waiting += [value.args, value.keywords]
-            elif isinstance(value, FunctionType):
-                waiting += filter(is_dataclass, vars(value).values())
-            elif is_dataclass(value) and not isinstance(value, type):
-                waiting += (getattr(value, each.name) for each in fields(value))
-    return [*found.values()]
+        elif isinstance(value, partial):
+            waiting += [value.args, value.keywords]
+        elif isinstance(value, FunctionType):
+            waiting += filter(is_dataclass, vars(value).values())
+        elif is_dataclass(value) and not isinstance(value, type):
+            waiting += (getattr(value, each.name) for each in fields(value))
+    return [each for each in found.values() if not isinstance(each, (*_PLAIN, dict, list, tuple))]
 
 
 class _Pickler(pickle.Pickler):

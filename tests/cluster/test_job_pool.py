@@ -123,3 +123,9 @@ def test_a_part_that_a_worker_gets_as_none_does_not_replace_none():
     with ThreadPoolExecutor() as thread:  # In the main thread, a job takes over SIGTERM.
         data = thread.submit(_run, lambda: [None, 1], pickle.loads(pickle.dumps(parts)), 0).result()
     assert _Unpickler(data, parts).load() == [None, 1]
+
+
+def test_a_job_may_hold_a_container_that_holds_itself():
+    ring = {"next": []}
+    ring["next"].append(ring)
+    assert results_of(partial(len, ring)) == [1]
