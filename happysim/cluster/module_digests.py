@@ -12,6 +12,7 @@ from collections.abc import Iterable
 from functools import partial
 from types import CodeType, FunctionType, ModuleType
 
+from happysim.cluster.shipping import globals_of
 from happysim.sandbox.ownership import Owner, owner_of_file
 
 # Deeper values are compared only by their class.
@@ -21,7 +22,7 @@ _PLAIN = (type(None), int, float, complex, str, bytes, range)
 
 def modules_under_test() -> list[str]:
     """Return the names of the loaded modules of the user, and of happysim's protocols."""
-    files = {name: _globals(name).get("__file__") for name in list(sys.modules)}
+    files = {name: globals_of(name).get("__file__") for name in list(sys.modules)}
     return [
         name
         for name, file in files.items()
@@ -34,13 +35,8 @@ def digests(modules: Iterable[str]) -> dict[str, bytes]:
     return {
         name: hashlib.blake2b(repr(_attributes(space, name, _DEPTH)).encode()).digest()
         for name in modules
-        if (space := _globals(name))
+        if (space := globals_of(name))
     }
-
-
-def _globals(name: str) -> dict[str, object]:
-    module = sys.modules.get(name)
-    return vars(module) if isinstance(module, ModuleType) else {}
 
 
 def _attributes(space: dict[str, object], module: str, depth: int) -> list[tuple[str, object]]:
@@ -84,5 +80,5 @@ def _described(value: object, module: str, depth: int) -> object:
 
 
 def _is_users(kind: type) -> bool:
-    file = _globals(kind.__module__).get("__file__")
+    file = globals_of(kind.__module__).get("__file__")
     return isinstance(file, str) and owner_of_file(file) is Owner.USER

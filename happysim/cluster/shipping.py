@@ -80,7 +80,7 @@ def _singletons(own_modules: Container[str]) -> dict[int, str]:
     """
     found = {}
     for module in sorted(sys.modules, reverse=True):
-        is_ours, known = module.startswith("happysim."), _globals(module)
+        is_ours, known = module.startswith("happysim."), globals_of(module)
         for name, value in known.items() if is_ours or module in own_modules else ():
             kind = type(value)
             is_unique = kind.__hash__ in _BY_IDENTITY and not issubclass(kind, _NAMED)
@@ -106,13 +106,14 @@ def _own_sources() -> dict[str, _Source]:
     return found
 
 
-def _globals(name: str) -> dict[str, Any]:
+def globals_of(name: str) -> dict[str, Any]:
+    """Return the globals of the loaded module `name`, without running any of its code."""
     module = sys.modules.get(name)
     return vars(module) if issubclass(type(module), ModuleType) else {}
 
 
 def _folders(name: str) -> list[str] | None:
-    folders = _globals(name).get("__path__")
+    folders = globals_of(name).get("__path__")
     return None if folders is None else list(folders)
 
 

@@ -14,6 +14,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from hashlib import blake2b
 
+from happysim.content.overriding import overriding
 from happysim.errors import ExternalError
 from happysim.external.audit import walks
 from happysim.external.child import Child, Exchange, history
@@ -107,11 +108,8 @@ class StepCache:
     @contextmanager
     def recording(self) -> Iterator[dict[str, list[Exchange]]]:
         """Yield a dict that collects a handler call's inputs and replies, by its choices' text."""
-        self.recorded = {}
-        try:
-            yield self.recorded
-        finally:
-            self.recorded = None
+        with overriding(self, "recorded", recorded := dict[str, list[Exchange]]()):
+            yield recorded
 
     def confirm(self, exchanges: Sequence[Exchange]) -> None:
         """Repeat the recorded `exchanges` of one run on a new process. Raises `RunsDiffer`."""

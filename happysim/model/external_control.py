@@ -7,6 +7,8 @@ from collections.abc import Callable, Hashable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from typing import Any, Protocol
 
+from happysim.content.overriding import overriding
+
 
 class ExternalControl(Protocol):
     """The engine's interface to the step cache of a node that runs in a child process."""
@@ -78,9 +80,6 @@ def one_scenario(permit: Callable[[tuple[str, ...]], None] | None = None) -> Ite
     The initial states of one scenario must share them. `permit` is called with each command before
     `external` accepts it.
     """
-    outer = THIS_THREAD.classes, THIS_THREAD.permit
-    THIS_THREAD.classes, THIS_THREAD.permit = {}, permit or THIS_THREAD.permit
-    try:
+    permit = permit or THIS_THREAD.permit
+    with overriding(THIS_THREAD, "classes", {}), overriding(THIS_THREAD, "permit", permit):
         yield
-    finally:
-        THIS_THREAD.classes, THIS_THREAD.permit = outer

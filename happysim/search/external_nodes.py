@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 
+from happysim.content.overriding import overriding
 from happysim.errors import ExternalError, HappysimError
 from happysim.model.external_control import THIS_THREAD, ExternalControl
 from happysim.model.note import unexplored
@@ -24,12 +25,8 @@ _AUDIT_INTERRUPTED = Stop("interrupt", after=" during the audit of external node
 @contextmanager
 def external_nodes_used() -> Iterator[Collection[ExternalControl]]:
     """Collect the external nodes that a search uses inside the context."""
-    outer, used = THIS_THREAD.used, dict[ExternalControl, None]()
-    THIS_THREAD.used = used
-    try:
+    with overriding(THIS_THREAD, "used", used := dict[ExternalControl, None]()):
         yield used
-    finally:
-        THIS_THREAD.used = outer
 
 
 def audited(report: Report, used: Collection[ExternalControl]) -> Report:

@@ -24,9 +24,9 @@ def elections(leads: _Holds) -> list[Sometimes]:
     return [Sometimes("elections", leads), Sometimes("changes of leader", leads, 2)]
 
 
-def having(read: Accessors, role: str, test: Callable[[Any], Any] = bool) -> _Holds:
-    """Return a predicate of a world and a node: its value of `role` passes `test`."""
-    return lambda world, node: read.has(role, node) and test(read.read(role, node))
+def having(read: Accessors, role: str) -> _Holds:
+    """Return a predicate of a world and a node: its value of `role` is true."""
+    return lambda world, node: read.has(role, node) and bool(read.read(role, node))
 
 
 def _shipped(role: str, world: Any, node: Any) -> Any:

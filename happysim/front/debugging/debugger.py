@@ -12,6 +12,7 @@ from itertools import takewhile
 from types import FrameType, TracebackType
 from typing import Any
 
+from happysim.content.overriding import overriding
 from happysim.content.plain_text import plain
 from happysim.errors import HappysimError
 from happysim.front.debugging.output_tap import OutputTap, muted
@@ -241,12 +242,8 @@ def repeated_failure(
             if waiting and not any(frame in waiting for frame, _ in frames):
                 frames = [(waiting[0], waiting[0].f_lineno)]
         # A program's globals have their values only while it is entered.
-        with latest or nullcontext():
-            around, here.sandbox = here.sandbox, None
-            try:
-                yield error if has_raised else None, _traceback(frames)
-            finally:
-                here.sandbox = around
+        with latest or nullcontext(), overriding(here, "sandbox", None):
+            yield error if has_raised else None, _traceback(frames)
 
 
 def own_traceback(error: BaseException) -> TracebackType | None:

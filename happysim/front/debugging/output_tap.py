@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager
 from typing import Any, TextIO
 
+from happysim.content.overriding import overriding
 from happysim.model.program_step import Written
 from happysim.sandbox.debugger import PROMPT
 from happysim.sandbox.intercept import here, sandboxed
@@ -49,7 +50,7 @@ class OutputTap:
             (PROMPT, "is_replay", True),
             (self, "_is_entered", True),
         ):
-            self._undo.enter_context(_replaced(owner, name, value))
+            self._undo.enter_context(overriding(owner, name, value))
         return self
 
     def __exit__(self, *error: object) -> None:
@@ -137,7 +138,7 @@ class OutputTap:
             sandboxed(None, sys.stderr.write, text)
         # A log file gets each record once. A program that reads its own log needs all of them.
         if not is_extra and (self.is_recording or getattr(here.sandbox, "listeners", None)):
-            with _replaced(self, "_is_logging", True):
+            with overriding(self, "_is_logging", True):
                 real(logger, record)
 
 
@@ -178,13 +179,3 @@ def _lines(text: str) -> list[str]:
 
 def _follows_root(logger: logging.Logger) -> bool:
     return logger.parent is None or (not logger.level and _follows_root(logger.parent))
-
-
-@contextmanager
-def _replaced(owner: object, name: str, value: object) -> Iterator[None]:
-    before = getattr(owner, name)
-    setattr(owner, name, value)
-    try:
-        yield
-    finally:
-        setattr(owner, name, before)

@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from happysim.content.overriding import overriding
 from happysim.front.debugging.debugger import own_traceback, post_mortem
 from happysim.front.debugging.output_tap import muted
 from happysim.front.pytest_plugin import FAILURE
@@ -33,11 +34,9 @@ def in_user_code(
     with _traceback_of(excinfo.value if failure is None else failure) as found:
         if found is not None:
             shown = AssertionError(str(excinfo.value)).with_traceback(found)
-            call.excinfo = pytest.ExceptionInfo.from_exception(shown)
-        try:
+            excinfo = pytest.ExceptionInfo.from_exception(shown)
+        with overriding(call, "excinfo", excinfo):
             yield
-        finally:
-            call.excinfo = excinfo
 
 
 def _traceback_of(

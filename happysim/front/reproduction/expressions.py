@@ -22,6 +22,7 @@ from functools import partial
 from types import BuiltinFunctionType, FunctionType, MethodType, ModuleType
 from typing import Any
 
+from happysim.content.overriding import overriding
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.content.stable_set import StableFrozenSet, StableSet, listed_in_order
 from happysim.errors import HappysimError
@@ -102,12 +103,10 @@ class Expressions:
             code = ast.parse(f"def {name}(): pass")
             code.body[0].body = [tree]
         nodes = [*ast.walk(tree)]
-        self._patched = {it.value for it in nodes if isinstance(it, ast.Constant)}
-        self._patched |= {it.attr for it in nodes if isinstance(it, ast.Attribute)}
-        try:
+        constants = {it.value for it in nodes if isinstance(it, ast.Constant)}
+        attributes = {it.attr for it in nodes if isinstance(it, ast.Attribute)}
+        with overriding(self, "_patched", constants | attributes):
             copy: ast.Module = syntax.replaced(code, partial(self._resolved, {}, vars(module)))
-        finally:
-            self._patched = None
         if syntax.bound_by([tree]):
             copy.body += ast.parse(f"{name}()").body
         return ast.fix_missing_locations(copy)

@@ -6,12 +6,13 @@ import enum
 import inspect
 from collections import defaultdict
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, closing, contextmanager, nullcontext, suppress
+from contextlib import AbstractContextManager, closing, nullcontext, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from types import GeneratorType
 from typing import Any
 
+from happysim.content.overriding import overriding
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import FreezeError
 from happysim.front.debugging.repetition import Part, Repetition
@@ -99,13 +100,9 @@ class Recorder:
     def on_thread(self) -> None:
         """Do nothing, because a script leaves programs out."""
 
-    @contextmanager
-    def _observing(self, calls: list[Call]) -> Iterator[None]:
-        self._calls, OBSERVED.by = calls, self
-        try:
-            yield
-        finally:
-            OBSERVED.by = None
+    def _observing(self, calls: list[Call]) -> overriding:
+        self._calls = calls
+        return overriding(OBSERVED, "by", self)
 
     def continued(self, maker: Any, held: Any) -> None:
         for each in self._calls:

@@ -76,7 +76,7 @@ class _Lanes:
     def __init__(
         self, found: FileHistory, part: MinimalViolation, width: int, glyphs: _Glyphs
     ) -> None:
-        self.found, self.part, self.glyphs = found, part, glyphs
+        self.found, self.glyphs = found, glyphs
         self.marks = marks(part, glyphs.wrong)
         # If there are too many calls, show the last ones, which include the wrong one.
         shown = sorted(part.calls, key=lambda at: found.calls[at].invoked)[-_ROWS_MAX:]

@@ -7,6 +7,7 @@ from functools import partial
 from typing import Any
 
 from happysim.content.freeze import freeze
+from happysim.content.overriding import overriding
 from happysim.errors import FreezeError
 from happysim.kernel.contract import DONE, FOUND, Numbers
 from happysim.sandbox.rejecting_sandbox import without_randomness
@@ -112,11 +113,8 @@ class GuidedChecker:
         numbers, property_checker = self._with_messages(state), self.property_checker
         if any(self.tables.moves(slot, cell)[0] for slot, cell in enumerate(numbers[:-2])):
             return 0
-        before, property_checker.world_class = property_checker.world_class, World
-        try:
+        with overriding(property_checker, "world_class", World):
             return property_checker.quiescent(0, numbers) | self._note_reads()
-        finally:
-            property_checker.world_class = before
 
     def check_raise(self, slot: int, effect: Effect) -> int:
         """Record that the handler of `slot` raised in `effect`. Return the checker's flags."""

@@ -22,6 +22,7 @@ from happysim.sim.runtime.values import (
     STABLE,
     cannot_change,
     hints_of,
+    identity,
     is_log,
     is_record,
     promise_of,
@@ -141,10 +142,6 @@ def _equal(old: Any, new: Any) -> bool:
     return type(old) is type(new) and bool(old == new)
 
 
-def _identity(value: Any) -> Any:
-    return value
-
-
 def _copy_flat(value: Any) -> Any:
     return value.copy() if type(value) in _COPIED else _copy_any(value)
 
@@ -174,7 +171,7 @@ def _restore(copy: Any) -> Any:
     return thaw(copy.frozen) if type(copy) is Content else _copy_flat(copy)
 
 
-_BY_REFERENCE = Copier(_identity, _equal, _identity)
+_BY_REFERENCE = Copier(identity, _equal, identity)
 _SHALLOW = Copier(_copy_flat, _is_same, _restore)
 _BY_RUNTIME_TYPE = Copier(_copy_any, _is_same, _restore)
 

@@ -140,7 +140,6 @@ class Closure:
     is_cut: bool = False
     is_separable: bool = True
     rounds: float = math.inf
-    seconds: float = 0.0
     copies_max: Callable[[int], float] | None = None
 
     @property
@@ -216,9 +215,8 @@ class _ClosureBuilder:
         copies_max: Callable[[int], float] | None,
     ) -> None:
         reject_causal(start.tables.network, "the SMT solver", "search it with by=bfs()")
-        self.start, self.tables, self.copies_max = start, start.tables, copies_max
+        self.tables, self.copies_max = start.tables, copies_max
         self.effects_max, self.deadline = effects_max, deadline
-        self.began = time.perf_counter()
         self.effects = 0
         self.within = None if within is None else PropertyEvaluator(self.tables, within, deadline)
         cells = [self.tables.cells[slot].values[cell] for slot, cell in enumerate(start.cells)]
@@ -264,7 +262,6 @@ class _ClosureBuilder:
         closure.rounds = done if self.todo else math.inf
         closure.is_cut = any(self.held)
         closure.is_separable = self.within is None or self._is_separable()
-        closure.seconds = time.perf_counter() - self.began
         return closure
 
     # -- growing ---------------------------------------------------------------------------------

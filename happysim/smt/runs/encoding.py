@@ -189,9 +189,8 @@ class Encoding:
         for number, arc in enumerate(graph.arcs):
             taken, source = z3.Bool(f"x{slot}.{number}"), place[arc.source]
             stays = arc.target != RAISED and place[arc.target] == source
-            at = self._variable(f"l{slot}.{number}") if stays else entered[arc.target]
-            if arc.target == RAISED:
-                at = self._variable(f"l{slot}.{number}")
+            enters = not stays and arc.target != RAISED
+            at = entered[arc.target] if enters else self._variable(f"l{slot}.{number}")
             self.steps.append(PossibleStep(slot, arc, taken, at))
             add(
                 z3.Implies(taken, z3.And(visited[arc.source], self.before(entered[arc.source], at)))

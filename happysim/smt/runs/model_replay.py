@@ -74,7 +74,7 @@ def schedule_of(closure: Closure, steps: Sequence[ModelStep]) -> list[Choice] | 
             elif (
                 copies[envelope] == 1 and left and _is_received_again(steps[place + 1 :], envelope)
             ):
-                choices.append(_duplicate(closure, envelope))
+                choices.append(duplication_of(closure, envelope))
                 copied.append(envelope)
                 copies[envelope] += 1
                 left -= 1
@@ -95,7 +95,8 @@ def _is_received_again(steps: Sequence[ModelStep], envelope: int) -> bool:
     return False
 
 
-def _duplicate(closure: Closure, envelope: int) -> Choice:
+def duplication_of(closure: Closure, envelope: int) -> Choice:
+    """Return the step that duplicates the message `envelope`."""
     of = closure.tables.envelopes.values[envelope]
     names = closure.tables.names
     return Choice(Kind.DUPLICATE, names[of.target], names[of.source], of.text)

@@ -7,7 +7,6 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from happysim.model.choice import Choice, Kind
 from happysim.search.schedule import Run
 from happysim.smt.local.bounded_unrolling import steps_min
 from happysim.smt.local.closure import Closure
@@ -15,7 +14,7 @@ from happysim.smt.runs.answer import Answer, faults_of, steps_of
 from happysim.smt.runs.bounded_search import MANY_WORLDS
 from happysim.smt.runs.encoding import Encoding, ModelStep
 from happysim.smt.runs.formulas import EFFORT_ARC, Formula, Formulas
-from happysim.smt.runs.model_replay import SpuriousModel, replay_model
+from happysim.smt.runs.model_replay import SpuriousModel, duplication_of, replay_model
 from happysim.smt.runs.query import Limits, Query
 from happysim.smt.solver import LATE, SPENT, Effort
 from happysim.spec.property import Property
@@ -224,16 +223,8 @@ class RunFinder:
 
     def _duplicated(self, encoding: Encoding, run: Run) -> tuple[int, ...]:
         """Return the numbers of the messages that the network duplicates in `run`."""
-        tables = self.reduced.full.tables
-        duplicated = {str(choice) for choice in run.schedule if choice.kind is Kind.DUPLICATE}
-        found = []
-        for envelope in encoding.received:
-            of = tables.envelopes.values[envelope]
-            route = tables.names[of.source], tables.names[of.target]
-            choice = Choice(Kind.DUPLICATE, route[1], route[0], of.text)
-            if str(choice) in duplicated:
-                found.append(envelope)
-        return tuple(found)
+        closure, taken = self.reduced.full, {*map(str, run.schedule)}
+        return tuple(e for e in encoding.received if str(duplication_of(closure, e)) in taken)
 
     # -- minimization ----------------------------------------------------------------------------
 

@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from types import TracebackType
 from typing import Any
 
+from happysim.content.overriding import overriding
 from happysim.errors import HandlerRaised, HappysimError, ScenarioError
 from happysim.model.choice import Choice, Kind
 from happysim.model.connected_calls import RUNNING, Effects
@@ -123,11 +124,8 @@ def _exceptions() -> Iterator[list[Exception]]:
             raised.extend(each for each in error if isinstance(each, Exception))
             super().__exit__(*error)
 
-    outer, RUNNING.create = RUNNING.create, Collecting
-    try:
+    with overriding(RUNNING, "create", Collecting):
         yield raised
-    finally:
-        RUNNING.create = outer
 
 
 def read_with_frames(read: Read, node: Any) -> None:

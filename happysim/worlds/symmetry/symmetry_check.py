@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
+from happysim.content.overriding import overriding
 from happysim.errors import ScenarioError
 from happysim.step.process import NodeProcess
 from happysim.worlds.state_texts import state_texts
@@ -49,17 +50,13 @@ class SymmetryCheck:
     @contextmanager
     def at_once(self) -> Iterator[None]:
         """Within this block, compare each step as soon as it is computed."""
-        before, self._at_once = self._at_once, True
-        try:
+        with overriding(self, "_at_once", True):
             self._compare_all()
             yield
-        finally:
-            self._at_once = before
 
     def _compare_all(self) -> None:
         """Compare the queued steps. Raise `ScenarioError` with the details of any asymmetry."""
-        self._running = True
-        try:
+        with overriding(self, "_running", True):
             while self._waiting:
                 step = self._waiting.pop()
                 try:
@@ -68,8 +65,6 @@ class SymmetryCheck:
                     # After any interruption, the next search must compare this step again.
                     self._waiting.append(step)
                     raise
-        finally:
-            self._running = False
 
     def _compare(self, slot: int, state: int, envelope: int | None) -> None:
         symmetry = self.symmetry

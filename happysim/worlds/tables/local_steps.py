@@ -10,11 +10,12 @@ Yabandeh, 2011). `tables.py` combines these steps with inboxes, fault budgets an
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
 from happysim.content.freeze import Frozen
+from happysim.content.overriding import overriding
 from happysim.errors import HappysimError, NoClock, ProtocolError
 from happysim.model.choice import BUDGET_OF, Choice, Faults, Kind
 from happysim.model.crash_point import RETURN
@@ -163,14 +164,9 @@ class LocalSteps:
         """The kinds of side effects that handlers may have; see `World.of`."""
         return tuple(sorted(self.processes[0].site.allows))
 
-    @contextmanager
-    def using_up(self, uses_up: bool) -> Iterator[None]:
+    def using_up(self, uses_up: bool) -> overriding:
         """Set, within a `with` block, whether a delivery that changes nothing counts as a step."""
-        before, self.uses_up = self.uses_up, uses_up
-        try:
-            yield
-        finally:
-            self.uses_up = before
+        return overriding(self, "uses_up", uses_up)
 
     @property
     def hides_messages(self) -> bool:

@@ -20,6 +20,7 @@ from typing import Any, NoReturn
 
 import pytest
 
+from happysim.content.overriding import overriding
 from happysim.front.plugin.every_order import event_loops
 from happysim.front.plugin.every_order.captured_output import capture_bytes, capture_text
 from happysim.front.plugin.every_order.inside_runs import Call, Subtests, mentions
@@ -79,9 +80,11 @@ def set_up(definition: Any, request: Any) -> Generator[None, object, object]:
         or (is_own and mentions(function, "get_event_loop"))
         or (is_own and definition.scope == "function" and _asserts_at_its_end(function))
     ):
-        value = yield from _replaced(definition, lambda **_: placeholder)
+        with overriding(definition, "func", lambda **_: placeholder):
+            value = yield
     elif key == _RUNNER and event_loops.is_default(**given):
-        value = yield from _replaced(definition, event_loops.lazy_runner)
+        with overriding(definition, "func", event_loops.lazy_runner):
+            value = yield
     else:
         threads = set(threading.enumerate())
         try:
@@ -99,14 +102,6 @@ def set_up(definition: Any, request: Any) -> Generator[None, object, object]:
         if definition.scope != "function":
             request.config.stash.setdefault(_WIDER, []).append(definition)
     return value
-
-
-def _replaced(definition: Any, function: Any) -> Generator[None, object, object]:
-    real, definition.func = definition.func, function
-    try:
-        return (yield)
-    finally:
-        definition.func = real
 
 
 def evict_placeholders(item: pytest.Item) -> None:

@@ -10,17 +10,16 @@ from __future__ import annotations
 import gc
 import sys
 import warnings
-from collections.abc import Callable, Generator, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Generator
 from typing import Any
 
 import pytest
 
+from happysim.content.overriding import overriding
 from happysim.sandbox.intercept import here
 
 
-@contextmanager
-def _ignoring_finalizers() -> Iterator[None]:
+def _ignoring_finalizers() -> overriding:
     """Ignore exceptions in `__del__`, unless they happen inside a run that is still going on."""
     real = sys.unraisablehook
 
@@ -30,11 +29,7 @@ def _ignoring_finalizers() -> Iterator[None]:
         if is_of_run and not issubclass(unraisable.exc_type, ResourceWarning):
             real(unraisable)
 
-    sys.unraisablehook = hook
-    try:
-        yield
-    finally:
-        sys.unraisablehook = real
+    return overriding(sys, "unraisablehook", hook)
 
 
 class DiscardedRuns:

@@ -9,6 +9,7 @@ from importlib import import_module
 from typing import Any, cast
 
 from happysim.content.garbage_collection import no_collection
+from happysim.content.overriding import overriding
 from happysim.model.choice import Choice
 from happysim.model.note import LATE_POLLS, SHARED_DRAW, Note, NoteKind
 from happysim.model.program_control import ProgramControl, ValuesRead
@@ -105,13 +106,8 @@ class Control(ProgramControl):
         for mine, theirs in zip(self._note_sets(), learned, strict=True):
             mine.update(theirs)
 
-    @contextmanager
-    def _in_mode(self, mode: Mode) -> Iterator[None]:
-        before, self.mode = self.mode, mode
-        try:
-            yield
-        finally:
-            self.mode = before
+    def _in_mode(self, mode: Mode) -> overriding:
+        return overriding(self, "mode", mode)
 
     @contextmanager
     def confirming(self) -> Iterator[None]:

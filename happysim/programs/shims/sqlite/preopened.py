@@ -13,6 +13,7 @@ from contextlib import closing, contextmanager, suppress
 from functools import partial
 from typing import Any
 
+from happysim.content.overriding import overriding
 from happysim.programs.errors import ProgramError
 from happysim.programs.shims.files.virtual_disk import IsReal
 from happysim.programs.shims.sqlite.connection import Connection, shimmed
@@ -69,11 +70,8 @@ class Preopened:
 
 
 def _rows(connection: sqlite3.Connection, sql: str, *parameters: Any) -> list[Any]:
-    text_factory, connection.text_factory = connection.text_factory, str
-    try:
+    with overriding(connection, "text_factory", str):
         return sqlite3.Cursor(connection).execute(sql, parameters).fetchall()
-    finally:
-        connection.text_factory = text_factory
 
 
 def _is_usable(connection: sqlite3.Connection) -> bool:

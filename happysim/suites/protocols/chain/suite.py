@@ -14,7 +14,6 @@ from happysim.model.script import Script
 from happysim.model.timing import Timing
 from happysim.protocols.chain import ChainMaster, ChainServer, Query, Reads, Update, first_chain
 from happysim.search.strategies.bfs import bfs
-from happysim.search.strategies.guided import guided
 from happysim.sim.faults.node import Drift, Jump
 from happysim.sim.nemesis import at
 from happysim.spec.property_decorators import always, eventually, monitor, step_always
@@ -160,7 +159,7 @@ def _guided(chains: ChainScenarios, environment: Environment) -> Iterator[Case]:
     def case(
         name: str, make: Callable[[], World], own: dict[str, Check], runs: int, within: Any = None
     ) -> Case:
-        return Case(name, make, own, guided(1, environment.runs(runs), workers=1), within=within)
+        return Case(name, make, own, environment.guided(runs), within=within)
 
     def stocking(machine: Stock, clients: list[Script]) -> World:
         nodes = chains.nodes(environment.size, 0, None, machine=machine, has_leases=False)

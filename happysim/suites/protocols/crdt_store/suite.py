@@ -25,7 +25,6 @@ from happysim.protocols.crdt.messages import (
 )
 from happysim.protocols.requests import ClientRequest
 from happysim.search.strategies.bfs import bfs
-from happysim.search.strategies.guided import guided
 from happysim.spec.property_decorators import always, eventually, step_always
 from happysim.suites.crdts.suite import state_crdt
 from happysim.suites.protocols.checks import checks_of
@@ -129,7 +128,7 @@ class _Cluster:
         plans = {"counters": _counters, "registers": _registers, "sets": _sets}
         for name, plan in (plans | {"falsy_values": _falsy_values}).items():
             make = partial(self._untimed, plan, GUIDED_FAULTS, 2, name != "registers")
-            by = guided(runs=self.environment.runs(60 if name in plans else 10), workers=1)
+            by = self.environment.guided(60 if name in plans else 10)
             checks = _checks(plan) | _OF_TYPES | _OF_HISTORY
             yield Case(f"{len(self.names)}_stores_{name}", make, checks, by)
 

@@ -14,7 +14,6 @@ from happysim.model.timing import Timing
 from happysim.protocols.primary_backup import Mode, PrimaryBackupServer, ViewService, first_view
 from happysim.protocols.requests import ClientRequest
 from happysim.search.strategies.bfs import bfs
-from happysim.search.strategies.guided import guided
 from happysim.sim.faults.node import Drift, Skew
 from happysim.spec.property_decorators import always, eventually, monitor, step_always
 from happysim.suites.leader_churn import TextIsLinearizable
@@ -165,7 +164,7 @@ def _guided(groups: PrimaryBackupScenarios, environment: Environment) -> Iterato
             )
         options = {"mode": mode, "log_max": groups.server.option("log_max", log_max)}
         make = partial(groups.with_failovers, size, faults, network, **options)
-        by = guided(1, environment.runs(runs), workers=1)
+        by = environment.guided(runs)
         yield Case(f"{size}_nodes_failover_{mode.name.lower()}", make, checks, by)
     # With one command, runs go through many more views.
     for size in environment.sizes(2, 3, 4):
@@ -179,14 +178,12 @@ def _guided(groups: PrimaryBackupScenarios, environment: Environment) -> Iterato
             suspects=True,
             mode=modes[0],
         )
-        by = guided(1, environment.runs(800 if size < 4 else 400), workers=1)
+        by = environment.guided(800 if size < 4 else 400)
         yield Case(f"{size}_nodes_many_views", make, _search_checks(modes[0] is not Mode.ASYNC), by)
     size = environment.sizes(2)[0]
     make = partial(groups.with_failovers, size, Faults(), unordered())
-    by = guided(1, environment.runs(300), workers=1)
-    yield Case(
-        f"{size}_nodes_lossless", make, checks_of(always, invariants.no_command_is_dropped), by
-    )
+    checks = checks_of(always, invariants.no_command_is_dropped)
+    yield Case(f"{size}_nodes_lossless", make, checks, environment.guided(300))
 
 
 def _simulated(groups: PrimaryBackupScenarios, environment: Environment) -> Iterator[Case]:

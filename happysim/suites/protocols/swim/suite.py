@@ -12,7 +12,6 @@ from happysim.model.script import Script
 from happysim.model.timing import Timing
 from happysim.protocols.swim import Leave, MembershipProtocol
 from happysim.search.strategies.bfs import bfs
-from happysim.search.strategies.guided import guided
 from happysim.sim.faults.disk import LoseUnsynced
 from happysim.sim.faults.network import Bridge, Partition
 from happysim.sim.faults.node import Crash
@@ -131,7 +130,7 @@ def _guided(groups: SwimScenarios, environment: Environment) -> Iterator[Case]:
         return World.of(*members, client, faults=faults, network=environment.delivery())
 
     if size <= 4:
-        by = guided(1, environment.runs(150), workers=1)
+        by = environment.guided(150)
         yield Case(f"{size}_nodes_join_and_leave", make, _search_checks(), by)
 
 
