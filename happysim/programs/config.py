@@ -10,6 +10,7 @@ from operator import or_
 from typing import Any, NamedTuple
 
 from happysim.model.choice import Faults
+from happysim.model.site import OLD_PACE
 from happysim.model.submission import Submission
 from happysim.sandbox.ownership import Ownership
 
@@ -80,6 +81,8 @@ class ProgramConfig:
     # and the time up to which the polls of an idle server grow.
     skips_switches: bool = False
     poll_us: int = 0
+    # Whether a simulation lets a spinning thread wait until something else runs.
+    parks_spinners: bool = field(default_factory=lambda: not OLD_PACE.get())
     # The branches that the random draws of one step may make in a search. Further ones are sampled.
     branches_max: int = 1024
     # Of the world: all its programs, its faults, and which calls to the outside it allows.

@@ -366,6 +366,11 @@ class TransitionCache:
                 self._paused.keep_for_read(local, instance)
         return instance
 
+    def fingerprint_of(self, local: LocalState) -> str:
+        """Return a fingerprint of `local`, also if it is of a live run, or "" if it has none."""
+        mark = self._mark(self.instance_at(local))
+        return mark.fingerprint[0] if mark is not None and mark.is_whole else ""
+
     def _mark(self, instance: Instance) -> Mark | None:
         """Return a fingerprint that detects a property's changes to `instance`, or None."""
         with suppress(Exception), instance:  # `_name` notes such an error.

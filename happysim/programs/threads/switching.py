@@ -429,6 +429,9 @@ class ThreadScheduler:
             me.traced = frame
             self._pause(me, _always, why)
             me.traced = None
+            if why is Wait.SIGNAL and self.loop.config.parks_spinners:
+                # So a loop pauses at the same line each time, and an idle one in the same state.
+                self._lines[frame.f_code, frame.f_lineno] = 1
         return self._trace_line
 
     def _preemption(self, frame: FrameType) -> Wait | None:

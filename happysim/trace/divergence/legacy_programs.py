@@ -52,9 +52,11 @@ def with_old_clocks(prop: Property, trace: Trace) -> Property | None:
 
 
 def with_old_pace(prop: Property, trace: Trace) -> Property | None:
-    """Return `prop` with `Scenario.has_old_pace`, or None if `trace` has no programs of a suite."""
+    """Return `prop` with `Scenario.has_old_pace`, or None if that cannot affect `trace`."""
     older = replace(prop, scenario=replace(prop.scenario, has_old_pace=True), case_of=prop)
-    return older if is_of_timed_programs(trace) and is_of_suite(prop.scenario) else None
+    has_threads = any(" goes on" in each.choice for each in trace.steps)
+    is_affected = has_threads or is_of_suite(prop.scenario)
+    return older if is_of_timed_programs(trace) and is_affected else None
 
 
 def is_of_timed_programs(trace: Trace) -> bool:

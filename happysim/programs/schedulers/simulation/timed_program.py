@@ -52,6 +52,10 @@ _POLLS_MAX = 500
 _IDLE_AFTER = 3
 # A thread that reads the clock and pauses at one place so many times in a row waits busily.
 _SPINS_MIN = 12
+# The tie-breaker that marks the event of a parked thread, and its delay if nothing wakes it.
+_PARKED, _PARKED_NS = -1, 3600 * NS_PER_S
+# States are compared around so many time slices in a row, and later around one in as many.
+_COMPARED = 32
 # A fault is injected at one in this many opportunities, while its budget lasts.
 _FAULT_EVERY = 4
 
@@ -81,6 +85,10 @@ class TimedProgram(Member):
     short_timers: int = 0
     # Where a thread last paused after it had read the clock, and how often in a row it has.
     spin: tuple[str, int] = ("", 0)
+    # The time slices in a row in which threads have only computed. For the current one, the event
+    # that began it, and the fingerprint before that if one was taken.
+    slices: int = 0
+    before_slice: tuple[str, str] = ("", "")
     boot: int = durable(default=-1)
     ended: str = durable(default="")
     spent: str = durable(default="")
@@ -258,6 +266,13 @@ class _HandlerScheduler(Scheduler):
         node, before = self.node, self.local
         may_pause = None if node.polls < _POLLS_MAX else False
         step_input = kind, what, may_pause if runs else True, may_pause
+        event = before.pending[before.keys.index(what)] if kind == DUE else None
+        is_thread, chance = event is not None and event.is_thread, node.chance
+        if event is not None and is_thread and event.most:
+            # Fingerprints are costly, so a long computation gets few.
+            is_compared = node.slices and (node.slices < _COMPARED or not node.slices % _COMPARED)
+            state = node._cache.fingerprint_of(before) if is_compared else ""
+            node.before_slice = str(event.text), state
         step = node._cache.step(before, step_input, self)
         if step.error is not None:
             raise step.error.with_traceback(None)
@@ -270,7 +285,7 @@ class _HandlerScheduler(Scheduler):
             self.host._record_for(*record)
         if kind == PACKET or step.sent:
             node.short_timers, node.spin = 0, ("", 0)
-        self._plan_pending(step)
+        self._plan_pending(step, self._parks(step, is_thread and chance == node.chance))
         for packet in step.sent:
             self._send(packet)
         node.written = {end: n for end, n in node.written.items() if end.other in after.ends}
@@ -282,14 +297,40 @@ class _HandlerScheduler(Scheduler):
         elif after.cancellable and self._injects("cancels", self.config.cancels):
             self.plan(0, 0, CANCEL, None)
 
-    def _plan_pending(self, step: Step) -> None:
+    def _parks(self, step: Step, is_of_thread: bool) -> bool | None:
+        """Return whether `step` ends a time slice of a thread that has left the state as it was.
+
+        Such a thread spins, and repeating that is useless. Return None in the middle of a slice.
+        `is_of_thread` says that the step has resumed a thread, and has drawn nothing.
+        """
+        node, is_silent = self.node, not (step.sent or step.records or self._has_read_clock)
+        new = []
+        if is_of_thread and is_silent and self.config.parks_spinners:
+            new = [step.after.pending[at] for at, origin in enumerate(step.origins) if origin < 0]
+        if len(new) != 1 or not new[0].is_thread:
+            node.slices, node.before_slice = 0, ("", "")
+            return False
+        if not new[0].most:
+            return None
+        (event, state), node.before_slice = node.before_slice, ("", "")
+        if state and state == node._cache.fingerprint_of(step.after):
+            return True
+        node.slices = node.slices + 1 if event == new[0].text else 0
+        return False
+
+    def _plan_pending(self, step: Step, parks: bool | None) -> None:
+        """Queue the new events of `step`. If `parks` is False, the parked threads go on too."""
         origins, events, ages = step.origins, self.local.pending, step.move.order
+        woken = [e[3] for e in self.node.event_queue if e[1] == _PARKED and parks is False]
         self.node.event_queue = [
             (at, tie, kind, origins.index(what) if kind == DUE else what)
             for at, tie, kind, what in self.node.event_queue
-            if kind != DUE or what in origins
+            if kind != DUE or (what in origins and what not in woken)
         ]
-        new = [place for place, origin in enumerate(origins) if origin < 0]
+        new = [place for place, origin in enumerate(origins) if origin < 0 or origin in woken]
+        if parks:
+            self.node.event_queue.append((self.now + _PARKED_NS, _PARKED, DUE, new.pop()))
+            self.node.event_queue.sort(key=lambda each: each[:2])
         # A cached state orders equal events by their hashes, which a live one lacks.
         if new[1:] and not self.config.orders_by_hash:
             keeps = [each.is_timer and not self.config.reorders_timers for each in events]
