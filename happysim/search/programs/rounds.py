@@ -11,6 +11,7 @@ its states combine known local states, so it is far cheaper than a run per step.
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Sequence
 from dataclasses import replace
@@ -57,6 +58,9 @@ _PROOF_WORLDS = 512
 _TIMED_STEPS = {False: 8, True: 300}
 # They take at most so many steps for each state of `max_worlds`.
 _TIMED_STEPS_MAX = 16
+# They stop at so many steps until the narrowed search has had the round of `_EARLY_WORLDS`. It
+# reaches a dozen steps in seconds, and would otherwise wait for minutes of runs.
+_EARLY_TIMED_STEPS, _EARLY_WORLDS = 2500, 2048
 _CUT_SHORT = "seconds", "memory", "interrupt"
 _NO_TIME = 1e-9
 _SAMPLE_STEPS = 200
@@ -141,14 +145,16 @@ class ProgramRounds:
         They are random runs, and a search with fewer nondeterministic choices. Return `report`, the
         exhaustive search's, with the counts of that other search if it decided every property.
         """
-        self._adversarial_runs(worlds)
-        if self.narrows and not is_last and not self._is_decided:
-            if worlds >= _SECOND_WORLDS:
-                last = self._search_narrowed(worlds)
-                if self._is_decided:  # Keep only its counts: a pass in it proves nothing.
-                    return replace(report, worlds=last.worlds, steps=last.steps, depth=last.depth)
-            elif any(len(members_of(each.kind)) > 2 for each in _nodes(self.scenario)):
-                return report  # In a larger cluster, the first narrowed search pays best.
+        narrows = self.narrows and not is_last
+        if narrows and worlds >= _SECOND_WORLDS:
+            last = self._search_narrowed(worlds)
+            if self._is_decided:  # Keep only its counts: a pass in it proves nothing.
+                return replace(report, worlds=last.worlds, steps=last.steps, depth=last.depth)
+        is_early = narrows and self.narrows and worlds < _EARLY_WORLDS
+        self._adversarial_runs(worlds, _EARLY_TIMED_STEPS if is_early else math.inf)
+        is_large = any(len(members_of(each.kind)) > 2 for each in _nodes(self.scenario))
+        if narrows and worlds < _SECOND_WORLDS and is_large:
+            return report  # In a larger cluster, the first narrowed search pays best.
         if has_live_runs(self.tables):
             self._complete_runs(report, worlds, is_last)
         elif worlds >= _SECOND_WORLDS and not is_last:
@@ -275,8 +281,8 @@ class ProgramRounds:
     def _side_search(self) -> CheckedSearch:
         return CheckedSearch(self.scenario, self.properties, replace(self.bounds, max_worlds=None))
 
-    def _adversarial_runs(self, worlds: int) -> None:
-        """Run a cluster in virtual time, after an exhaustive search of `worlds` states."""
+    def _adversarial_runs(self, worlds: int, steps_max: float) -> None:
+        """Run a cluster in virtual time up to `steps_max`, after a search of `worlds` states."""
         is_alone = self.programs.is_alone and not self.tables.names[1:]
         if is_alone or self.programs.has_servers or self.tables.externals or self.bounds.within:
             return
@@ -285,7 +291,7 @@ class ProgramRounds:
             bounds = replace(self._left(), by=SimpleNamespace(seed=self.seed, **self.places))
             self.timed = self.timed or AdversarialRuns(self.scenario, self.properties, bounds)
             most = _TIMED_STEPS_MAX * (self.bounds.max_worlds or steps)
-            self.timed.advance(min(steps, most), worlds * (worlds >= _PROOF_WORLDS))
+            self.timed.advance(int(min(steps, most, steps_max)), worlds * (worlds >= _PROOF_WORLDS))
             self.found = self.timed.found | self.found
 
     def _complete_runs(self, report: Report, worlds: int, is_last: bool) -> None:

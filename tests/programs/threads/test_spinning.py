@@ -42,7 +42,7 @@ def on_field(server):
 
 def is_raised(server):
     found = server.flag
-    return found  # noqa: RET504 - a loop of several lines
+    return found
 
 
 def on_function(server):
