@@ -8,8 +8,9 @@ as often as all heartbeats together, and a window of one message's flight is not
 An *effect* is a surprising step that the run did not have while it was healthy. Most runs begin
 with one trouble and add more only after its effects, because many at once leave no lease standing.
 
-Otherwise the cluster is healthy and messages are quick. Each run draws its own mix of everything
-(Groce et al., "Swarm testing", 2012).
+Otherwise the cluster is healthy and messages are quick. Each run draws its own mix of everything,
+and some switch off actions and kinds of call, because an ordinary `release` or `close` keeps
+undoing progress (Groce et al., "Swarm testing", 2012).
 """
 
 from __future__ import annotations
@@ -33,6 +34,9 @@ from happysim.worlds.tables.rows import CRASH
 
 _T = TypeVar("_T")
 _ALMOST_1 = 1 - 2**-53
+_OFF_SHARES = 0, 0, 0, 0.3, 0.6
+# An action that is switched off waits for so many units, which few runs last.
+_OFF_UNITS = 2000
 
 
 class Effect(Enum):
@@ -107,6 +111,8 @@ class Adversary(TimedRun):
         self._is_sluggish = self.draw() < 0.15
         self._repeat_chance = pick((0, 0.02, 0.1, 0.4))
         self._paces: dict[str, tuple[int, float]] = {}
+        # The share of the actions and calls that are switched off, and for each whether it is.
+        self.off_share, self._off = pick(_OFF_SHARES), dict[object, bool]()
         ends = (0, 1), (0.4, 0.6), (0.4, 0.6), (0.9, 0.9), (0.1, 0.1), (0.5, 0.5)
         self._timer_ends = {each.name: pick(ends) for each in self.nodes}
 
@@ -160,8 +166,19 @@ class Adversary(TimedRun):
 
         return draw
 
+    def is_off(self, name: object) -> bool:
+        if name not in self._off:
+            self._off[name] = self.draw() < self.off_share
+        return self._off[name]
+
+    def _actions(self, live: LiveNode) -> list[str]:
+        """Return the enabled steps of `live` whose action is not switched off."""
+        return [each for each in live.enabled() if not self.is_off(action_name(each))]
+
     def time_to_act(self, live: Process, step: str) -> int:
         key, now = action_name(step) if step else live.name, self.event_queue.now
+        if step and self.is_off(key):
+            return now + _OFF_UNITS * self.unit
         if key not in self._paces:
             period = self.pick((self.unit // 16, self.unit // 4, self.unit, 4 * self.unit))
             self._paces[key] = period, self.pick((0, 0, 0.5, 0.9))
@@ -247,7 +264,7 @@ class Adversary(TimedRun):
             if isinstance(live, TimedClient):
                 ready += [(live, "")] * live.is_ready
             elif isinstance(live, LiveNode) and live.guards and live.gate is None:
-                ready += [(live, step) for step in live.enabled()]
+                ready += [(live, step) for step in self._actions(live)]
         if ready:
             live, step = self.pick(ready)
             if step:
@@ -294,9 +311,13 @@ class Adversary(TimedRun):
             side.append(self.pick(unlike or others))
         self.cut_off(side, others, self.now + int(self.unit * (1.2 + 2 * self.draw())))
 
-    def cut_off(self, side: list[str], others: Collection[str], until: int) -> None:
-        """Lose the messages between `side` and the `others` until the time `until`."""
+    def cut_off(
+        self, side: list[str], others: Collection[str], until: int, cuts_all: bool = False
+    ) -> None:
+        """Lose the messages between `side` and the `others`, or all, until the time `until`."""
         links = {e for a in side for b in others if b not in side for e in ((a, b), (b, a))}
+        if cuts_all:
+            links = {(a, b) for a, b in self.bounds.latencies if a != b}
         self._begin(Trouble(links, None, Effect.LOSE, 0, until), side)
 
     def _begin(self, trouble: Trouble, side: list[str]) -> None:
@@ -367,5 +388,10 @@ class Adversary(TimedRun):
 
     def wake(self, live: LiveNode, life: int, _: None) -> None:
         super().wake(live, life, None)
-        if live.guards and live.gate is None and self.draw() < 0.5 and (steps := live.enabled()):
+        if (
+            live.guards
+            and live.gate is None
+            and self.draw() < 0.5
+            and (steps := self._actions(live))
+        ):
             live.run_action(self.pick(steps))

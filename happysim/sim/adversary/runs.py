@@ -1,7 +1,8 @@
 """A series of adversarial runs, which learns the model's time scales and returns to rare states.
 
 **Scales** are the delays of timers. An object that polls its clock also shows one whenever a timer
-does something new after a silence, and a few *probes* look for that by cutting a node off for good.
+does something new after a silence. A few *probes* cut nodes off for good and take no actions. They
+show such silences, and the deadlines at which a node that polls gives up or takes over.
 Each run has one scale as its unit of time, and lasts several. The longest gets the most work, but
 not all, because it may have nothing to do with the bug.
 
@@ -44,7 +45,8 @@ _STEPS_MIN, _STEPS_MAX = 40, 50_000
 _SCALE_MIN, _SCALE_MAX = 1000, 2**50  # a microsecond and 13 days, in nanoseconds
 # After its last event a run waits for 1, 2, 4... seconds, which comes to about a year.
 _DOUBLINGS = 26
-_PROBES = 2, 40, 400, 4000
+# The numbers of the probes that cut off one node, and of those that cut all links.
+_PROBES, _PROBES_OF_ALL = (2, 40, 400, 4000), (6, 600)
 _FIRE = Kind.FIRE
 # A step's process, its message class or timer, whether it changed a flag, and the class it sent.
 Signature = tuple[int, object, bool, type | None]
@@ -118,7 +120,7 @@ class LiveRuns:
         # By `_size`: a scale, and the steps of the runs that had such a unit.
         self._scales: dict[int, int] = {}
         self._spent: dict[int, int] = {}
-        self._reads_clock = self._settles = False
+        self._reads_clock = self._settles = self.cuts_all = False
         # Numbers the flags of a process.
         self.shapes: dict[object, int] = {}
         self._landmarks: dict[object, Landmark] = {}
@@ -130,7 +132,8 @@ class LiveRuns:
     ) -> LiveResult:
         """Make the next run, check `properties` in it, and look for `sometimes`."""
         self._runs += 1
-        is_probe = self._runs in _PROBES
+        self.cuts_all = self._runs in _PROBES_OF_ALL
+        is_probe = self.cuts_all or self._runs in _PROBES
         plan = self._next_plan(is_probe)
         with patched(), rare_collection(_GC_THRESHOLD):
             run = _Run(self, plan, properties, is_probe)
@@ -272,6 +275,11 @@ class _Run:
         self._last: tuple[Any, str, Signature] | None = None
         self._last_fired = 0
         self._usual: set[object] = set()
+        # In a probe: the time of its cut, and when each process first had each shape after that.
+        self._cut_at: int | None = None
+        self._after_cut: dict[tuple[int, int], int] = {}
+        if is_probe:
+            adversary.off_share = 1
         # How many more strikes may prolong the run, so that their effects can show.
         self._extensions = 3
         for live in adversary.processes.values():
@@ -403,9 +411,7 @@ class _Run:
             self._settle(is_new=signature not in seen)
         seen[signature] = now
         if self.is_probe:
-            if self.is_settled and not adversary.troubles:
-                self._until = now + 1000 * unit
-                adversary.cut_off([self._chief().name], adversary.processes, self._until)
+            self._probe(live)
             return
         if not adversary.strikes:
             self._usual.add(signature)
@@ -427,6 +433,22 @@ class _Run:
             self._strike(live, source, is_even=False)
         if draw() < surprise * adversary.eagerness + is_effect * adversary.curiosity:
             adversary.prompt()
+
+    def _probe(self, live: Any) -> None:
+        """Cut off the chief once the start is over, and note how late its effects are."""
+        adversary, now = self.adversary, self.adversary.now
+        if self._cut_at is not None:
+            key = live.slot, self._shapes[live.slot]
+            if self.reads_clock and key not in self._after_cut:
+                last = max(self._after_cut.values(), default=0)
+                delay = self._after_cut[key] = now - self._cut_at
+                if delay > 2 * max(last, adversary.unit):
+                    self.silences.add(delay)
+        elif self.is_settled:
+            self._cut_at, self._until = now, now + 1000 * adversary.unit
+            side = [self._chief().name]
+            # The guess of the chief may be wrong, so in some probes nobody hears anybody.
+            adversary.cut_off(side, adversary.processes, self._until, self._series.cuts_all)
 
     def _settle(self, is_new: bool) -> None:
         adversary = self.adversary

@@ -128,6 +128,11 @@ class TimedClient(LiveClient):
             self.is_ready = True
             self.event_queue.at(self.run.time_to_act(self, ""), self._ask_if_due, self._calls)
 
+    def _pick(self, request: Choose) -> int:
+        every = range(len(request.frozen))
+        left = [at for at in every if not self.run.is_off(request.frozen[at])] or every
+        return left[self.run.below(len(left))]
+
     def _ask_if_due(self, calls: int, *_: Any) -> None:
         if calls == self._calls:
             self.ask()
@@ -209,6 +214,10 @@ class TimedRun(Controls):
     def time_to_act(self, live: Process, step: str) -> int:
         """Return when the node `live` takes the action `step`, or the client makes its call."""
         raise NotImplementedError
+
+    def is_off(self, name: object) -> bool:
+        """Return whether to avoid the action `name`, or that option of a client's choice."""
+        return False
 
     def timer_draw(self, name: str) -> Callable[[], float]:
         """Return the function that places each timer of the node `name` in its range, 0 to 1."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from functools import partial
 from itertools import product
 from typing import Any
 
@@ -258,6 +259,52 @@ def pollers() -> World:
 
 def test_runs_outlast_a_deadline_that_no_timer_shows() -> None:
     assert next(hits_of(always(pollers)(lambda world: True), 50))[-1].at >= 20 * 10**9
+
+
+class Tenant(Node):
+    """Renews in every tick, and gives up after 70 ticks without an answer."""
+
+    heard: float = 0.0
+    is_lost: bool = False
+
+    def on_start(self, host: Host) -> None:
+        self.tick(host)
+
+    @on.timer("tick")
+    def tick(self, host: Host) -> None:
+        self.is_lost = host.now_seconds - self.heard > 7
+        host.broadcast(Get())
+        host.set_timer("tick", seconds=0.1)
+
+    @on(Get)
+    def hear(self, host: Host, sender: str, get: Get) -> None:
+        self.heard = host.now_seconds
+
+    @action()
+    def reset(self, host: Host) -> None:
+        self.heard = host.now_seconds
+
+
+@pytest.mark.parametrize("seed", [0, 1, 2])
+def test_a_probe_learns_a_deadline_that_an_action_keeps_putting_off(seed: int) -> None:
+    prop = always(lambda: World.of(Tenant("a"), Tenant("b"), timing=Timing()))(lambda world: True)
+    series = LiveRuns(prop.scenario.worlds[""], no_handler_raises(prop.scenario), seed)
+    for _ in range(2):
+        series.run([prop])
+    assert any(6.5e9 < each < 7.5e9 for each in series._scales.values())
+
+
+def chooses_often():
+    for _ in range(30):
+        if (yield choose(["open", "close"])) == "close":
+            return
+        yield sleep(0.01)
+    raise AssertionError("thirty in a row")
+
+
+def test_some_runs_switch_off_an_option_of_a_client() -> None:
+    world = partial(World.of, Tenant("a"), Script("c", chooses_often), timing=Timing())
+    assert next(hits_of(always(lambda: world())(lambda world: True), 100))
 
 
 class Lamp:
