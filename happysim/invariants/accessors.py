@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from copy import copy
 from enum import Enum
 from inspect import signature
 from types import CoroutineType, MethodType
@@ -170,7 +171,10 @@ def follow(path: str, value: Any) -> Any:
     for at, name in enumerate(path.split(".")):
         # A callable that has the attribute is not a method: an ASGI app, say.
         value = _result(value) if at and not hasattr(value, name) else value
-        value = value[name] if _is_key(name, value) else getattr(value, name)
+        if _is_key(name, value):
+            value = (value if name in value else copy(value))[name]  # A `defaultdict` would grow.
+        else:
+            value = getattr(value, name)
     return _result(value)
 
 

@@ -98,9 +98,12 @@ class Subjects(Accessors):
         accessor: Any = self._given[role]
         clock = program.happysim_clock() if hasattr(program, "happysim_clock") else None
         reads = clock and clock.stale_reads
-        if isinstance(accessor, str) and accessor.startswith("app.") and callable(program.app):
-            getattr(program.app, accessor.split(".")[1])  # Or `follow` would call the target.
-        value = follow(accessor, program) if isinstance(accessor, str) else accessor(program)
+        if not isinstance(accessor, str):
+            value = accessor(program)
+        elif accessor.startswith("app.") and hasattr(program, "happysim_from_app"):
+            value = program.happysim_from_app(partial(follow, accessor.removeprefix("app.")))
+        else:
+            value = follow(accessor, program)
         if clock and clock.stale_reads != reads:
             raise ScenarioError(
                 f"{self.invariant}: {role}= reads a clock, which stands still while the program "

@@ -117,8 +117,8 @@ class Instance:
         # Whether a search has paused it, and the number of garbage collections at its last step.
         self.is_pooled, self._collections = False, 0
         self.proxies = WeakValueDictionary[int, Any]()
-        # In a simulation: the results of operations on proxies since the last step.
-        self.reads: dict[Any, Any] | None = None
+        # The results of operations on proxies since the last step.
+        self.reads: dict[Any, Any] = {}
         # In a simulation: returns the current time, which goes on after the last step.
         self.now_ns: Callable[[], int] | None = None
 
@@ -224,7 +224,7 @@ class Instance:
         `HappysimError` for behaviour that cannot be checked. An exception of the program is not
         raised: the method `error` returns it.
         """
-        loop, network, self.mark, self.reads = self.loop, self.loop.network, None, None
+        loop, network, self.mark, self.reads = self.loop, self.loop.network, None, {}
         loop.scheduler, loop.yields = scheduler, may_arrive is not None
         loop.may_fire, loop.may_arrive = bool(may_fire), bool(may_arrive)
         network.sent, network.written, loop.clock.answers = [], {}, {}

@@ -130,7 +130,6 @@ class SimulatedSteps(LiveSteps):
         cache.has_threads |= bool(loop.threads.all)
         count = cache.live_count = cache.live_count + 1
         size = len(loop.tasks) + len(loop.threads.all) + len(loop.network.ends)
-        instance.reads = {}
         if count <= _YOUNG_STEPS or size > cache.largest or not count & (count - 1):
             found = _objects_of(instance)
             # The collector must not clear weak references between steps, so their targets are kept

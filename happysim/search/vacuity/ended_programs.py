@@ -22,6 +22,8 @@ _LACK = (
 )
 # Reading only these checks nothing about a node, a program or a world.
 _STATUS = frozenset({"is_up", "is_done", "name", "names"})
+# Among the reads, this says that an ended program was taken for one that is up.
+_HAS_ENDED = "", "has ended"
 
 
 class _Evaluation(NamedTuple):
@@ -50,16 +52,20 @@ def _checks(prop: Property, world: World) -> bool:
 
 
 def _would_fail(prop: Property, world: World) -> bool:
-    return _fails(prop, world) or (
-        _applies(prop, world) and not _evaluate(prop, world, are_ended_up=True).passes
-    )
+    return _applies(prop, world) and not all(each.passes for each in _both(prop, world))
 
 
 def _would_check_more(prop: Property, world: World) -> bool:
     if not _applies(prop, world):
         return False
-    real = _evaluate(prop, world)
-    return not real.passes or bool(_evaluate(prop, world, are_ended_up=True).reads - real.reads)
+    real, pretended = _both(prop, world)
+    return not real.passes or bool(pretended.reads - real.reads - {_HAS_ENDED})
+
+
+def _both(prop: Property, world: World) -> tuple[_Evaluation, _Evaluation]:
+    """Evaluate `prop` in `world` as it is, and as if its ended programs were up."""
+    pretended = _evaluate(prop, world, are_ended_up=True)
+    return _evaluate(prop, world) if _HAS_ENDED in pretended.reads else pretended, pretended
 
 
 def _applies(prop: Property, world: World) -> bool:
@@ -72,7 +78,7 @@ def _evaluate(prop: Property, world: World, are_ended_up: bool = False) -> _Eval
         passes = prop.ask(prop.function, _LoggedWorld(world, reads, are_ended_up)) is None
     except PropertyError:
         # The property itself reports its errors. It need not be defined for an ended program.
-        return _Evaluation(True, {("", "an error")})
+        return _Evaluation(True, {("", "an error")} | reads & {_HAS_ENDED})
     return _Evaluation(passes, reads)
 
 
@@ -87,8 +93,10 @@ class _Logged:
     def __getattr__(self, name: str) -> Any:
         if name not in _STATUS:
             self._reads.add((getattr(self._inner, "name", ""), name))
-        if name == "is_up" and self._are_ended_up and not isinstance(self._inner, Node):
-            return self._inner.is_up or self._inner.is_done
+        pretends = name == "is_up" and self._are_ended_up and not isinstance(self._inner, Node)
+        if pretends and not self._inner.is_up and self._inner.is_done:
+            self._reads.add(_HAS_ENDED)
+            return True
         return getattr(self._inner, name)
 
 

@@ -101,6 +101,12 @@ class ProgramView:
                 self._logged(key[0], results[key])
         return results[key]
 
+    def happysim_from_app(self, function: Callable[[Any], Any]) -> Any:
+        """Return `function(self.app)`, but without proxies on the way. It must change nothing."""
+        if LOG.get() is not None:
+            return function(self.app)
+        return _read_inside(self._instance(), function, self._cache.config.target)
+
     def _logged(self, text: str, value: Any) -> Any:
         if (log := LOG.get()) is not None:
             log.note(Source(self.name, self._local.name, text), value)
