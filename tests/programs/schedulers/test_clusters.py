@@ -4,7 +4,7 @@ import asyncio
 import random
 import time
 from dataclasses import replace
-from itertools import product
+from itertools import count, product
 
 import pytest
 
@@ -171,6 +171,20 @@ def test_the_rounds_find_a_bug_of_the_simplest_runs_first():
 def test_the_rounds_also_decide_a_scenario_that_collects_errors_as_commands_do():
     prop = always(jittering)(lambda world: not world["p"].is_done)
     assert "one value" in explore(replace(prop.scenario, errors={}), prop)[prop].notes[0]
+
+
+def test_timed_runs_wait_for_the_first_rounds_of_the_narrowed_search(monkeypatch):
+    async def ticks():
+        for _ in count():
+            await asyncio.sleep(random.uniform(1, 2))
+
+    asked = []
+    monkeypatch.setattr(rounds.AdversarialRuns, "advance", lambda _, steps, __: asked.append(steps))
+    monkeypatch.setattr(rounds, "_NARROWED_FACTORS", {True: 1})
+    monkeypatch.setattr(rounds.ProgramRounds, "_restrictions", [rounds._ONE_VALUE])
+    prop = always(lambda: World.of(program("p", ticks), program("q", ticks)))(lambda world: True)
+    assert check(prop, max_worlds=200, samples=0).unknown
+    assert asked == [rounds._EARLY_TIMED_STEPS, rounds._EARLY_TIMED_STEPS, 16 * 200]
 
 
 @pytest.mark.usefixtures("_small_rounds")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from functools import partial
 from itertools import product
 from typing import Any
 
@@ -303,8 +302,10 @@ def chooses_often():
 
 
 def test_some_runs_switch_off_an_option_of_a_client() -> None:
-    world = partial(World.of, Tenant("a"), Script("c", chooses_often), timing=Timing())
-    assert next(hits_of(always(lambda: world())(lambda world: True), 100))
+    def world() -> World:
+        return World.of(Tenant("a"), Script("c", chooses_often), timing=Timing())
+
+    assert next(hits_of(always(world)(lambda world: True), 100))
 
 
 class Lamp:
