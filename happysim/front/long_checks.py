@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import math
-import time
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from typing import TYPE_CHECKING, Any
@@ -42,11 +41,9 @@ def long_check(
     seconds: float | None, job: int | None, seed: int | None, workers: int | None, executor: Any
 ) -> LongCheck:
     """Return the check for these options, which begins now. Without a `seed`, one is drawn."""
-    from happysim.search.long_check import LongCheck, fresh_seed  # noqa: PLC0415 - as above
+    from happysim.search.long_check import LongCheck  # noqa: PLC0415 - as above
 
-    if seed is None:
-        seed = 1 if job else fresh_seed()
-    return LongCheck(time.perf_counter() + (seconds or math.inf), seed, workers, executor, job)
+    return LongCheck.of(seconds, job, seed, workers, executor)
 
 
 def run_jobs(

@@ -10,7 +10,7 @@ import math
 import os
 import re
 import time
-from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
@@ -145,12 +145,10 @@ class LongCheck:
     is_interrupted: bool = False
 
     @classmethod
-    def of(cls, duration: object, given: Mapping[str, Any]) -> LongCheck:
-        """Return the check of `duration`, or else of one job, that begins now.
-
-        `given` may have the other fields. Without a seed or a job, the seed is drawn.
-        """
-        seed, workers, executor, job = map(given.get, ("seed", "workers", "executor", "job"))
+    def of(
+        cls, duration: object, job: int | None, seed: int | None, workers: int | None, executor: Any
+    ) -> LongCheck:
+        """Return the check of `duration` or of one `job` that begins now. It may draw a seed."""
         if seed is None:
             seed = 1 if job else fresh_seed()
         seconds = math.inf if duration is None else seconds_of(duration)

@@ -45,8 +45,8 @@ def reports_of(
         workers, executor = getattr(by, "workers", None), getattr(by, "executor", None)
     long = None
     if given.keys() & {"duration", "job"}:
-        resources = {**given, "workers": workers, "executor": executor}
-        long = LongCheck.of(given.get("duration"), resources)
+        duration, job, seed = map(given.get, ("duration", "job", "seed"))
+        long = LongCheck.of(duration, job, seed, workers, executor)
     progress = options.get("progress")
     rest = {name: each for name, each in options.items() if name not in ("by", "progress")}
     searches = []
