@@ -77,9 +77,8 @@ class Accessors:
         except Exception as error:
             is_unknown = isinstance(error, AttributeError) and error.obj is node
             problem = f"there is no field {error.name!r}" if is_unknown else error  # type: ignore[attr-defined]
-            advice = (
-                "; to skip this class, pass of=" if self._of is None and callable(accessor) else ""
-            )
+            may_skip = self._of is None and callable(accessor)
+            advice = "; to skip this class, pass of=" if may_skip else ""
             raise ScenarioError(
                 f"{self.invariant}: {role}= raised {type(error).__name__} on {node.name}: "
                 f"{problem}; {_fields_text([kind])}{advice}"

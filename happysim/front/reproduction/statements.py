@@ -99,9 +99,8 @@ class Statements:
         if number:
             choice = run.schedule[number - 1]
             self._node, self._source = choice.node, choice.source
-            loop = (
-                " (from here on, the steps repeat forever)" if loop_start(run) == number - 1 else ""
-            )
+            begins_loop = loop_start(run) == number - 1
+            loop = " (from here on, the steps repeat forever)" if begins_loop else ""
             self._add(f"\nstep({plain(f'{number}. {choice}{loop}')!r})")
         names: dict[Any, str] = {}
         for call in calls:

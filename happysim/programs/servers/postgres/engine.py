@@ -376,9 +376,8 @@ class Postgres(Engine):
         try:
             rows = rows_of(found)
         except ServerError as error:
-            hint = (
-                "; write $1, $2 and so on for parameters" if parameters and "$1" not in sql else ""
-            )
+            are_unused = parameters and "$1" not in sql
+            hint = "; write $1, $2 and so on for parameters" if are_unused else ""
             raise ServerError(f"query({sql!r}) failed: {error}{hint}") from None
         types = [each[1] for each in wire.columns_of(dict(found).get(wire.COLUMNS, b""))]
         return [tuple(map(decoded, types, row)) for row in rows]

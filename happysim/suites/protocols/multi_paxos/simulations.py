@@ -104,12 +104,8 @@ def _fault_free(
         "requests_are_answered": lambda scenario: eventually(scenario)(requests_are_answered),
         "linearizable": lambda scenario: linearizable(scenario, load.machine),
     }
-    return Case(
-        "fault_free_patient" if patient else "fault_free",
-        make,
-        checks,
-        plan.env.simulated(2, 2 * idle, ()),
-    )
+    name = "fault_free_patient" if patient else "fault_free"
+    return Case(name, make, checks, plan.env.simulated(2, 2 * idle, ()))
 
 
 def _deaf_leader(
