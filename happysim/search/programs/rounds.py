@@ -287,11 +287,12 @@ class ProgramRounds:
         if is_alone or self.programs.has_servers or self.tables.externals or self.bounds.within:
             return
         is_sampled = kind_of(self.tables.gap) is NoteKind.SAMPLED
-        if steps := _TIMED_STEPS[is_sampled] * worlds * (is_sampled or worlds >= _PROOF_WORLDS):
+        proof_worlds = worlds if worlds >= _PROOF_WORLDS else 0
+        if steps := _TIMED_STEPS[is_sampled] * (worlds if is_sampled else proof_worlds):
             bounds = replace(self._left(), by=SimpleNamespace(seed=self.seed, **self.places))
             self.timed = self.timed or AdversarialRuns(self.scenario, self.properties, bounds)
             most = _TIMED_STEPS_MAX * (self.bounds.max_worlds or steps)
-            self.timed.advance(int(min(steps, most, steps_max)), worlds * (worlds >= _PROOF_WORLDS))
+            self.timed.advance(int(min(steps, most, steps_max)), proof_worlds)
             self.found = self.timed.found | self.found
 
     def _complete_runs(self, report: Report, worlds: int, is_last: bool) -> None:

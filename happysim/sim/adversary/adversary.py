@@ -241,9 +241,9 @@ class Adversary(TimedRun):
         troubles, isolations, ends, crashes, pauses = (2, 3, 1, 3, 2) if is_even else self._weights
         moves: list[Callable[[Process, Process], None]] = []
         moves += [self._start_trouble] * troubles + [self._isolate] * isolations
-        moves += [self._end_trouble] * ends * has_trouble
-        moves += [self._crash] * crashes * self.can_pay(CRASH)
-        moves += [self._pause] * pauses * bool(self.pauses_left)
+        moves += [self._end_trouble] * (ends if has_trouble else 0)
+        moves += [self._crash] * (crashes if self.can_pay(CRASH) else 0)
+        moves += [self._pause] * (pauses if self.pauses_left else 0)
         self.strikes += 1
         move = pick(moves)
         if is_even and has_trouble and self.draw() < 0.25:
@@ -262,7 +262,8 @@ class Adversary(TimedRun):
         ready: list[tuple[Any, str]] = []
         for live in self.processes.values():
             if isinstance(live, TimedClient):
-                ready += [(live, "")] * live.is_ready
+                if live.is_ready:
+                    ready.append((live, ""))
             elif isinstance(live, LiveNode) and live.guards and live.gate is None:
                 ready += [(live, step) for step in self._actions(live)]
         if ready:
@@ -286,9 +287,9 @@ class Adversary(TimedRun):
         elif shape < 0.55:
             side += [each for each in names if self.draw() < 0.3]
             names = [each for each in names if each not in side]
-        out, back = pick(((1, 1), (1, 1), (1, 0), (0, 1)))
-        links = {(a, b) for a in side for b in names * out}
-        links |= {(b, a) for a in side for b in names * back}
+        out, back = pick(((True, True), (True, True), (True, False), (False, True)))
+        links = {(a, b) for a in side for b in names if out}
+        links |= {(b, a) for a in side for b in names if back}
         only = None
         if self.sent and self.draw() < 0.2:
             trip = pick(self.sent)

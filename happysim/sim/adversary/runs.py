@@ -431,7 +431,7 @@ class _Run:
             self._strike(live, source, is_even=True)
         elif draw() * (len(seen) + 8) < surprise * rate and not self._is_calm:
             self._strike(live, source, is_even=False)
-        if draw() < surprise * adversary.eagerness + is_effect * adversary.curiosity:
+        if draw() < surprise * adversary.eagerness + (adversary.curiosity if is_effect else 0.0):
             adversary.prompt()
 
     def _probe(self, live: Any) -> None:
@@ -458,7 +458,8 @@ class _Run:
             adversary.now >= self._settles_at and self.steps - self._last_new > len(self._seen) // 2
         ):
             # A start has many states, so a way that disturbs it counts as less simple.
-            adversary.strikes += 2 * bool(adversary.strikes)
+            if adversary.strikes:
+                adversary.strikes += 2
             self._is_calm, self.is_settled = False, True
 
     def _strike(self, live: Any, source: str, is_even: bool) -> None:
@@ -502,5 +503,5 @@ class _Run:
         is_hit = any(live.name in link for each in adversary.troubles for link in each.links)
         late = sum(e.at is None or e.at > e.first + adversary.quick for e in adversary.sent)
         key = (group, label, is_hit, min(late, 2), self._shapes[live.slot], *sorted(self._shapes))
-        strikes = min(adversary.strikes + 2 * (not self.is_settled), 20)
+        strikes = min(adversary.strikes if self.is_settled else adversary.strikes + 2, 20)
         self.landmarks.setdefault(key, (self.steps, strikes))

@@ -391,8 +391,8 @@ class TimedRun(Controls):
         timers, is_first = [*live.waiting], self.draw() < 0.5
         live.waiting.clear()
         self.note(Kind.RESUME, "", live.name)
-        for timer in timers * is_first:
+        for timer in timers if is_first else ():
             self.event_queue.at(self.now, *timer)
         self._change_links(live.resume)
-        for timer in timers * (not is_first):
+        for timer in () if is_first else timers:
             self.event_queue.at(self.now, *timer)

@@ -386,7 +386,8 @@ class _HandlerScheduler(Scheduler):
 
     def _injects(self, name: str, budget: float) -> bool:
         happens = self._has(name, budget) and not self.sample(_FAULT_EVERY)
-        self.node.spent += f" {name}" * happens
+        if happens:
+            self.node.spent += f" {name}"
         return happens
 
     # -- the network -----------------------------------------------------------------------------
@@ -437,7 +438,7 @@ class _HandlerScheduler(Scheduler):
             self._reset_peer(peer, message.boots[0])
         channel = self._channel(peer)
         is_meant = message.boots == channel.boots[::-1]
-        channel.acknowledge(message.taken * is_meant)
+        channel.acknowledge(message.taken if is_meant else 0)
         if isinstance(message, Segment) and message.kind == packets.DATAGRAM:
             self.node.ports[True, message.packet.end.number] = peer
             self._arrive(message.packet)
