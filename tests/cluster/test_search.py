@@ -79,8 +79,10 @@ def test_it_stops_at_the_same_state_as_a_local_search(prop, within, max_worlds):
 
 @pytest.mark.parametrize(
     "harm",
-    [lambda task, job, *_: tasks.forget(job.folder), lambda task, *given: task(*given)],
-    ids=["memory is lost", "it is done twice"],
+    [lambda task, job, *_: tasks.forget(job.folder), lambda task, *given: task(*given)][
+        :: sized(2, 1)
+    ],
+    ids=["memory is lost", "it is done twice"][:: sized(2, 1)],
 )
 def test_any_task_can_be_done_by_a_new_worker_or_again(harm):
     both = managers_agree, two_commit

@@ -324,7 +324,7 @@ WRONG = {
 
 
 @pytest.mark.parametrize(
-    ("command", "said"), [*WRONG.values()][:: sized(2, 1)], ids=[*WRONG][:: sized(2, 1)]
+    ("command", "said"), [*WRONG.values()][:: sized(3, 1)], ids=[*WRONG][:: sized(3, 1)]
 )
 def test_bad_usage_is_reported_in_a_line_and_exits_with_2(
     project: Project, command: str, said: str

@@ -19,6 +19,7 @@ from happysim import (
     percentiles,
     uniform_latency,
 )
+from properties.support.sizes import sized
 
 SECOND = 1_000_000_000
 LATENCIES = [
@@ -55,7 +56,7 @@ def normal(u: float) -> float:
 def test_a_quantile_is_that_of_the_distribution(
     latency: Latency, quantile: Callable[[float], float]
 ) -> None:
-    for u in [0.0001, *(at / 1000 for at in range(1, 1000)), 0.9999]:
+    for u in [0.0001, *(at / 1000 for at in range(1, 1000, sized(9, 1))), 0.9999]:
         assert latency.ns_at(u) / SECOND == pytest.approx(quantile(u), rel=1e-4, abs=4e-5)
 
 

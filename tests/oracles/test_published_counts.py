@@ -246,7 +246,7 @@ def test_counts_are_the_published_ones(known: Row, by: Policy, kernel: str) -> N
 
 @pytest.mark.parametrize(
     "known",
-    [each for each in ROWS if each.values[0].depth and each.values[0].unique < 500][:: sized(4, 1)],
+    [each for each in ROWS if each.values[0].depth and each.values[0].unique < 500][:: sized(8, 1)],
 )
 def test_iterative_deepening_reports_the_depth_too(known: Row) -> None:
     assert known.explored(dfs(deepening=True)).depth == known.depth
@@ -273,16 +273,16 @@ def over(scenario: Callable[..., World], **arguments: Any) -> Property:
     "prop",
     [
         two_phase.managers_agree,
-        two_phase.raw_managers_agree,
-        rings.termination_is_detected_rightly,
-        rings.the_smallest_initiator_alone_wins,
-        puzzles.privileges_never_grow,
-        allocator.no_two_hold_one_resource,
+        pytest.param(two_phase.raw_managers_agree, marks=slow),
+        pytest.param(rings.termination_is_detected_rightly, marks=slow),
+        pytest.param(rings.the_smallest_initiator_alone_wins, marks=slow),
+        pytest.param(puzzles.privileges_never_grow, marks=slow),
+        pytest.param(allocator.no_two_hold_one_resource, marks=slow),
         over(register.single_copy, servers=1, clients=2),
         pytest.param(over(register.single_copy, servers=1, clients=3), marks=slow),
         over(register.abd),
-        over(paxos.paxos),
-    ][:: sized(4, 1)],
+        pytest.param(over(paxos.paxos), marks=slow),
+    ],
     ids=lambda prop: str(prop.scenario),
 )
 def test_correct_algorithms_hold(prop: Property, by: Policy) -> None:

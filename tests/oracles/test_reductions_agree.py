@@ -160,7 +160,7 @@ def test_quiescent_properties_see_all_ends(seed: int) -> None:
             assert_sees(protocol, expected, quiescent, lambda world: fields(world.nodes()))
 
 
-@pytest.mark.parametrize("is_patient", [False, True])
+@pytest.mark.parametrize("is_patient", [False, True][:: sized(2, 1)])
 @pytest.mark.parametrize("seed", SEEDS)
 def test_liveness_sees_all_fair_cycles(seed: int, is_patient: bool) -> None:
     def is_broken(declare: Any, protocol: Protocol, goal: Callable[[Hashable], bool]) -> bool:

@@ -17,7 +17,6 @@ import pytest
 
 from happysim import Property, Scenario, bfs, check, explore
 from happysim.search.check import group_by_scenario
-from properties.support.sizes import sized
 from tests.support.kernels import one_kernel
 
 FOLDER = Path(__file__).parents[2] / "examples" / "specifications"
@@ -47,7 +46,7 @@ PUBLISHED = [
     ("peterson", "lock", {}, 12),
     ("peterson", "peterson", {}, 42),
     ("termination_detection", "ring", {}, 302),
-    ("allocator", "allocator", {}, 400),
+    slow("allocator", "allocator", {}, 400),
     slow("scheduling_allocator", "scheduler", {}, 1_690),
     slow("token_ring", "ring", {}, 46_656),
     slow("disruptor", "buffer", {}, 112_929),
@@ -60,8 +59,7 @@ PUBLISHED = [
 
 def properties_of(module: ModuleType, scenario: Scenario) -> list[Property]:
     found = [each for each in vars(module).values() if isinstance(each, Property)]
-    # The clients of an allocator are alike, so the quick run checks a sample.
-    found += [*getattr(module, "nobody_starves", [])][:: sized(11, 1)]
+    found += getattr(module, "nobody_starves", [])
     return [each for each in found if each.scenario == scenario]
 
 

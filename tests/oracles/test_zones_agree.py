@@ -42,6 +42,7 @@ from happysim.search.zones.times import constraints_of, timed_schedule
 from happysim.smt.realise import Realised, realise_schedule
 from happysim.spec.scenario import Bounds, scenario_of
 from happysim.worlds.schedule_steps import schedule_start, schedule_step
+from properties.support.sizes import sized
 from tests.support.kernels import one_kernel
 
 pytestmark = one_kernel
@@ -408,7 +409,7 @@ def test_realise_accepts_the_orders_of_integer_times(first: int) -> None:
         compare_orders(seed, 10)
 
 
-@pytest.mark.parametrize("seed", [1, 3, 4, 7, 8, 13, 16, 17])
+@pytest.mark.parametrize("seed", [1, 3, 4, 7, 8, 13, 16, 17][: sized(3, None)])
 def test_zones_reach_the_states_of_integer_times(seed: int) -> None:
     compare(seed)
 

@@ -21,6 +21,7 @@ from happysim import (
     uniform,
 )
 from happysim.notes import NoteKind
+from properties.support.sizes import sized
 
 LIBRARY = """
 import asyncio, threading
@@ -99,7 +100,7 @@ def lines_in(verdict):
     return [int(re.findall(r"jobs_\w+\.py, line (\d+)", each)[0]) for each in warnings]
 
 
-@pytest.mark.parametrize(("body", "line"), PROGRAMS.items())
+@pytest.mark.parametrize(("body", "line"), [*PROGRAMS.items()][:: sized(2, 1)])
 def test_only_an_unexpected_assertion_of_the_user_is_named(body, line, module_with) -> None:
     main = module_with(body).main
     verdict = check(no_deadlock(lambda: World.of(program("worker", main))), by=bfs())

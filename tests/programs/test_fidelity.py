@@ -78,7 +78,7 @@ LARGE = f"HSET h a {'x' * 65} b 1"
         ([("EVAL", "redis.call('smembers', 's')", 0)], "sorted SMEMBERS in Lua"),
         ([LARGE, ("EVAL", "redis.call('hkeys', 'h')", 0)], "sorted HKEYS in Lua"),
         ([("EVAL", "redis.call(ARGV[1])", 0, "ping")], "computed commands in Lua"),
-    ][:: sized(2, 1)],
+    ][:: sized(4, 1)],
 )
 def test_redis_commands_are_approximated_unless_they_are_listed(commands, expected):
     assert noted(sends, *commands, server=redis_server("db")) == {expected} - {None}
@@ -169,12 +169,13 @@ def test_the_schema_can_make_plain_sql_approximated(setup, expected):
     assert noted(runs, *statements, server=server) == {expected} - {None}
 
 
+@pytest.mark.slow
 @needs_postgres
 @pytest.mark.parametrize(
     ("rows", "expected"),
     [
         ("select n from generate_series(4, 3, -1) n", {"rows locked in one step"}),
-        pytest.param("values (4)", set(), marks=pytest.mark.slow),
+        ("values (4)", set()),
     ],
 )
 def test_statements_that_contend_for_several_rows_could_deadlock(rows, expected):
@@ -184,6 +185,7 @@ def test_statements_that_contend_for_several_rows_could_deadlock(rows, expected)
     assert searched(postgres_server("db", setup=WALLETS), ann, bob)[1] == expected
 
 
+@pytest.mark.slow
 @needs_postgres
 def test_the_connections_of_all_programs_count_towards_the_limit(monkeypatch):
     def opens():
@@ -280,7 +282,7 @@ def writes(names, looks=None):
         ((writes, "a", lambda path: Path(path).stat().st_nlink), "made-up st_nlink"),
         ((writes, "a", lambda path: Path(path, "a").stat().st_blocks), "made-up st_blocks"),
         ((writes, "a", lambda path: os.statvfs(path)), "os.statvfs()"),  # noqa: PLW0108
-    ][:: sized(2, 1)],
+    ][:: sized(3, 1)],
     ids=lambda each: each[0].__name__ if type(each) is tuple else each,
 )
 def test_sockets_and_files_name_what_they_approximate(monkeypatch, tmp_path, call, expected):

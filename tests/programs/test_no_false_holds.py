@@ -15,6 +15,7 @@ import weakref
 import pytest
 
 from happysim import program
+from properties.support.sizes import sized
 from tests.support.programs import verdict_on
 
 
@@ -111,7 +112,7 @@ async def hides(make, read, wrong):
     assert read(held) != wrong
 
 
-@pytest.mark.parametrize("corner", CORNERS)
+@pytest.mark.parametrize("corner", [*CORNERS][:: sized(3, 1)])
 def test_a_bit_is_found_wherever_it_is_stored(corner) -> None:
     for wrong in 0, 1:
         assert "AssertionError" in str(verdict_on(program("main", hides, *CORNERS[corner], wrong)))
@@ -141,7 +142,9 @@ async def in_the_order_of_a_set(wrong):
     assert tasks.pop().result() != wrong
 
 
-@pytest.mark.parametrize("main", [in_a_callback, on_the_stack, in_the_order_of_a_set])
+@pytest.mark.parametrize(
+    "main", [in_a_callback, on_the_stack, in_the_order_of_a_set][: sized(1, None)]
+)
 def test_a_bit_is_found_that_no_name_leads_to(main) -> None:
     assert all(verdict_on(program("main", main, wrong)).broken for wrong in (0, 1))
 
@@ -175,7 +178,7 @@ UNAWAITED = {
 }
 
 
-@pytest.mark.parametrize("way", UNAWAITED)
+@pytest.mark.parametrize("way", [*UNAWAITED][:: sized(3, 1)])
 def test_an_assertion_in_a_task_that_is_never_awaited_counts(way) -> None:
     async def main():
         UNAWAITED[way]()

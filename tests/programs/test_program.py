@@ -324,7 +324,7 @@ async def starts_a_thread():
         (waits_for_a_signal, (), ProgramError, r"installs a signal handler \(test_program.py"),
         (opens_a_raw_socket, (), ProgramError, r"and type 3 \(test_program.py"),
         (starts_a_thread, (), DeterminismError, r"start_new_thread.*threading.Thread"),
-    ],
+    ][:: sized(2, 1)],
 )
 def test_uncontrollable_calls_are_rejected(target, arguments, kind, message) -> None:
     with pytest.raises(kind, match=message):

@@ -125,7 +125,7 @@ async def order_of_ties(how):
     return "".join(order)
 
 
-@pytest.mark.parametrize("how", ["deadline", 0, 1])
+@pytest.mark.parametrize("how", ["deadline", 0, 1][: sized(1, None)])
 def test_timers_that_are_due_together_fire_in_any_order_by_default(how) -> None:
     assert outcomes_of(order_of_ties, how) == {"ab", "ba"}
     assert outcomes_of(order_of_ties, how, reorder_timers=False) == {"ab"}

@@ -89,7 +89,7 @@ def test_every_bug_and_every_fault_is_in_the_table() -> None:
 
 
 @pytest.mark.parametrize(
-    "scenario", sized([copying, rejoining], [*INVARIANTS]), ids=lambda each: each.__name__
+    "scenario", sized([copying], [*INVARIANTS]), ids=lambda each: each.__name__
 )
 def test_correct_protocols_survive_all_faults_except_documented_ones(scenario: Any) -> None:
     assert shown(scenario, ("", *MENU)) == OUTSIDE.get(scenario, set())

@@ -60,7 +60,9 @@ def test_every_bug_and_every_fault_is_in_the_table() -> None:
     assert sorted(fault for *_, fault in BUGS.values()) == sorted(MENU)
 
 
-@pytest.mark.parametrize("scenario", [*SCENARIOS][:: sized(2, 1)], ids=lambda each: each.__name__)
+@pytest.mark.parametrize(
+    "scenario", [*SCENARIOS][sized(2, 0) :: sized(4, 1)], ids=lambda each: each.__name__
+)
 def test_correct_protocols_survive_all_faults_except_documented_ones(scenario: Any) -> None:
     shown = {
         fault for fault in ("", *MENU) for seed in SEEDS if violated_property(scenario, fault, seed)

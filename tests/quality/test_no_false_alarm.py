@@ -40,7 +40,7 @@ from tests.support.own_servers import Central, Elsewhere, ask
 NETWORKS = {"unordered": unordered(), "ordered": ordered(), "duplicating": duplicating()}
 NETWORKS["causal"] = causal()
 WAITS, SERVERS = ("ticks", "deadline", "back-off"), ("n1", "n2", "n3")
-STATES = 1200
+STATES = sized(300, 1200)
 RUNS = {"runs": 20, "workers": 1}
 IN_TIME = {"runs": 2, "until": 6, "calm": 40, "workers": 1}
 STRATEGIES = {
@@ -220,5 +220,5 @@ QUICK_SUITES = [("log", "ordered"), ("consensus", "unordered")]
 def test_no_suite_accuses(seed: int, kind: str, network: str) -> None:
     suite = general_suite(kind, random.Random(seed), network)
     for scenario, members in group_by_scenario([*suite]):
-        report = explore(scenario, *members, max_worlds=sized(300, None))
+        report = explore(scenario, *members, max_worlds=sized(100, None))
         assert not [each for each in report.verdicts.values() if each.broken], scenario

@@ -36,15 +36,7 @@ def replayed(project: Project, path: str, effort: Effort) -> Replayed:
         return replay(read(Path(path)), project.root, effort)
 
 
-# Each bug once: searched, timed or simulated on request. The small sample takes two.
-EACH_BUG = [
-    "lost update, simulated on request", "paid twice, timed", "stale write", "monitor, timed",
-    "handler raises", "no retry", "not durable, timed", "double booking", "failed assertion, timed",
-    "deadlock", "beside a node, timed",
-]  # fmt: skip
-
-
-@pytest.mark.parametrize("name", sized(EACH_BUG[1::8], [*FAILURES]))
+@pytest.mark.parametrize("name", sized(["paid twice, timed"], [*FAILURES]))
 def test_a_trace_fails_after_each_refactoring_and_passes_after_the_fix(
     project: Project, name: str
 ) -> None:

@@ -160,6 +160,7 @@ def test_a_longer_timeout_warns_until_it_is_accepted(project: Project) -> None:
     assert "warning" not in project.run("replay", trace).out
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("few_runs")
 def test_update_accepts_a_fix_that_leads_through_other_states(project: Project) -> None:
     project.write("yard.py", WATCHDOG)

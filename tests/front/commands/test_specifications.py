@@ -101,8 +101,8 @@ def prop(world):
         (REFINES, "1", "0", "does not map to an initial state"),
         (STAYS.replace("SCENARIO", "clock"), "4", "9", "false after step 4"),
         (STAYS.replace("SCENARIO", "timed_clock"), "4", "9", "second half"),
-    ][:: sized(2, 1)],
-    ids=["step", "initial state", "lasso", "simulation"][:: sized(2, 1)],
+    ][:: sized(4, 1)],
+    ids=["step", "initial state", "lasso", "simulation"][:: sized(4, 1)],
 )
 def test_a_failure_is_saved_and_replays_until_it_is_fixed(
     project: Project, source: str, bug: str, fix: str, said: str

@@ -4,6 +4,7 @@ from itertools import product
 
 import pytest
 
+from properties.support.sizes import sized
 from tests.support.json_output import document_of
 from tests.support.useless_servers import FLAWS, STYLES
 
@@ -31,7 +32,9 @@ def useless_servers():
             yield pytest.param(name, style, flaw, marks=marks)
 
 
-@pytest.mark.parametrize(("name", "style", "flaw"), [*useless_servers()])
+@pytest.mark.parametrize(
+    ("name", "style", "flaw"), [*useless_servers()][sized(1, 0) :: sized(2, 1)]
+)
 def test_a_useless_server_never_passes_even_without_the_goals(project, name, style, flaw):
     write(project, name, style, flaw)
     said = project.run("check", "test_mine.py", *SMALL)
@@ -51,6 +54,7 @@ def test_the_command_shows_an_exception_once_and_has_the_evidence_in_json(projec
         assert [(e["name"], e["ended"]) for e in evidence["exceptions"]] == [("KeyError", "held")]
 
 
+@pytest.mark.slow
 def test_an_invariant_is_inconclusive_only_if_all_its_members_were_checked(project, run):
     write(project, "leader_election", "nodes", "never elects")
     whole = run("-k", "per_term")

@@ -78,7 +78,7 @@ COLLECTED = {
 
 
 @pytest.mark.parametrize(
-    ("rest", "wanted"), [*COLLECTED.values()][:: sized(3, 1)], ids=[*COLLECTED][:: sized(3, 1)]
+    ("rest", "wanted"), [*COLLECTED.values()][:: sized(5, 1)], ids=[*COLLECTED][:: sized(5, 1)]
 )
 def test_what_is_collected(project, run, rest, wanted):
     project.count("test_p.py", f"{HEAD}{BROKEN}\n{rest}\n")

@@ -155,6 +155,7 @@ def test_odd_names_get_portable_files_of_their_own(project: Project, run: Runner
     assert [typed(project, each).code for each in commands] == [1] * len(names)
 
 
+@pytest.mark.slow
 def test_a_trace_with_a_similar_name_does_not_fail_another_property(
     project: Project, run: Runner
 ) -> None:

@@ -40,7 +40,7 @@ LOCK_IDS = [
         (("-o", "python_files=*.py"), LOCK_IDS),
         (("-o", "python_files=lock.py", "properties/lock.py"), LOCK_IDS),
         (("--import-mode=importlib",), LOCK_IDS),
-    ][:: sized(2, 1)],
+    ][:: sized(3, 1)],
 )
 def test_a_test_id_names_the_property_and_each_is_collected_once(
     project: Project, run: Runner, options: tuple[str, ...], wanted: list[str]

@@ -132,7 +132,7 @@ _NATIVE = pytest.mark.skipif(pytest.version_tuple < (9,), reason="pytest 9 added
         pytest.param("pytest.toml", "[pytest]\nhappysim_ci = { max_worlds = 2 }", marks=_NATIVE),
         ("pyproject.toml", "[tool.pytest.ini_options]\nhappysim_ci = { max_worlds = 2 }"),
         ("pytest.ini", "[pytest]\nhappysim_ci =\n  max_worlds = 0_2\n  by = 'bfs'"),
-    ],
+    ][:: sized(3, 1)],
 )
 def test_a_setting_may_be_written_as_in_toml(
     project: Project, run: Runner, monkeypatch: pytest.MonkeyPatch, file: str, text: str

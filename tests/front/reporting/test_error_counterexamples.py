@@ -204,7 +204,7 @@ NEVER = RAISES.replace("<", ">")
             "    def __call__(self, world, name): return world['a'].n < 3 or None",
             "returned None",
         ),
-    ][:: sized(4, 1)],
+    ][:: sized(8, 1)],
 )
 def test_a_timed_error_is_a_counterexample_without_needless_faults(
     project: Project, handler: str, judged: str, said: str, by: str

@@ -62,6 +62,7 @@ def reopened(model: ExplorerModel, path: list[str], name: str) -> Any:
     return ExplorerModel(subject_of(str(saved), ROOT), model.folder, 1).look("", None, 0)
 
 
+@pytest.mark.slow
 def test_a_path_into_a_dead_state_is_a_violation_and_is_saved_as_one(
     tmp_path: Path, monkeypatch
 ) -> None:

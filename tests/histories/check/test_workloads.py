@@ -92,7 +92,7 @@ def test_set_agrees_with_its_definition() -> None:
 @pytest.mark.parametrize(
     ("name", "f"), [("set-full", "add"), ("broadcast", "broadcast")][:: sized(2, 1)]
 )
-@pytest.mark.parametrize("is_strict", [False, True])
+@pytest.mark.parametrize("is_strict", [False, True][:: sized(2, 1)])
 def test_set_full_agrees_with_its_definition(name: str, f: str, is_strict: bool) -> None:
     verdicts = set()
     for seed in SEEDS:

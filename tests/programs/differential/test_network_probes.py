@@ -562,7 +562,7 @@ async def sockets_of_anyio(pause):
             return await served.receive()
 
 
-@pytest.mark.parametrize("function", [*as_parameters(PROBES)][:: sized(2, 1)])
+@pytest.mark.parametrize("function", [*as_parameters(PROBES)][:: sized(3, 1)])
 def test_a_probe_has_the_outcomes_of_stock_python(function) -> None:
     found = outcomes_of(runner_of(function), function, PAUSE, latency=LATENCY)
     assert_agrees(function, lambda patience: on_stock(function, PAUSE * patience), found)

@@ -27,6 +27,7 @@ from happysim import (
 )
 from happysim.notes import NoteKind
 from happysim.sandbox import entropy_log
+from properties.support.sizes import sized
 
 HEADER = "import base64, os, random, secrets, uuid\n"
 NUMBERS = itertools.count()
@@ -95,7 +96,7 @@ OWN = {
 }
 
 
-@pytest.mark.parametrize("how", OWN)
+@pytest.mark.parametrize("how", [*OWN][:: sized(3, 1)])
 def test_an_id_of_a_library_differs_between_programs(imported, how):
     library, read = OWN[how]
     module = imported(library, "node = library.Node()", read)
@@ -141,7 +142,7 @@ SHARED = {
 }
 
 
-@pytest.mark.parametrize("how", SHARED)
+@pytest.mark.parametrize("how", [*SHARED][:: sized(3, 1)])
 def test_any_other_value_is_shared_and_named_with_its_line(imported, how):
     module = imported(*SHARED[how])
     verdict = results_differ(module.main)

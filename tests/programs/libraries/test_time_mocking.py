@@ -8,6 +8,7 @@ import pytest
 
 from happysim import program, run_programs
 from happysim.programs.errors import ProgramError
+from properties.support.sizes import sized
 
 freezegun = pytest.importorskip("freezegun")
 time_machine = pytest.importorskip("time_machine")
@@ -20,7 +21,7 @@ MOVES = {
 }
 
 
-@pytest.mark.parametrize("how", MOVES)
+@pytest.mark.parametrize("how", [*MOVES][sized(1, 0) :: sized(2, 1)])
 def test_moving_a_mocked_clock_is_rejected(how):
     mock, move = MOVES[how]
     with mock() as clock, pytest.raises(ProgramError, match="already virtual"):

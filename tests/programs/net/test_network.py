@@ -191,7 +191,7 @@ async def asks_in_time(host="store"):
         (Faults(crashes=1, crashable=("store",)), "program ann raised Connection"),
         (Faults(drops=1), "ConnectionResetError"),
         (Faults(partitions=1), "TimeoutError"),
-    ],
+    ][sized(1, 0) :: sized(2, 1)],
 )
 def test_nothing_is_lost_or_late_without_a_budget(faults, error) -> None:
     programs = program("store", Store()), program("ann", asks_in_time)

@@ -30,6 +30,7 @@ from happysim import (
 from happysim.notes import NoteKind
 from tests.support.commands import commands
 from tests.support.redis import connect, needs_redis
+from tests.support.tables import combinations
 
 seen = []
 
@@ -104,13 +105,10 @@ def over(kind, then):
     return [daemon(reads, kind, then), program("client", writes, kind)]
 
 
-@pytest.mark.parametrize("how", PROGRAMS)
-@pytest.mark.parametrize(
-    ("by", "timing"),
-    [(bfs(), None), (uniform(runs=3), None), (None, Timing(latency=(0.01, 0.1), loses=False))],
-    ids=["search", "random", "timed"],
-)
-def test_a_daemon_works_on_the_last_request_of_a_run(how, by, timing) -> None:
+@pytest.mark.parametrize(("how", "search"), combinations(PROGRAMS, ["search", "random", "timed"]))
+def test_a_daemon_works_on_the_last_request_of_a_run(how, search) -> None:
+    by = {"search": bfs(), "random": uniform(runs=3), "timed": None}[search]
+    timing = Timing(latency=(0.01, 0.1), loses=False) if search == "timed" else None
     idle = always(lambda: World.of(*PROGRAMS[how](), timing=timing))(lambda w: not has_worked(w))
     assert check(idle, by=by, max_worlds=500).broken
 

@@ -17,6 +17,7 @@ from happysim.programs.scheduler import Scheduler
 from happysim.programs.states.recording_scheduler import RecordingScheduler, ask
 from properties.support.sizes import sized
 from tests.support.programs import assert_holds, verdict_on
+from tests.support.tables import combinations
 
 
 def running():
@@ -147,8 +148,9 @@ class Idle(Node):
     pass
 
 
-@pytest.mark.parametrize("beside", [(), (Idle("idle"),)], ids=["alone", "beside a node"])
-@pytest.mark.parametrize("case", [*CASES][:: sized(2, 1)])
+@pytest.mark.parametrize(
+    ("case", "beside"), combinations([*CASES][:: sized(2, 1)], [(), (Idle("idle"),)])
+)
 def test_in_a_search(case, beside) -> None:
     assert_holds(verdict_on(*CASES[case](), *beside))
 

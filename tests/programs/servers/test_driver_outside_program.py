@@ -14,6 +14,7 @@ import pytest
 from happysim import HappysimError, World, check, postgres_server, program, quiescent, redis_server
 from happysim.programs.server import ENGINES
 from happysim.spec import scenario_sandbox
+from properties.support.sizes import sized
 from tests.support.postgres import needs_postgres
 from tests.support.redis import needs_redis, redis
 
@@ -54,7 +55,7 @@ def served():
     return World.of(redis_server("cache"), postgres_server("db"), program("idle", lambda: None))
 
 
-@pytest.mark.parametrize("driver", DRIVERS)
+@pytest.mark.parametrize("driver", [*DRIVERS][:: sized(2, 1)])
 def test_in_a_property(decoy, driver):
     prop = quiescent(served)(lambda world: bool(DRIVERS[driver](decoy.getsockname()[1])))
     with pytest.raises(HappysimError, match=r"in a property.*world\[\"(cache|db)\"\]\.run"):
@@ -62,7 +63,7 @@ def test_in_a_property(decoy, driver):
     assert not was_reached(decoy)
 
 
-@pytest.mark.parametrize("driver", DRIVERS)
+@pytest.mark.parametrize("driver", [*DRIVERS][sized(1, 0) :: sized(2, 1)])
 def test_in_a_scenario_before_and_after_its_servers(decoy, driver):
     def before():
         DRIVERS[driver](decoy.getsockname()[1])

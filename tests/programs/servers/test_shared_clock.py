@@ -74,7 +74,9 @@ def stamps_in_python():
     ask(JOBS, f"insert into job values ('{python_now()}')")
 
 
-@pytest.mark.parametrize("setup", [f"{JOBS}; insert into job default values", stamps_in_python])
+@pytest.mark.parametrize(
+    "setup", [f"{JOBS}; insert into job default values", stamps_in_python][: sized(1, None)]
+)
 def test_the_setup_is_in_the_past(setup):
     def compares():
         began = python_now()
@@ -91,6 +93,7 @@ def test_a_property_is_later_than_the_last_request():
     assert outcomes(adds, setup=JOBS, sql="select at < now() from job") == {(None, (True,))}
 
 
+@pytest.mark.slow
 def test_a_transaction_that_began_first_misses_a_later_row():
     def counts():
         sql = "select count(*) || ' ' || count(*) filter (where at <= now()) from job"
@@ -264,6 +267,7 @@ def times_a_request():
     return round(time.monotonic() - began, 3)
 
 
+@pytest.mark.slow
 def test_a_pause_is_also_as_short_as_one_step_of_a_coarse_clock():
     found = results_of(lambda took: took, times_a_request, faults=Faults(pauses=1))
     assert found >= {0, 0.001, 1, 3600}

@@ -22,6 +22,7 @@ from happysim import World, always, check, program, redis_server
 from happysim.model.program_control import RunsDiffer
 from happysim.programs.errors import ProgramError
 from happysim.programs.servers.machine import stop_servers
+from properties.support.sizes import sized
 from tests.support.programs import outcomes_of, verdict_on
 from tests.support.redis import connect, needs_redis
 
@@ -160,7 +161,7 @@ SET_UPS = {
 }
 
 
-@pytest.mark.parametrize("how", SET_UPS)
+@pytest.mark.parametrize("how", [*SET_UPS][:: sized(2, 1)])
 def test_logging_that_a_run_sets_up_is_its_own(how, monkeypatch) -> None:
     def main():
         counts = [(*each[:3], *map(len, each[3:])) for each in logging_state()]

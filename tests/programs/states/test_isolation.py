@@ -105,7 +105,7 @@ async def counts(counter, most):
 
 
 @pytest.mark.parametrize(
-    "counter", [*COUNTERS.values()][:: sized(4, 1)], ids=[*COUNTERS][:: sized(4, 1)]
+    "counter", [*COUNTERS.values()][:: sized(7, 1)], ids=[*COUNTERS][:: sized(7, 1)]
 )
 def test_each_run_counts_for_itself_and_the_count_is_part_of_its_state(counter) -> None:
     assert_holds(verdict_on(*(program(name, counts, counter, 2) for name in "ab")))

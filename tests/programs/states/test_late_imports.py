@@ -149,7 +149,7 @@ def by_name_and_modules(name):
     return sys.modules.get(name) or importlib.import_module(name)
 
 
-@pytest.mark.parametrize("name", ["late", "subclassed", "aliased"])
+@pytest.mark.parametrize("name", ["late", "subclassed", "aliased"][: sized(1, None)])
 def test_a_module_that_a_loader_imports_is_isolated(shop, name) -> None:
     async def main(name):
         return await takes_twice(by_name_and_modules(name).take)

@@ -208,6 +208,7 @@ def test_a_counterexample_is_made_shortest_at_once_if_that_is_cheap():
     assert report.runs
 
 
+@pytest.mark.slow
 def test_holds_is_based_on_all_states():
     def right():
         return working(is_wrong=False)

@@ -7,6 +7,7 @@ import pytest
 
 from happysim import Simulation, World, always, program
 from happysim.invariants import monotonic, mutual_exclusion
+from properties.support.sizes import sized
 
 
 class Worker:
@@ -42,7 +43,7 @@ def test_idle_steps_evaluate_no_invariant():
     assert run.judged[exclusive] < 15
 
 
-@pytest.mark.parametrize("second", [48, 52])
+@pytest.mark.parametrize("second", [48, 52][: sized(1, None)])
 def test_a_brief_violation_ends_the_run_at_the_same_step_as_without_accessors(second):
     @always(workers)
     def plain(world):

@@ -83,7 +83,7 @@ def _threads_end(count: int) -> bool:
     return False
 
 
-@pytest.mark.parametrize("loop", [bare, measures, *sized([], [nested, collects, spins_at_the_end])])
+@pytest.mark.parametrize("loop", [bare, *sized([], [measures, nested, collects, spins_at_the_end])])
 def test_a_thread_ends_with_its_run_whatever_it_catches(loop) -> None:
     verdict_on(program("main", beside, time.time))  # closes the runs of earlier tests
     before = len(sys._current_frames())

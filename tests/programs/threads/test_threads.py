@@ -117,6 +117,7 @@ def collect_from_a_pool():
         return tuple(results)
 
 
+@pytest.mark.slow
 def test_the_results_of_a_pool_are_compared_by_value_while_a_builtin_collects_them() -> None:
     assert outcomes_of(collect_from_a_pool) == {(0, 0), (0, 1), (1, 1)}
     notes = verdict_on(program("main", collect_from_a_pool)).notes
@@ -134,6 +135,7 @@ def publish_too_early():
     return found[0]
 
 
+@pytest.mark.slow
 def test_a_thread_may_be_preempted_after_it_has_signalled() -> None:
     assert outcomes_of(publish_too_early) == {0, 1}
 

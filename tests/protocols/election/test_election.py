@@ -37,6 +37,7 @@ from properties.election.safety import (
 )
 from properties.support.sizes import sized
 from tests.support.hosts import Noting
+from tests.support.tables import combinations
 
 
 def views(world: World) -> list[tuple[str | None, int]]:
@@ -344,9 +345,9 @@ def leader_in(simulation: Simulation) -> str | None:
     return leaders_of(world)[0].name if agreed(world) else None
 
 
-@pytest.mark.parametrize("seed", range(3)[:: sized(3, 1)])
-@pytest.mark.parametrize("size", [1, 2, 3, 7])
-@pytest.mark.parametrize("strategy", TIMED)
+@pytest.mark.parametrize(
+    ("seed", "size", "strategy"), combinations(range(3)[:: sized(3, 1)], [1, 2, 3, 7], TIMED)
+)
 def test_a_leader_is_elected_within_a_second_and_stays(strategy: str, size: int, seed: int) -> None:
     simulation = timed(strategy, size, seed).run(1.0)
     assert simulation.broken is None
@@ -357,8 +358,7 @@ def test_a_leader_is_elected_within_a_second_and_stays(strategy: str, size: int,
     assert (leader_in(simulation), members_of(simulation.world)[0].current_term) == (leader, term)
 
 
-@pytest.mark.parametrize("seed", range(3))
-@pytest.mark.parametrize("strategy", TIMED)
+@pytest.mark.parametrize(("seed", "strategy"), combinations(range(3), TIMED))
 def test_a_dead_leader_is_replaced_within_a_second(strategy: str, seed: int) -> None:
     simulation = timed(strategy, 5, seed).run(1.0)
     first = leader_in(simulation)

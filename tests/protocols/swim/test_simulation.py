@@ -109,7 +109,7 @@ def test_message_loss_causes_no_false_deaths(seed: int) -> None:
     """With 10% loss there are suspicions, and each is refuted before its timeout."""
     lossy = Link(constant(0.01), loss=0.1)
     simulation = group(10, seed, lossy)
-    for _ in range(12):
+    for _ in range(sized(4, 12)):
         simulation.run(10)
         assert not any(each.dead_members for each in simulation.world.nodes(MembershipProtocol))
     assert refutations(simulation) > 0
@@ -190,7 +190,7 @@ def test_the_invariants_hold_in_a_simulation_too() -> None:
     assert wrong_views(simulation.world) == ""
 
 
-@pytest.mark.parametrize("seed", range(10)[:: sized(3, 1)])
+@pytest.mark.parametrize("seed", range(10)[:: sized(9, 1)])
 def test_a_member_that_believes_all_others_dead_pings_each_of_them(seed: int) -> None:
     """One has crashed permanently. The other two were partitioned until each had no peers left."""
     simulation = group(3, seed)

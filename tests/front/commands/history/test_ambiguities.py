@@ -97,7 +97,7 @@ CASES = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize("case", [*CASES][:: sized(2, 1)])
+@pytest.mark.parametrize("case", [*CASES][:: sized(3, 1)])
 def test_a_file_gets_its_verdict(project: Project, case: str) -> None:
     text, options, code, said = CASES[case]
     project.write("h", text)

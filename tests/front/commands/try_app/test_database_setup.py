@@ -70,7 +70,7 @@ def replay_in(out: str) -> list[str]:
     return shlex.split(line)[2:]
 
 
-@pytest.mark.parametrize("setup", ["schema.sql", "migrations", "shop:migrate"][:: sized(2, 1)])
+@pytest.mark.parametrize("setup", ["schema.sql", "migrations", "shop:migrate"][:: sized(3, 1)])
 def test_a_setup_fills_a_copy_of_the_sqlite_file(project, setup) -> None:
     project.write("shop.py", HEAD + SQLITE)
     project.write("schema.sql", SCHEMA)

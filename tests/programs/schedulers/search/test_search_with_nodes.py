@@ -92,7 +92,7 @@ def both_count(world):
         pct(1),
         simulated(runs=20, workers=1),
         swarm(1, workers=1),
-    ][:: sized(3, 1)],
+    ][:: sized(5, 1)],
     ids=lambda by: type(by).__name__,
 )
 def test_a_race_at_a_node_is_found_shrunk_drawn_and_replayed(by) -> None:
@@ -116,7 +116,7 @@ async def as_a_program(value):
 
 
 @pytest.mark.parametrize(
-    "network", [unordered(), ordered(), duplicating()][:: sized(2, 1)], ids=lambda n: n.kind
+    "network", [unordered(), ordered(), duplicating()][:: sized(3, 1)], ids=lambda n: n.kind
 )
 def test_programs_are_answered_as_scripts_are(network) -> None:
     def outcomes(make, function, answers, **options):

@@ -64,7 +64,7 @@ def has_write_skew(level):
     return any(total == (-2,) for *_, total in outcomes(*workers, sql=TOTAL))
 
 
-@pytest.mark.parametrize("level", sized(LEVELS[1:], LEVELS))
+@pytest.mark.parametrize("level", sized(LEVELS[1:3], LEVELS))
 @pytest.mark.parametrize(
     ("has_anomaly", "allowed_at"),
     [(has_lost_update, LEVELS[:2]), (has_read_skew, LEVELS[:2]), (has_write_skew, LEVELS[:3])][

@@ -206,6 +206,7 @@ def takes_a_lease():
     return run(f"update lease set until = {now + 1} where until < {now} returning true")
 
 
+@pytest.mark.slow
 def test_a_pause_can_delay_the_start_of_a_program():
     setup = "create table lease as select 0::float8 as until"
     found = outcomes(takes_a_lease, takes_a_lease, setup=setup, faults=Faults(pauses=1))
