@@ -90,7 +90,7 @@ def check_log(
             log.read(mapping, worlds[0].tables.names, limits)
     except LimitReached:
         return LogVerdict("unknown", f"the log was not read: {limits.over()}", scenario)
-    _require_events(files)
+    _require_events(files, mapping)
     found = free = Search(files, mapping, checked).run(worlds, max_states, limits)
     if found.violations and not found.is_complete:
         free = Search(files, mapping, [])
@@ -123,16 +123,19 @@ def assert_log(model: Model, *logs: Source, **limits: Any) -> LogVerdict:
     return verdict
 
 
-def _require_events(files: list[Log]) -> None:
+def _require_events(files: list[Log], mapping: LogMapping) -> None:
     """Raise `LogError` if `files` have no events, or most of those in one are damaged."""
     events, unmapped = any(e.mapped for e in files), any(e.unmapped for e in files)
+    one_line = f"write each event as one JSON object on one line, or {_TEXT}"
     for log in files:
         # A file may have nothing but the line that a kill has torn.
         if log.damaged > max(log.mapped, 1) or (log.is_text and not events):
             why = next(iter(log.warnings.values()), f"{log.name}: no line has a JSON object")
-            raise LogError(f"{why}; write each event as one JSON object on one line, or {_TEXT}")
+            raise LogError(f"{why}; {one_line}")
     if not events:
         why = "no line is an event; write a log_mapping" if unmapped else "the log is empty"
+        if unmapped and mapping.function is not own_format:
+            why = f"no line is an event, as the mapping returned none; check it, or {one_line}"
         raise LogError(f"{', '.join(log.name for log in files) or 'no file'}: {why}")
 
 

@@ -15,9 +15,12 @@ from typing import Any, NamedTuple
 
 _DECODER = json.JSONDecoder()
 _START = re.compile(r'\{\s*"|\{\}$')
-_TORN = re.compile(r'\{|":')
+# The opening brace of anything but a part of a prefix, such as `{app.py:12} `.
+_BRACE = re.compile(r"\{(?![\w./:-]+\}\s)")
+_TORN = re.compile(f'{_BRACE.pattern}|":')
 _KEY = re.compile(r"""["']([\w.@-]+)\\?["']\s*:""")
-_WORD = re.compile(r"[\w./+-]+")
+# Python names a thread `Thread-1 (target)`, and some functions `<lambda>` or `<module>`.
+_WORD = re.compile(r"Thread-\d+ \(\S+\)|<(lambda|module)>|[\w./+-]+")
 _FRAME = re.compile(r'File ".*", line \d')
 # A shape is common if it occurs at least this fraction as often as the most frequent one.
 _COMMON = 0.25
@@ -35,7 +38,7 @@ class Part(NamedTuple):
     @property
     def shape(self) -> str:
         """The words and the punctuation before the first brace: `w:w:` for `INFO:root:`."""
-        return "".join(_WORD.sub("w", self.text.partition("{")[0]).split())
+        return "".join(_WORD.sub("w", _BRACE.split(self.text, maxsplit=1)[0]).split())
 
 
 class Layout:
@@ -47,7 +50,10 @@ class Layout:
         shapes = Counter(e.shape for e in [e for e in objects if not self.is_alone(e)] or objects)
         least = _COMMON * max(shapes.values(), default=0)
         self._shape = min((each for each in shapes if shapes[each] >= least), key=len, default="")
-        self._keys = {key for e in parts if e.value and self.is_usual(e) for key in e.value}
+        usual = {frozenset(each.value) for each in parts if each.value and self.is_usual(each)}
+        self._keys = frozenset[str]().union(*usual)
+        # An exception may quote a request, which has some keys of events but seldom these.
+        self._shared_keys = self._keys.intersection(*usual) or self._keys
 
     def is_alone(self, part: Part) -> bool:
         """Return whether the object `part` has a prefix and no key of another, as in a banner."""
@@ -59,10 +65,10 @@ class Layout:
 
     def resembles_event(self, part: Part) -> bool:
         """Return whether `part` starts as the usual objects do, or has one of their keys."""
-        if "{" in part.text and part.shape == self._shape:
+        if _BRACE.search(part.text) and part.shape == self._shape:
             return True
         if part.is_in_traceback:  # Its source may have any key, but a torn one ends in an event.
-            return part.line.endswith("}") and not self._keys.isdisjoint(part.value or ())
+            return part.line.endswith("}") and not self._shared_keys.isdisjoint(part.value or ())
         keys, lacks_start = _KEY.findall(part.text), part.text.count("}") > part.text.count("{")
         return not self._keys.isdisjoint(part.value or keys) or (bool(keys) and lacks_start)
 

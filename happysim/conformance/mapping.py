@@ -172,11 +172,12 @@ class Log:
     def read(self, mapping: LogMapping, known: Sequence[str], limits: Limits) -> None:
         """Read and map the lines, for a model with the processes `known`. Raises `LogError`."""
         found, last = list[tuple[Any, list[Entry]]](), dict[str, Entry]()
+        shown = ""
         try:
             parts, previous = self._parts(limits), 0
             layout, self.is_text = Layout(parts), {e.value is None for e in parts} == {True}
             for part in limits.each(parts):
-                self._line, key = part.number, mapping.text_key
+                self._line, shown, key = part.number, part.line, mapping.text_key
                 line = {**(part.value or {}), key: part.text} if key else part.value
                 if entries := self._entries(part, line, layout, mapping, known):
                     found.append((mapping.order(line) if mapping.order else 0, entries))
@@ -190,6 +191,8 @@ class Log:
         except Exception as error:
             why = error if isinstance(error, HappysimError) else f"the mapping raised {error!r}"
             place = f", line {self._line}" if self._line else ""
+            if shown and not isinstance(error, HappysimError):
+                why = f"{why} for {shown:.200}"
             raise LogError(f"{self.name}{place}: {why}") from error
         self.mapped = len(found)
         self.entries = [each for _, some in sorted(found, key=lambda e: e[0]) for each in some]

@@ -82,6 +82,7 @@ WRITERS = {
     "basicConfig": through_logging(logging.BASIC_FORMAT),
     "padded": through_logging("%(asctime)s [%(levelname)-8s] %(name)s: %(message)s"),
     "suffix": through_logging("%(levelname)s %(message)s (%(filename)s:%(lineno)d)"),
+    "braces": through_logging("[%(asctime)s] {%(filename)s:%(lineno)d} %(message)s"),
     "structlog": through_structlog,
     "python-json-logger": through_json_logger,
 }
@@ -150,6 +151,26 @@ def test_a_mismatch_after_a_damaged_event_is_unknown(damaged, check):
 def test_an_event_behind_an_unusual_prefix_is_checked_but_accuses_nobody(check):
     assert check(f"{sold(1)}INFO:shop:{sold(2)}{sold(3)}").events == 3
     assert check("".join(f"{sold(e)}forwarded {sold(e)}" for e in (1, 2))).unknown
+
+
+def test_the_default_name_of_a_thread_is_one_word_of_a_prefix(check):
+    names = "MainThread", "Thread-1 (serve)", "Thread-2 (<lambda>)"
+    verdict = check("".join(f"{e} {sold(n)}" for e, n in zip(names, (1, 2, 4), strict=True)))
+    assert (verdict.kind, verdict.warnings) == ("broken", [])
+
+
+def test_a_request_that_an_exception_quotes_is_not_a_damaged_event(check):
+    failure = '  File "till.py", line 3, in sell\nValueError: bad request {"total": "two"}\n'
+    verdict = check(sold(1) + '{"event": "idle"}\n' + failure + sold(3))
+    assert (verdict.kind, verdict.warnings) == ("broken", [])
+
+
+def test_an_error_shows_what_the_mapping_got(check):
+    with pytest.raises(LogError, match=r"raised KeyError.* for \{\"log\": "):
+        check(json.dumps({"log": sold(1), "stream": "stdout"}))
+    indented = json.dumps({"event": "sold", "total": 1}, indent=2)
+    with pytest.raises(LogError, match=r"the mapping returned none.*on one line"):
+        check(f'Loaded {{"workers": 2}}\n{indented}')
 
 
 def test_two_events_on_one_line_are_both_checked(check):
