@@ -78,7 +78,9 @@ class Packet(NamedTuple):
             return f"connects to {_port(self.end)}"
         if self.kind == DATAGRAM and not self.host:
             return f"that port {self.end.number} is closed"
-        return _WORDS.get(self.kind) or _short(self.data, is_alone)
+        if self.kind in (DATA, DATAGRAM):
+            return _short(self.data, is_alone)
+        return _WORDS.get(self.kind, self.kind)
 
     def readable(self, caption: str) -> str:
         """Return `caption` with the bytes literal of this payload shown as text, if printable."""

@@ -5,13 +5,28 @@ from __future__ import annotations
 import asyncio
 import copy
 import re
+import socket
 import time
 import xmlrpc.client
 import xmlrpc.server
 
 import pytest
 
-from happysim import World, always, check, program, rpc, show, simulated
+from happysim import (
+    Crash,
+    Faults,
+    Link,
+    World,
+    always,
+    at,
+    check,
+    constant,
+    program,
+    rpc,
+    show,
+    simulated,
+)
+from happysim.faults import Degrade
 from happysim.invariants import single_leader_per_term
 
 NAMES = ("a", "b")
@@ -149,3 +164,21 @@ def test_a_timeout_comes_with_the_reply_that_it_acts_on_and_gaps_are_counted() -
     text = report(never_acts)
     assert "ask returns 'decisive'" in text
     assert re.search(r"… \d+ steps", text)
+
+
+def test_a_degraded_link_and_the_signals_between_programs_are_named():
+    def listens():
+        with socket.create_server(("", 80)):
+            time.sleep(5)
+
+    def pair():
+        return World.of(
+            program("a", listens), program("b", lambda: time.sleep(1)), faults=Faults(crashes=1)
+        )
+
+    faults = [at(0.1, Degrade(Link(constant(0.02)), "a", "b")), at(0.2, Crash("a"), lasting=0.1)]
+    lasts = always(pair)(lambda world: not world["b"].is_done)
+    text = show(check(lasts, by=simulated(until=2, faults=faults, runs=1)), fold=False)
+    assert "link a -> b degraded" in text
+    assert "in transit: is back" in text
+    assert "b''" not in text
