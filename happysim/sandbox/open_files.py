@@ -52,9 +52,9 @@ class _OpenFiles:
         if not is_same or self.without_objects():  # One may have been opened again, as an object.
             sqlite = sys.modules.get("sqlite3")
             kinds = (*_LAYERS, sqlite.Connection) if sqlite else _LAYERS
-            found = [
-                each for each in (gc.get_objects() if now else ()) if issubclass(type(each), kinds)
-            ]
+            # The collector does not list the objects that `gc.freeze` has moved since.
+            objects = [*layers, *gc.get_objects()] if now else []
+            found = {id(each): each for each in objects if issubclass(type(each), kinds)}.values()
             self._layers = [weakref.ref(each) for each in found if _is_guardable(each)]
             for each in found:
                 if not issubclass(type(each), _LAYERS) and not hasattr(each, "happysim_database"):

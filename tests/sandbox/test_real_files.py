@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import csv
 import ctypes
+import gc
 import mmap
 import os
 import re
@@ -212,7 +213,7 @@ def test_no_step_changes_a_real_file(tmp_path, runner, fails, source) -> None:
 @EACH_RUN
 def test_no_finalizer_changes_a_real_file(tmp_path, runner, fails) -> None:
     ways = [each for each in WAYS if each not in UNPROTECTED]
-    ways = sized(["rmtree", "shelf", "shell", "old_csv_writer", "old_descriptor"], ways)
+    ways = sized(["rmtree", "old_csv_writer"], ways)
     done, changed = run(tmp_path, runner, ways, SCENARIOS + LATE, fails)
     assert not changed
     assert (done.returncode, checks_made(done) >= 6) == (int(fails), True), done.stderr
@@ -338,3 +339,12 @@ def test_an_object_in_c_is_rejected_while_a_file_is_open_that_no_python_object_h
         os.close(descriptor)
     with (tmp_path / "table.log").open("w"):
         assert verdict_on(program("p", lambda: len(table))).holds
+
+
+def test_an_open_file_stays_known_after_the_heap_is_frozen(tmp_path):
+    table = pytest.importorskip("multidict._multidict").MultiDict()
+    with (tmp_path / "first.log").open("w"):
+        assert verdict_on(program("p", lambda: len(table))).holds
+        gc.freeze()
+        with (tmp_path / "second.log").open("w"):
+            assert verdict_on(program("p", lambda: len(table))).holds

@@ -194,7 +194,7 @@ def test_a_call_in_an_upgrade_is_rejected() -> None:
 def test_deterministic_calls_are_allowed(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     (tmp_path / "settings").write_text("5")
     log = logging.getLogger("free")
-    log.addHandler(logging.FileHandler(tmp_path / "log", delay=True))
+    log.addHandler(handler := logging.FileHandler(tmp_path / "log", delay=True))
 
     def body(node: Any, host: Host) -> None:
         log.warning("from %s", host.name)
@@ -213,6 +213,8 @@ def test_deterministic_calls_are_allowed(tmp_path: Path, caplog: pytest.LogCaptu
         database.close()
 
     world = one_node(body).step("act n act")
+    log.removeHandler(handler)
+    handler.close()
     assert world["n"].value[:1] == (5,)
     assert "from n" in (tmp_path / "log").read_text()
     assert "from n" in caplog.text
