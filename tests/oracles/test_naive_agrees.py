@@ -318,7 +318,7 @@ def test_engine_and_naive_search_agree_on_random_protocols(case: Case) -> None:
     wanted = naive.explore(start, *judged, uses_up=uses_up, all_crashes=reads, **options)
     exact = naive.explore(start, *judged, uses_up=True, all_crashes=True, **options).broken
     exact.pop("no_handler_raises", None)
-    for kernel in ["reference", "native"] if NATIVE_IS_BUILT else ["reference"]:
+    for kernel in sized(["native"], ["reference", "native"]) if NATIVE_IS_BUILT else ["reference"]:
         with pytest.MonkeyPatch.context() as patch:
             patch.setenv(VARIABLE, kernel)
             assert_finds(case, options, wanted, exact)

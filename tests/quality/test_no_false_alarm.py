@@ -213,7 +213,7 @@ SUITES = [
 ]
 
 
-QUICK_SUITES = [("log", "ordered"), ("consensus", "unordered")]
+QUICK_SUITES = [("consensus", "unordered")]
 
 
 @pytest.mark.parametrize(("seed", "kind", "network"), numbered(SUITES, None, QUICK_SUITES))

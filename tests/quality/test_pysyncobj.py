@@ -16,6 +16,7 @@ from tests.support.syncobj import c_leads, cluster, one_leader_a_term
 ROOT = Path(__file__).parents[2]
 
 
+@pytest.mark.slow
 def test_at_most_one_of_two_candidates_leads():
     assert isinstance(check(one_leader_a_term), Holds)
     assert len(check(c_leads).schedule) == 3  # a timeout, a request, a vote

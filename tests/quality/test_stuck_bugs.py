@@ -80,12 +80,12 @@ def recovers(prop: Property, name: str, seed: int, seconds: float) -> bool:
     return run.run(2).run_until(lambda now: prop.function(now) is True, within=seconds)
 
 
-@pytest.mark.parametrize("name", BUGS)
+@pytest.mark.parametrize("name", [*BUGS][:: sized(3, 1)])
 def test_the_bug_stays_stuck(name):
     assert not any(recovers(BUGS[name], name, seed, STUCK_SECONDS) for seed in SEEDS)
 
 
-@pytest.mark.parametrize("name", CORRECT)
+@pytest.mark.parametrize("name", [*CORRECT][:: sized(3, 1)])
 def test_the_correct_variant_recovers(name):
     assert all(recovers(CORRECT[name], name, seed, RECOVERY_SECONDS) for seed in SEEDS)
 

@@ -13,6 +13,7 @@ from benchmarks.timed_bugs import BUGS, CORRECT, STYLES, WITNESSES
 from happysim import Broken, Choice, Simulation
 from happysim.model.choice import Kind
 from happysim.model.clock import clock_start, read_clock
+from properties.support.sizes import sized
 
 SEEDS = range(200)
 
@@ -49,12 +50,12 @@ def counterexample_of(name: str, run: Simulation) -> Broken:
     return Broken(of=prop, schedule=(*starts, *steps), start=start)
 
 
-@pytest.mark.parametrize("name", BUGS)
+@pytest.mark.parametrize("name", [*BUGS][:: sized(3, 1)])
 def test_the_witness_obeys_the_timing_and_violates_the_property(name):
     assert witness_of(name)[1].broken
 
 
-@pytest.mark.parametrize("name", CORRECT)
+@pytest.mark.parametrize("name", [*CORRECT][:: sized(3, 1)])
 def test_the_fix_survives_the_witness(name):
     assert not WITNESSES[name](CORRECT[name], witness_of(name)[0]).broken
 

@@ -20,6 +20,7 @@ from happysim.real import commit_file, storage
 from happysim.real.change_tracker import ChangeTracker
 from happysim.real.encoding import Encoding
 from happysim.real.storage import Storage
+from tests.support.tables import combinations
 
 VALUES = st.recursive(
     st.sampled_from([None, 0, 1, True, 1.0, "", "\udc80", b"\xff", Kind.FIRE, 2**70]),
@@ -138,8 +139,9 @@ def format_1(folder):
     return {"a": [Put("k", 2), "last"], "b": "text"}
 
 
-@pytest.mark.parametrize("room", [0, 10, 4_096, 20_000])
-@pytest.mark.parametrize("age", ["new", "format 1", "crashed"])
+@pytest.mark.parametrize(
+    ("room", "age"), combinations([0, 10, 4_096, 20_000], ["new", "format 1", "crashed"])
+)
 def test_a_start_without_room_is_not_damage_and_loses_nothing(age, room, crashed, tmp_path):
     resource = pytest.importorskip("resource")
     folder, expected = tmp_path / "folder", {"a": None, "b": None}

@@ -178,7 +178,7 @@ def test_checks_under_a_tool_are_right_and_leave_it_working(tool: str) -> None:
     before = process_state()
     with TOOLS[tool]():
         inside = process_state()
-        for kind in sized(("error", "asyncio"), CHECKS):
+        for kind in sized(["asyncio"], CHECKS):
             assert CHECKS[kind]()
         rejects("datetime")
         assert process_state().items() >= inside.items()
@@ -356,6 +356,7 @@ def test_later():
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("first", "tool"),
     [
@@ -364,7 +365,7 @@ def test_later():
         ("", "freezegun.freeze_time('2001-01-01')"),
         ("from happysim import program", "time_machine.travel(0)"),
         ("", "mock.patch('time.time', lambda: 5.0), mock.patch('os.stat', wraps=os.stat)"),
-    ][: sized(1, 5)],
+    ],
 )
 def test_the_first_check_of_a_process_may_run_under_a_tool(
     first: str, tool: str, tmp_path: Path

@@ -18,6 +18,7 @@ import pytest
 from happysim import Node, World, action, adopt, always, check, program, run_programs
 from happysim.content.freeze import freeze, thaw
 from properties.support.sizes import sized
+from tests.support.tables import combinations
 
 # 2024-01-01 00:00 UTC, by `date -u -d 2024-01-01 +%s`.
 START = 1_704_067_200
@@ -83,8 +84,7 @@ def in_an_adopted_object(function):
     return caller.call(function)
 
 
-@pytest.mark.parametrize("run", [in_a_program, in_an_adopted_object])
-@pytest.mark.parametrize("name", CALLS)
+@pytest.mark.parametrize(("run", "name"), combinations([in_a_program, in_an_adopted_object], CALLS))
 def test_a_call_has_the_same_result_in_both(run, name) -> None:
     function, expected = CALLS[name]
     assert run(function) == expected

@@ -32,6 +32,7 @@ from happysim.search.strategies.portfolio import Portfolio
 from happysim.spec.property import PropertyError
 from happysim.spec.scenario import scenario_of
 from happysim.step.field_steps import FieldSteps
+from properties.support.sizes import sized
 from tests.support.kernels import one_kernel
 
 pytestmark = one_kernel
@@ -93,7 +94,7 @@ MISUSES = {
 }
 
 
-@pytest.mark.parametrize("message", MISUSES)
+@pytest.mark.parametrize("message", [*MISUSES][:: sized(2, 1)])
 def test_misuse_gets_the_ordinary_error(compared: Compare, message: str) -> None:
     error = compared(world_with(MISUSES[message]), by=bfs()).result
     with pytest.raises(ProtocolError, match=message):

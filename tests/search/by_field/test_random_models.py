@@ -19,7 +19,7 @@ pytestmark = one_kernel
 
 @pytest.mark.parametrize(
     ("models", "count"),
-    [(random_models, sized(8, 300)), (element_models, sized(3, 200))],
+    [(random_models, sized(5, 300)), (element_models, sized(2, 200))],
     ids=["fields", "elements"],
 )
 def test_random_models_give_the_same_counts_verdicts_and_schedules(

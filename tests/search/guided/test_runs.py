@@ -30,6 +30,7 @@ from tests.search.guided.protocols import (
     relays,
 )
 from tests.support.kernels import needs_native, one_kernel
+from tests.support.tables import combinations
 
 FAULTS = {
     "messages": {"drops": 2, "duplicates": 2, "partitions": 2},
@@ -83,9 +84,10 @@ def test_each_run_ends_in_the_state_that_its_steps_reach_in_a_world(network, fau
     assert budgets >= declared
 
 
-@pytest.mark.parametrize("style", ["redeliveries", "flooding"])
-@pytest.mark.parametrize("network", NETWORKS)
-@pytest.mark.parametrize("faults", [*FAULTS][:: sized(6, 1)])
+@pytest.mark.parametrize(
+    ("style", "network", "faults"),
+    combinations(["redeliveries", "flooding"], NETWORKS, [*FAULTS][:: sized(6, 1)]),
+)
 @one_kernel
 def test_each_state_of_a_run_with_late_messages_is_real_and_checked(style, network, faults):
     seen = set()
@@ -168,7 +170,7 @@ CASES = {
         for name in ("redeliveries", "flooding")
     },
 }
-QUICK = ["stale messages", "one node", "odd values", "responses"]
+QUICK = ["odd values", "responses"]
 QUICK += ["unordered messages, redeliveries", "monitor, flooding"]
 
 

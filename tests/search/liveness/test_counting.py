@@ -38,7 +38,7 @@ def at_first(prop):
     return check(prop, by=replay([]))
 
 
-@pytest.mark.parametrize("model", sized(["Nanoseconds", "InTimerData"], m.DECIDED))
+@pytest.mark.parametrize("model", sized(["Nanoseconds"], m.DECIDED))
 def test_a_count_is_moved_past_its_limit(model):
     verdict = at_first(goal(model))
     assert verdict.unknown
@@ -46,11 +46,13 @@ def test_a_count_is_moved_past_its_limit(model):
     assert at_first(goal(model, never=True)).stall is not None
 
 
-@pytest.mark.parametrize("model", sized(["GrowingList", "in_product"], m.OTHERS))
+@pytest.mark.slow
+@pytest.mark.parametrize("model", m.OTHERS)
 def test_no_other_count_is_called_stuck(model):
     assert at_first(goal(model)).unknown
 
 
+@pytest.mark.slow
 def test_a_goal_may_have_the_only_condition():
     class Counts(m.Counting):
         def has_counted(self, host):
@@ -100,7 +102,7 @@ def test_recovers_has_the_same_rule():
     assert suspicions(verdict)
 
 
-@pytest.mark.parametrize(("limit", "is_stuck"), [(m.LIMIT, False), (-1, True)])
+@pytest.mark.parametrize(("limit", "is_stuck"), [(m.LIMIT, False), (-1, True)][: sized(1, None)])
 def test_a_random_run_that_stays_hot_may_be_counting(limit, is_stuck):
     class Counts(m.Counting):
         def has_counted(self, host):

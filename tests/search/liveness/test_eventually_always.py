@@ -22,6 +22,7 @@ from happysim import (
     weakly_fair,
 )
 from happysim.notes import NoteKind
+from properties.support.sizes import sized
 from tests.support.kernels import one_kernel
 
 pytestmark = one_kernel
@@ -76,7 +77,7 @@ def test_a_view_makes_the_graph_finite() -> None:
     assert check(converges.over(lamp, blinks=unlimited, wraps=False)).broken
 
 
-@pytest.mark.parametrize("wraps", [True, False])
+@pytest.mark.parametrize("wraps", [True, False][: sized(1, None)])
 def test_random_runs_report_only_a_condition_that_keeps_becoming_false(wraps: bool) -> None:
     converges = eventually_always(lamp, blinks=20, wraps=wraps)(is_on)
     by = uniform(seed=0, runs=1, steps=10)
@@ -95,7 +96,7 @@ def test_a_bound_that_no_run_converges_in_gives_unknown() -> None:
     assert check(prop, by=bfs(), within=lambda world: not world["lamp"].is_on).unknown
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", range(sized(1, 4)))
 def test_a_simulation_requires_it_throughout_the_second_half_of_the_calm(seed: int) -> None:
     by = simulated(seed, until=1, calm=20, workers=1)
     converges = eventually_always(lamp, blinks=3)(is_on)

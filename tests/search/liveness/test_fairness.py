@@ -360,6 +360,7 @@ def test_every_call_is_answered_and_giving_up_does_not_count() -> None:
     assert check(every_call_is_answered(calls, may_give_up=True, wants=1, timeout=1)).holds
 
 
+@pytest.mark.slow
 def test_recovers_tolerates_bad_luck_but_not_permanent_loss() -> None:
     for prop, holds in ((broken.backing_off_in_step, True), (broken.answer_lost, False)):
         verdict = check(recovers(prop.scenario, calm_worlds=50)(prop.function))

@@ -118,7 +118,7 @@ HOLDERS = {
 }
 
 
-@pytest.mark.parametrize("by", [bfs(), uniform(1)], ids=["bfs", "uniform"])
+@pytest.mark.parametrize("by", [bfs(), uniform(1)][: sized(1, 2)], ids=lambda by: type(by).__name__)
 @pytest.mark.parametrize("holder", [*HOLDERS][:: sized(2, 1)])
 def test_a_monitor_holds_whatever_an_adopted_object_can(holder: str, by: Any) -> None:
     store, load = HOLDERS[holder]

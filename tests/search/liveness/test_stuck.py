@@ -111,7 +111,7 @@ def test_a_lost_grant_is_found_although_no_cycle_closes(kind):
     assert not check(KINDS[kind](forgets=False), **FEW).broken
 
 
-@pytest.mark.parametrize("network", [unordered, ordered, duplicating])
+@pytest.mark.parametrize("network", [unordered, ordered, duplicating][: sized(1, None)])
 def test_the_counterexample_obeys_patience_and_the_budget(network):
     prop = eventually(lambda: m.retries(network=network()), fair=patient())(m.is_granted)
     verdict = check(prop, by=guided(runs=20))
@@ -134,13 +134,15 @@ def test_a_run_that_leaves_the_constraint_is_not_evidence():
 
 
 @pytest.mark.parametrize(
-    "by", [portfolio(), guided(runs=50), uniform(runs=200)], ids=lambda by: type(by).__name__
+    "by",
+    [portfolio(), guided(runs=50), uniform(runs=200)][sized(1, 0) :],
+    ids=lambda by: type(by).__name__,
 )
 def test_each_sampling_strategy_finds_it(by):
     assert check(KINDS["eventually"](), by=by, max_worlds=20_000).stall is not None
 
 
-@pytest.mark.parametrize("kind", ["eventually", "leads_to"])
+@pytest.mark.parametrize("kind", ["eventually", "leads_to"][: sized(1, None)])
 def test_the_replay_strategy_asks_whether_the_last_state_is_dead(kind):
     steps = ["deliver client -> server Ask(attempt=1)", "drop server -> client Grant()"]
     assert check(KINDS[kind](), by=replay(steps)).stall is not None
@@ -169,7 +171,7 @@ def test_a_delay_that_doubles_for_ever_is_no_excuse():
 SLOW = [m.LongLease, m.BackOff, m.Lucky, m.CountsUp, m.CountsDown, m.CountsPeriods, m.CountsMinutes]
 
 
-@pytest.mark.parametrize("kind", SLOW[:: sized(4, 1)])
+@pytest.mark.parametrize("kind", SLOW[: sized(1, None)])
 def test_slow_recovery_is_not_a_violation(kind):
     prop = eventually(m.waits, fair=TIMELY, kind=kind)(m.is_done)
     assert not is_dead_at_first(prop)
@@ -200,7 +202,9 @@ def test_a_lasso_with_an_early_timer_names_the_rule():
     assert check(prop.over(m.detection, beat=1.0, timeout=0.3)).notes == ()
 
 
-@pytest.mark.parametrize("by", [portfolio(), bfs()], ids=lambda by: type(by).__name__)
+@pytest.mark.parametrize(
+    "by", [portfolio(), bfs()][: sized(1, None)], ids=lambda by: type(by).__name__
+)
 def test_the_rule_dismisses_that_lasso_but_proves_nothing(by):
     rules = [TIMELY, patient()]
     prop = eventually_always(m.detection, fair=rules, beat=0.1, timeout=0.3)(m.trusts)
@@ -286,6 +290,7 @@ def test_one_client_may_starve_while_another_is_served(ignored):
     assert is_dead_at_first(prop) == bool(ignored)
 
 
+@pytest.mark.slow
 def test_a_goal_may_read_the_messages_in_flight():
     def is_quiet(world):
         return world["client"].is_done and not world.in_flight
@@ -343,7 +348,7 @@ def test_a_checkpoint_survives_the_timed_runs_of_recovers(tmp_path):
 
 
 @needs_native
-@pytest.mark.parametrize("fair", [TIMELY, patient()], ids=str)
+@pytest.mark.parametrize("fair", [TIMELY, patient()][: sized(1, None)], ids=str)
 @pytest.mark.parametrize("network", [unordered, ordered, duplicating][:: sized(4, 1)])
 def test_both_kernels_make_the_same_runs(fair, network, monkeypatch):
     def scenario():
@@ -401,7 +406,7 @@ class Participant(Node):
         host.cancel_timer("retry")
 
 
-@pytest.mark.parametrize("seed", range(sized(2, 8)))
+@pytest.mark.parametrize("seed", range(sized(1, 8)))
 def test_a_broadcast_that_a_crash_cuts_short_is_found(seed):
     nodes = Coordinator("coordinator"), Participant("a"), Participant("b")
     faults = Faults(crashes=1, partial_sends=1, crashable=("coordinator",))
@@ -434,7 +439,8 @@ class Gambler(Node):
         self.fate = self.fate or ("saved" if host.choose(range(4)) == self.wins else "lost")
 
 
-@pytest.mark.parametrize("wins", range(sized(2, 4)))
+@pytest.mark.slow
+@pytest.mark.parametrize("wins", range(4))
 def test_states_that_seldom_recover_cost_the_shrinker_one_attempt(wins, monkeypatch):
     monkeypatch.setattr(lasso_shrinkers, "_ATTEMPTS", 2)
     fair = [TIMELY, unfair("idle")]

@@ -26,6 +26,7 @@ from happysim import (
     uniform,
     unordered,
 )
+from tests.support.tables import combinations
 
 
 @message
@@ -75,8 +76,10 @@ def is_done(world: World, **how: Any) -> Property:
     return eventually(world, **how)(stands.function)
 
 
-@pytest.mark.parametrize("network", [unordered, ordered, duplicating])
-@pytest.mark.parametrize("fair", ["weak", "strong", patient()], ids=str)
+@pytest.mark.parametrize(
+    ("network", "fair"),
+    combinations([unordered, ordered, duplicating], ["weak", "strong", patient()]),
+)
 def test_heartbeats_postpone_an_election_as_long_as_they_arrive(network: Any, fair: Any) -> None:
     rules = [fair, patient("beat")]
     verdict = check(is_done(pair(network=network), fair=rules))

@@ -247,7 +247,7 @@ def assert_repeats(scenario, names, read, count):
     assert len(set(ends)) > 1
 
 
-@pytest.mark.parametrize("count", [sized(6, 60)])
+@pytest.mark.parametrize("count", [sized(3, 60)])
 @pytest.mark.parametrize("name", [*WORLDS][:: sized(2, 1)])
 def test_the_search_repeats_every_live_run(name, count):
     names = ["n0", "n1"] if name in ("network faults", "pauses") else ["p"]
