@@ -12,12 +12,14 @@ import shutil
 import subprocess
 import sys
 import time
+import weakref
 
 import pytest
 
 from happysim import HappysimError, program
 from happysim.programs.errors import ProgramError
 from happysim.sandbox.elf_imports import IS_SUPPORTED
+from happysim.sandbox.open_files import OPEN_FILES
 from properties.support.sizes import sized
 from tests.support.file_changes import WAYS, changed_ways, contents, module_of
 from tests.support.programs import assert_holds, verdict_on
@@ -348,3 +350,11 @@ def test_an_open_file_stays_known_after_the_heap_is_frozen(tmp_path):
         gc.freeze()
         with (tmp_path / "second.log").open("w"):
             assert verdict_on(program("p", lambda: len(table))).holds
+
+
+def test_the_scan_for_open_files_keeps_no_object_alive(tmp_path):
+    dropped = weakref.ref(held := {"a set"})
+    with (tmp_path / "log").open("w"):
+        OPEN_FILES.refresh()
+    del held
+    assert dropped() is None
