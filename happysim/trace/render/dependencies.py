@@ -29,7 +29,7 @@ from typing import Any
 
 from happysim.content.describe import in_python
 from happysim.content.snapshots.snapshot import displayed
-from happysim.model.choice import Choice, Kind
+from happysim.model.choice import OF_HANDLERS, Choice, Kind
 from happysim.sandbox.cpython import names_in
 from happysim.search.run_checker import checker_of
 from happysim.search.schedule import Run
@@ -61,7 +61,6 @@ _ATTRIBUTES_MAX = 3
 _OBJECTS_MAX = 200
 # The most steps that are ranked. Each costs a call of its handler.
 _STEPS_MAX = 400
-_RUN_HANDLERS = (Kind.DELIVER, Kind.FIRE, Kind.ACT, Kind.START, Kind.RESTART)
 _FIELD, _NUMBER = re.compile(r"[^.\[]+"), re.compile(r"\b\d[\d.]*")
 _VARYING = re.compile(r"^[\d({\[].*")  # A number or a container.
 
@@ -307,7 +306,7 @@ class _Graph:
         """Return the steps that changed each value which the handler of step `number` reads."""
         world = self.run.worlds[number - 1]
         slot = world.tables.slot_of.get(choice.node)
-        if slot is None or choice.kind not in (*_RUN_HANDLERS, Kind.INVOKE):
+        if slot is None or choice.kind not in (*OF_HANDLERS, Kind.INVOKE):
             return ()
         process = world.tables.processes[slot]
         state = world.tables.states[slot].values[world.state_number(slot)]

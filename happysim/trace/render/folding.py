@@ -128,9 +128,10 @@ def summary_of(steps: Sequence[Choice]) -> str:
         names[node, kind, count].append(name)
     nodes: dict[tuple[Kind, str], list[str]] = defaultdict(list)
     for (node, kind, count), alike in names.items():
-        nodes[kind, f"{_and(alike)} {count} times" if count > 1 else _and(alike)].append(node)
+        times = f" {count} times" if count > 1 else ""
+        nodes[kind, with_and(alike) + times].append(node)
     parts = [
-        f"{_and(who)} {_VERBS[kind]}{'s' if len(who) == 1 else ''} {what}"
+        f"{with_and(who)} {_VERBS[kind]}{'s' if len(who) == 1 else ''} {what}"
         for (kind, what), who in nodes.items()
     ]
     others = Counter(
@@ -141,5 +142,6 @@ def summary_of(steps: Sequence[Choice]) -> str:
     return "; ".join([*parts, *filter(None, [", ".join(f"{n} {e}" for e, n in others.items())])])
 
 
-def _and(words: Sequence[str]) -> str:
+def with_and(words: Sequence[str]) -> str:
+    """Return `words` as a list in prose: "a, b and c"."""
     return " and ".join(filter(None, [", ".join(words[:-1]), words[-1]]))

@@ -22,7 +22,7 @@ from happysim.model.program_step import (
     Written,
 )
 from happysim.trace.render.actor_names import ActorNames, function_of
-from happysim.trace.render.folding import Observed, Origin, is_setup
+from happysim.trace.render.folding import Observed, Origin, is_setup, with_and
 from happysim.trace.render.slice_selection import SliceSelection, has_place
 
 _CALLS_MAX, _EDITS_MAX, _OUTPUT_LINES_MAX, _SLICES_MAX = 5, 8, 20, 24
@@ -88,11 +88,11 @@ class Narrator:
     def _with_slice(self, event: str, first: Observed, part: Slice) -> str:
         cause = first.activity.cause
         if first.step.kind is not StepKind.TIMER:
-            return f"{self._actor(part.actor)} {_listed(self._clauses(part) or ['runs'])}"
+            return f"{self._actor(part.actor)} {with_and(self._clauses(part) or ['runs'])}"
         clauses = self._clauses(part)
         if cause is not None and cause.is_sleep:
-            return _listed([event, *clauses])
-        return f"{event}; it {_listed(clauses)}" if clauses else event
+            return with_and([event, *clauses])
+        return f"{event}; it {with_and(clauses)}" if clauses else event
 
     def _lines(self, slices: Sequence[Slice], sender: Actor | None) -> Iterator[Span]:
         """Yield a sentence and the effects for each of `slices`.
@@ -112,11 +112,11 @@ class Narrator:
                 continue
             name, clauses = self._actor(first.actor), self._clauses(first)
             alike = [self._actor(each.actor) for each in others]
-            too = f"; so {'do' if alike[1:] else 'does'} {_listed(alike)}" if alike else ""
+            too = f"; so {'do' if alike[1:] else 'does'} {with_and(alike)}" if alike else ""
             below = [*self._below(first)]
             is_obvious = self._names.is_alone(first.actor) and first.actor.program in self._home
             if clauses or not (is_obvious or (first.actor is sender and not at)):
-                yield f"{name} {_listed(clauses or ['runs'])}{too}", ""
+                yield f"{name} {with_and(clauses or ['runs'])}{too}", ""
             yield from ((f"  {text}", style) for text, style in below)
 
     def _interrupted(self, program: str) -> list[Span]:
@@ -247,8 +247,3 @@ class Narrator:
         yield from ((each.text(*self._signs), "note") for each in part.edits[:_EDITS_MAX])
         if len(part.edits) > _EDITS_MAX:
             yield f"(+{len(part.edits) - _EDITS_MAX} more changes)", "note"
-
-
-def _listed(clauses: Sequence[str]) -> str:
-    *first, last = clauses
-    return f"{', '.join(first)} and {last}" if first else last
