@@ -20,6 +20,7 @@ from happysim.trace import replay
 from happysim.trace.divergence.other_hash_seeds import doubt_about
 from properties.support.sizes import sized
 from tests.quality import bugs
+from tests.support import slow_properties
 
 try:
     import fcntl
@@ -103,10 +104,8 @@ def pytest_make_collect_report(collector: pytest.Collector) -> Generator[None, o
 
 @pytest.hookimpl(wrapper=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
-    for each in items:
-        # `make check` runs it on every push, and must be able to import it without pytest.
-        if each.nodeid.startswith("properties/main_invariants.py::"):
-            each.add_marker(pytest.mark.slow)
+    for each in filter(slow_properties.is_slow, items):
+        each.add_marker(pytest.mark.slow)
     # Searches are shared among the tests that `-m` and `-k` have left.
     yield
     bugs.share_searches(items)

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from benchmarks import verification
+from tests.support import slow_properties
 
 ROOT = Path(__file__).resolve().parents[1]
 
@@ -20,6 +21,14 @@ def test_the_page_has_a_row_for_each_protocol_and_names_files_that_exist() -> No
     assert {protocol for protocol, _ in rows} == protocols, remedy
     gone = [files for _, files in rows if not any((ROOT / "properties").glob(files))]
     assert not gone, f"docs/verification.md names files that properties/ does not have: {gone}"
+
+
+def test_the_slow_scenarios_and_traces_exist() -> None:
+    for module, names in slow_properties.SCENARIOS.items():
+        source = (ROOT / "properties" / f"{module.replace('.', '/')}.py").read_text("utf-8")
+        assert {*names.split()} <= {*re.findall(r"\w+", source)}, module
+    traces = [*ROOT.glob("traces/*/*.trace"), *ROOT.glob("tests/models/traces/*/*.trace")]
+    assert {each.stem.partition("--")[0] for each in traces} >= slow_properties.TRACES
 
 
 PROPERTIES = """

@@ -126,8 +126,10 @@ def observed(prop, by, **bounds):
     return report[prop], (report.worlds, report.steps, report.runs, str(report[prop]))
 
 
-@pytest.mark.parametrize("name", sized(["guided", "uniform", "simulated"], NAMES))
-@pytest.mark.parametrize(("subject", "kind"), [*product(SUBJECTS, KINDS)])
+@pytest.mark.parametrize(
+    ("subject", "kind", "name"),
+    [*product(SUBJECTS, KINDS, sized(["guided", "uniform", "simulated"], NAMES))][:: sized(2, 1)],
+)
 def test_an_option_has_a_note_if_and_only_if_it_changes_nothing(subject, kind, name):
     prop, make = property_of(subject, kind), POLICIES[name]
     taken = signature(make).parameters

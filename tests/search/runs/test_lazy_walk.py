@@ -70,7 +70,7 @@ def both():
 
 
 @pytest.mark.parametrize("kind", [always, quiescent][:: sized(2, 1)])
-@pytest.mark.parametrize("scenario", [nodes, programs, both][:: sized(2, 1)])
+@pytest.mark.parametrize("scenario", [nodes, programs, both][sized(2, 0) :])
 def test_runs_reach_exactly_the_states_of_a_search(scenario, kind):
     def seen_by(policy):
         seen = set()

@@ -159,7 +159,7 @@ def test_a_short_counterexample_is_searched_too() -> None:
     assert len(shrink(verdict_of(prop, ["act a add_one"] * 6), prove_worlds=1).schedule) == 3
 
 
-@pytest.mark.parametrize("network", [unordered, ordered, duplicating][:: sized(2, 1)])
+@pytest.mark.parametrize("network", [unordered, ordered, duplicating][: sized(1, None)])
 def test_an_election_is_removed_on_every_network(network: Any) -> None:
     prop = always(voters, network=network())(a_wins_at_most_four)
     assert len(searched(prop, NEEDLESS)[-1].schedule) == SHORTEST
@@ -200,7 +200,7 @@ nothing_raises = no_handler_raises(always(voters, kind=RaisesAtFive)(bool).scena
 
 @pytest.mark.parametrize(
     "prop",
-    [no_fifth_win, at_most_four_wins_are_seen, nothing_raises][:: sized(2, 1)],
+    [no_fifth_win, at_most_four_wins_are_seen, nothing_raises][: sized(1, None)],
     ids=lambda prop: prop.name,
 )
 def test_an_election_is_removed_for_other_kinds_of_property(prop: Property) -> None:

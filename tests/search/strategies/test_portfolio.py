@@ -41,6 +41,7 @@ from happysim.sim.declared_swarm import DeclaredSwarm
 from happysim.spec.scenario import Bounds
 from properties.chain.bugs import craq
 from properties.raft.bugs import safety as raft
+from properties.support.sizes import sized
 from tests.support.kernels import one_kernel
 
 EAGER = Portfolio(head_start=100)
@@ -101,7 +102,7 @@ def test_a_shortest_schedule_replaces_that_of_a_run_if_the_search_continues() ->
     assert told(wrong, right, by=EAGER)[:-1] == told(wrong, right, by=bfs())[:-1]
 
 
-@pytest.mark.parametrize("tick", [7, 10**9])
+@pytest.mark.parametrize("tick", [7, 10**9][: sized(1, None)])
 @pytest.mark.parametrize(
     "limits",
     [(2, 9, 2000), *(pytest.param(each, marks=pytest.mark.slow) for each in ((2, 9), (5, 6)))],

@@ -26,6 +26,7 @@ from happysim.search.timing.validation import forbidden_by_timing
 from happysim.spec.liveness import counting, dead_states
 from happysim.trace.file.record import trace_of
 from happysim.trace.replay import replay as replay_trace
+from properties.support.sizes import sized
 from tests.models import timed_liveness as models
 from tests.models.timed_liveness import asking, calling, election, lending
 
@@ -69,7 +70,9 @@ def test_a_stall_is_found_in_a_model_that_reads_its_clock():
     assert checked(models.is_granted.over(lending, forgets=True, reads_clock=True)).stall
 
 
-@pytest.mark.parametrize(("reads_clock", "term"), [(False, 1e6), (True, 5), (True, 1e6)])
+@pytest.mark.parametrize(
+    ("reads_clock", "term"), [(False, 1e6), (True, 5), (True, 1e6)][: sized(2, None)]
+)
 def test_a_lease_that_ends_late_is_not_stuck(reads_clock, term):
     assert checked(
         models.is_granted.over(lending, reads_clock=reads_clock, term=term), guided(), 20
@@ -129,7 +132,9 @@ def test_a_recovery_that_ignores_time_proves_nothing():
     assert checked(recovers(asking, latency=None)(models.is_done)).holds
 
 
-@pytest.mark.parametrize("latency", [(0.6, 0.7), None], ids=["timed", "untimed"])
+@pytest.mark.parametrize(
+    "latency", [(0.6, 0.7), None][: sized(1, None)], ids=["timed", "untimed"][: sized(1, None)]
+)
 def test_the_trace_of_a_livelock_passes_once_the_timeout_is_longer(latency):
     trace = trace_of(
         check(models.is_answered.over(calling, latency=latency), by=bfs(), max_worlds=5000)

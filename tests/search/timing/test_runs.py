@@ -101,7 +101,7 @@ def test_a_reading_must_be_that_of_the_clock():
         ({"trust": 9.5, "drift": 0.03}, [Kind.CLOCK] * 2),
         ({"forgets": True, "drift": 0.01}, [Kind.CRASH, Kind.RESTART]),
         ({"pause": 5}, [Kind.PAUSE]),
-    ],
+    ][:: sized(2, 1)],
     ids=str,
 )
 def test_shrinking_keeps_only_the_clocks_and_faults_that_are_needed(arguments, others):

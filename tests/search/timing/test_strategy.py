@@ -42,7 +42,9 @@ from happysim.objects import Read, Register, Write
 from happysim.sans_io import connect
 from happysim.search.validation import forbidden_step
 from happysim.spec.property import PropertyError
+from properties.support.sizes import sized
 from tests.models.leases import Holder, Lender, clock_lease, lease, one_holder
+from tests.support.tables import combinations
 
 SOUND = [{}, {"drift": 0.05}, {"from_grant": True, "latency": 0.9}, {"pause": 0.9}]
 UNSOUND = [
@@ -55,8 +57,7 @@ UNSOUND = [
 ]
 
 
-@pytest.mark.parametrize("by", [portfolio(), bfs(), dfs()], ids=["default", "bfs", "dfs"])
-@pytest.mark.parametrize("arguments", SOUND, ids=str)
+@pytest.mark.parametrize(("arguments", "by"), combinations(SOUND, [bfs(), portfolio(), dfs()]))
 def test_a_sound_lease_is_proved_under_its_timing(arguments, by):
     verdict = check(one_holder.over(lease, **arguments), by=by)
     assert verdict.holds
@@ -64,8 +65,7 @@ def test_a_sound_lease_is_proved_under_its_timing(arguments, by):
     assert "under Timing(" in str(verdict)
 
 
-@pytest.mark.parametrize("by", [portfolio(), bfs(), guided()], ids=["default", "bfs", "guided"])
-@pytest.mark.parametrize("arguments", UNSOUND, ids=str)
+@pytest.mark.parametrize(("arguments", "by"), combinations(UNSOUND, [portfolio(), guided(), bfs()]))
 def test_an_unsound_lease_is_broken_by_a_possible_run(arguments, by):
     verdict = check(one_holder.over(lease, **arguments), by=by)
     assert verdict.broken
@@ -224,7 +224,7 @@ class Watcher(Node):
             {"timing": Timing(latency=(0, 0.5)), "network": ordered(), "faults": Faults(cuts=1)},
             False,
         ),
-    ],
+    ][sized(2, 0) : sized(5, None)],
 )
 def test_messages_that_must_arrive(options, holds):
     def watched():
