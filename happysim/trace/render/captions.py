@@ -43,6 +43,8 @@ STRAY = (Kind.DROP, Kind.DUPLICATE)
 UP, CUT, DOWN = range(3)
 # The characters of a library's message that a caption has at most.
 _MESSAGE_MAX = 2000
+# In an abridged diagram, a longer change loses its old value, to leave room for other steps.
+_CHANGE_MAX = 240
 
 
 @dataclass(frozen=True)
@@ -339,7 +341,8 @@ def _notes(run: Run, number: int, look: Look, is_timed: bool) -> tuple[list[str]
         prefix = "" if name == choice.node else f"{name}."
         for _, field, edit in (each for each in found if each.node == name):
             is_read = field in (look.brief or ())
-            is_short = look.brief is not None and edit.how is How.REPLACED and not is_read
+            keeps_old = is_read and len(edit.text()) <= _CHANGE_MAX
+            is_short = look.brief is not None and edit.how is How.REPLACED and not keeps_old
             shown = edit._replace(before="", how=How.ASSIGNED) if is_short else edit
             (read if is_read else notes).append(prefix + shown.text(look.becomes, look.dots))
         if before.tables is not after.tables or before.cells[slot] != after.cells[slot]:

@@ -115,3 +115,28 @@ def test_an_abridged_run_of_programs_keeps_the_values_that_the_property_reads():
     text = show(check(prop, by=uniform(runs=20, steps=200)), width=80)
     assert "abridged" in text
     assert [(e, n) for e in names for n in range(6) if f"{e} has {n}" not in text] == []
+
+
+class Clerk(Node):
+    entry: str = ""
+    count: int = 0
+    is_busy: bool = False
+
+    @action(over=lambda self: [f"form {self.count}"], when=lambda self: not self.is_busy)
+    def file(self, host, form):
+        self.is_busy = True
+        host.send("wall", Ball(0, ""))
+
+    @on(Ball)
+    def note(self, host, sender, ball):
+        self.is_busy, self.count = False, self.count + 1
+        self.entry = f"{self.count}: {'a long remark ' * 12}#{self.count}."
+
+
+def test_long_values_leave_room_for_the_actions_between_their_changes():
+    def office():
+        return World.of(Clerk("clerk"), Wall("wall"))
+
+    text = show(check(always(office)(lambda world: "#20." not in world["clerk"].entry)), width=100)
+    wanted = [*(f"#{n}." for n in range(11, 21)), *(f"file('form {n}')" for n in range(11, 20))]
+    assert [each for each in wanted if each not in text] == []
