@@ -31,6 +31,7 @@ from happysim.suites.suite import Case
 from properties.support.sizes import sized
 from tests.models import slow_recoveries as m
 from tests.models.stalls import Ask, Beating, LongLease, Waiting
+from tests.support.tables import combinations
 
 
 @pytest.fixture(autouse=True)
@@ -63,14 +64,17 @@ def verdict(kind, never=False, sort=eventually, beat=1.0, **options):
     return check(sort(world)(m.is_done), by=swarm(runs=1, menu=(), workers=1, **options))
 
 
-@pytest.mark.parametrize("sort", [eventually, eventually_always])
-@pytest.mark.parametrize("kind", [Lease, Counts, ReadsTheClock][: sized(2, 3)])
+@pytest.mark.parametrize(
+    ("sort", "kind"),
+    combinations([eventually, eventually_always], [Lease, Counts, ReadsTheClock][: sized(2, 3)]),
+)
 def test_a_slow_recovery_gets_more_time(kind, sort):
     slow = verdict(kind, sort=sort)
     assert slow.unknown
     assert not slow.notes
 
 
+@pytest.mark.slow
 def test_a_stuck_run_is_reported_with_a_period_that_outlasts_its_timers():
     stuck = verdict(Lease, never=True)
     assert stuck.broken
@@ -81,7 +85,9 @@ def test_a_period_that_the_user_gave_is_a_deadline():
     assert verdict(Lease, calm=30.0).broken
 
 
-@pytest.mark.parametrize(("kind", "why"), [(LongLease, "has a timer"), (m.Wheel, "counting")])
+@pytest.mark.parametrize(
+    ("kind", "why"), [(LongLease, "has a timer"), (m.Wheel, "counting")][: sized(1, None)]
+)
 def test_a_timeout_that_is_out_of_reach_gets_a_warning(kind, why):
     slow = verdict(kind, beat=0.1)
     assert slow.unknown

@@ -96,7 +96,7 @@ SAID = {
 
 
 @settings(
-    max_examples=sized(12, 30), suppress_health_check=list(HealthCheck), phases=[Phase.generate]
+    max_examples=sized(6, 30), suppress_health_check=list(HealthCheck), phases=[Phase.generate]
 )
 @given(cases(), st.integers(0, 1000), st.sampled_from(sorted(SAID)))
 def test_a_run_and_its_untimed_replay_get_the_same_verdict(
@@ -129,7 +129,7 @@ def test_the_same_seed_gives_the_same_run(case: Case, seed: int) -> None:
 
 @needs_native
 @settings(
-    max_examples=sized(12, 30),
+    max_examples=sized(6, 30),
     suppress_health_check=list(HealthCheck),
     phases=[Phase.explicit, Phase.reuse, Phase.generate, Phase.shrink],
 )

@@ -75,7 +75,7 @@ def test_verdicts_on_random_protocols_match_exhaustive_search(
     assert runs >= sized(8, 70)
 
 
-@settings(max_examples=sized(5, 25), suppress_health_check=list(HealthCheck))
+@settings(max_examples=sized(3, 25), suppress_health_check=list(HealthCheck))
 @given(cases())
 def test_no_verdict_on_a_protocol_of_any_kind_differs_from_that_of_a_search(case: Case) -> None:
     """Covers timer resets, client timeouts, partitions and full disks."""

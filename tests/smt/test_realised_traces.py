@@ -74,7 +74,7 @@ def happens(made: RealisedTrace, folder: Path, **options: Any) -> None:
         ("raft/same_term_double_vote", NEAR),
         ("raft/stale_tail_counted", NEAR),
         ("swim/an_incarnation_is_forgotten", NEAR),
-    ][:: sized(5, 1)],
+    ][:: sized(10, 1)],
 )
 def test_a_saved_counterexample_is_realisable(name: str, timing: Timing, tmp_path: Path) -> None:
     happens(realise_trace(saved(name), ROOT, timing), tmp_path)

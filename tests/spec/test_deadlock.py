@@ -34,6 +34,7 @@ from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import read, save
 from happysim.trace.replay import replay
 from properties.support.sizes import sized
+from tests.support.tables import combinations
 
 
 @message
@@ -176,8 +177,7 @@ REASONS = {
 POLICIES = [bfs(), dfs(), portfolio(), uniform(1), swarm(1, runs=20, menu={}, loss_max=0)]
 
 
-@pytest.mark.parametrize("by", POLICIES, ids=["bfs", "dfs", "portfolio", "uniform", "swarm"])
-@pytest.mark.parametrize("name", [*REASONS][:: sized(3, 1)])
+@pytest.mark.parametrize(("name", "by"), combinations([*REASONS][:: sized(3, 1)], POLICIES))
 def test_a_deadlock_is_found_explained_shrunk_and_replayed(name, by, tmp_path):
     verdict = check(globals()[name], by=by)
     assert (verdict.broken, verdict.of.is_of_deadlock) == (True, True), verdict

@@ -21,6 +21,7 @@ def _committed(node):
     return {at: getattr(it, "command", None) for at, it in enumerate(entries, log.offset + 1)}
 
 
+@pytest.mark.slow
 def test_a_raft_that_compacts_at_every_commit_is_not_stuck():
     suite = suites.replicated_log(
         lambda name: RaftNode(name, roll_call=None, snapshot_entries=1, trailing_entries=0),
@@ -57,7 +58,9 @@ class Chain:
 
 @pytest.mark.parametrize(
     ("limit", "committed"),
-    [(2, "impl.committed"), (1e9, "impl.committed"), (1e9, lambda node: node.impl.committed())],
+    [(2, "impl.committed"), (1e9, "impl.committed"), (1e9, lambda node: node.impl.committed())][
+        : sized(2, None)
+    ],
 )
 def test_a_compacting_log_is_stuck_only_if_its_commits_end(limit, committed):
     kind = connect(

@@ -122,7 +122,7 @@ def general(name: str, **options) -> suites.Suite:
 @pytest.mark.parametrize(
     "network", [None, ordered(), duplicating()], ids=["none", "FIFO", "copies"]
 )
-@pytest.mark.parametrize("timed", [False, True])
+@pytest.mark.parametrize("timed", [False, True][: sized(1, None)])
 def test_a_general_suite_keeps_the_given_faults_and_network(network, timed: bool) -> None:
     for given in GIVEN.values():
         suite = general("leader_election", faults=given, network=network, timed=timed)

@@ -14,6 +14,7 @@ from happysim.errors import ScenarioError
 from happysim.model.uncaught import Fate, Uncaught
 from happysim.notes import Evidence, NoteKind
 from happysim.sans_io import connect
+from properties.support.sizes import sized
 from tests.support.useless_servers import safety, suite
 
 
@@ -47,7 +48,7 @@ def test_evidence_adds_up():
         pytest.param(
             "asyncio", "single_leader_per_term", "random_faults", "crashes", marks=pytest.mark.slow
         ),
-    ],
+    ][:: sized(3, 1)],
 )
 def test_each_engine_counts_its_runs(style, invariant, scenario, fault):
     made = suite("replicated_log", style, faults=Faults(crashes=1))

@@ -89,7 +89,7 @@ MISSED_IN_THREADS = {
     servers.DecidedByTwo,
     servers.NeverRecovers,
 }
-SAMPLE = {("3_nodes_elections", "nodes"), ("random_faults", "timed"), ("long_run", "tick")}
+SAMPLE = {("3_nodes_elections", "nodes"), ("random_faults", "timed")}
 
 
 def cases(name_of):

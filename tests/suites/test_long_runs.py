@@ -10,6 +10,7 @@ import pytest
 from happysim import Faults, ScenarioError, Timing, check, explore, ordered, suites
 from happysim.sans_io import connect
 from properties.support.samples import divide_runs
+from properties.support.sizes import sized
 from tests.support.compacting_servers import Raft, abd, lease, raft_log, raft_store
 
 slow = pytest.mark.slow
@@ -96,7 +97,7 @@ CORRECT = {
     "name", [pytest.param(each, marks=slow if at else []) for at, each in enumerate(CORRECT)]
 )
 def test_a_correct_implementation_is_not_accused(name: str) -> None:
-    suite = divide_runs(CORRECT[name](), 4)
+    suite = divide_runs(CORRECT[name](), sized(16, 4))
     members = [each for each in suite if each.scenario.function.__name__ in SCENARIOS]
     assert check(suites.Suite("long", members)).unknown
 

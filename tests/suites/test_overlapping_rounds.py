@@ -23,6 +23,7 @@ from happysim import (
 from happysim.protocols.paxos import Propose
 from happysim.suites import Suite
 from properties.support.samples import divide_runs
+from properties.support.sizes import sized
 
 SEEDS = [1, pytest.param(2, marks=pytest.mark.slow), pytest.param(3, marks=pytest.mark.slow)]
 
@@ -173,7 +174,9 @@ def test_neither_must_a_log_that_takes_commands_only_as_the_leader(seed: int) ->
 
 @pytest.mark.parametrize(
     "options",
-    [{}, {"network": ordered()}, {"faults": Faults()}, {"faults": Faults(crashes=1, restarts=0)}],
+    [{}, {"network": ordered()}, {"faults": Faults()}, {"faults": Faults(crashes=1, restarts=0)}][
+        : sized(1, None)
+    ],
 )
 def test_interrupted_rounds_pass_a_correct_proposer(options: dict[str, Any]) -> None:
     suite = divide_runs(consensus(False, **options), 25)

@@ -17,6 +17,7 @@ from happysim.notes import NoteKind
 from happysim.sim.adversary.healthy_run import Probe
 from happysim.sim.adversary.program_runs import Adversarial
 from happysim.sim.single_run import run_once
+from properties.support.sizes import sized
 
 NS = 10**9
 
@@ -74,7 +75,7 @@ def test_the_healthy_run_lasts_until_the_first_election_and_checks_the_invariant
         ({"timing": Timing()}, "1_nodes", False),
         ({"timed": True}, "random_faults", False),
         ({"exclusive": True}, "1_nodes", False),
-    ],
+    ][: sized(3, None)],
 )
 def test_polls_oversleep_only_where_time_does_not_matter(options, name, oversleeps):
     run = Simulation(world_of(scenario_of(election(nodes=1, **options), name))).run(1.005)

@@ -83,7 +83,7 @@ def first_world(suite: Suite, member: str) -> World:
         ("TakesAnyJoining", "state_transfer[2_nodes_no_clients]"),
         ("LooksForOneKey", "clean_keys_are_committed[2_nodes]"),
         ("NeverComplains", "progress[3_nodes_one_link_cut]"),
-    ][:: sized(2, 1)],
+    ][:: sized(3, 1)],
 )
 def test_a_broken_chain_is_caught(variant: str, member: str) -> None:
     assert check(suites.chain(CHAINS[variant])[member]).broken

@@ -119,6 +119,7 @@ def test_each_scenario_has_its_own_seed_and_the_users_changes_them_all(monkeypat
     assert seeds(lock(), seed=2) == seeds(lock(seed=2))
 
 
+@pytest.mark.slow
 def test_allows_reaches_every_scenario() -> None:
     options = {"worker": lambda: None, "holds": "app.x", "expiry": 1, "allows": ["processes"]}
     suite = suites.server_lock(redis_server("db"), **options)

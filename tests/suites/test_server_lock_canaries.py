@@ -9,6 +9,7 @@ from happysim import check, explore
 from happysim.model.note import NoteKind
 from happysim.suites import Suite
 from tests.support.redis import needs_redis
+from properties.support.sizes import sized
 
 pytest.importorskip("fcntl")  # Real servers need Unix.
 locks = pytest.importorskip("tests.suites.lock_canaries")
@@ -99,7 +100,7 @@ def test_a_search_of_two_clients_that_does_not_end_says_so_and_does_not_warn() -
 
 
 @pytest.mark.parametrize(
-    ("kind", "has_handovers"), [(locks.Lease, True), (locks.NeverGranted, False)]
+    ("kind", "has_handovers"), [(locks.Lease, True), (locks.NeverGranted, False)][: sized(1, None)]
 )
 def test_runs_count_their_handovers(kind, has_handovers) -> None:
     member = locks.suite(kind, "sync")["mutual_exclusion[late_release]"]
@@ -109,7 +110,8 @@ def test_runs_count_their_handovers(kind, has_handovers) -> None:
 
 @pytest.mark.parametrize("seed", [1, *(pytest.param(each, marks=slow) for each in (2, 3, 4))])
 @pytest.mark.parametrize(
-    ("scenario", "wanted"), [("dead_holder", "takeovers"), ("lost_replies", "drops")]
+    ("scenario", "wanted"),
+    [("dead_holder", "takeovers"), ("lost_replies", "drops")][: sized(1, None)],
 )
 def test_two_runs_show_what_a_scenario_with_a_fault_is_for(scenario, wanted, seed) -> None:
     member = locks.suite(locks.Lease, "sync")[f"never_stuck[{scenario}]"]

@@ -37,6 +37,7 @@ from properties.primary_backup.bugs.regressions import SendsNoSnapshot
 from properties.raft.bugs.safety import WaitsAfterARestart
 from properties.support.samples import divide_runs, fewer_runs
 from properties.swim.bugs.safety import SuspectsForEver
+from properties.support.sizes import sized
 
 
 def cases_of(suite: Suite) -> list[str]:
@@ -120,7 +121,9 @@ def test_a_member_is_one_uninterrupted_sample() -> None:
     assert is_clean_sample(result_of(member, report), report)
 
 
-@pytest.mark.parametrize("name", ["never_stuck[transient_faults]", "never_stuck[leader_changes]"])
+@pytest.mark.parametrize(
+    "name", ["never_stuck[transient_faults]", "never_stuck[leader_changes]"][sized(1, 0) :]
+)
 def test_it_is_one_with_another_seed_too(name: str) -> None:
     suite = suites.consensus(PaxosNode, request=Propose, decided="chosen")
     member = replace(divide_runs(suite, 20)[name], is_in_suite=True)

@@ -94,7 +94,9 @@ def test_connections_overtake_each_other() -> None:
     assert "Streamed" not in shown
 
 
-@pytest.mark.parametrize("by", [portfolio(workers=1), swarm(1, sized(2, 30), until=3, workers=1)])
+@pytest.mark.parametrize(
+    "by", [portfolio(workers=1), swarm(1, sized(2, 30), until=3, workers=1)][: sized(1, None)]
+)
 def test_one_connection_keeps_its_order_and_its_latency(by: Any) -> None:
     make = partial(stream, timing=Timing(latency=(0, 0.05)), faults=Faults(drops=5, duplicates=5))
     seen = set()

@@ -142,7 +142,7 @@ COMBINATIONS = [
 ]
 
 
-@pytest.mark.parametrize(("network", "timing", "faults"), COMBINATIONS)
+@pytest.mark.parametrize(("network", "timing", "faults"), [*COMBINATIONS][:: sized(4, 1)])
 def test_every_run_obeys_the_timing(network: str, timing: str, faults: str) -> None:
     goal = reachable(chat)(has_talked).over(chat, network=network, timing=timing, faults=faults)
     assert [*hits_of(goal, sized(4, 100))]
@@ -156,7 +156,7 @@ def test_a_run_from_mid_run_repairs_the_faults_in_force() -> None:
 def test_a_seed_determines_the_series() -> None:
     goal = reachable(chat)(has_talked).over(chat, network="ordered", timing="free", faults="all")
     one, same, other = (
-        [(str(step), step.at) for run in hits_of(goal, 6, seed) for step in run]
+        [(str(step), step.at) for run in hits_of(goal, sized(2, 6), seed) for step in run]
         for seed in (1, 1, 2)
     )
     assert one == same != other
@@ -223,7 +223,7 @@ def one_holder(world: World) -> bool:
         ({"drift": 0.05}, {"drift": 0.06}),  # 9 (1 + drift) = 10 (1 - drift) at 1/19
         ({"pauses": 1, "pause_max": 0.9}, {"pauses": 1, "pause_max": 1.1}),
         ({"crashes": 1, "crashable": ("a",)}, {"crashes": 1}),
-    ],
+    ][: sized(2, None)],
 )
 def test_a_lease_is_broken_only_beyond_its_margin(
     safe: dict[str, Any], unsafe: dict[str, Any]

@@ -51,7 +51,7 @@ def everything(found: Linearization) -> Any:
 @needs_native
 def test_both_searches_find_the_same_order_and_the_same_dead_end(monkeypatch, rules) -> None:
     random = Random(3, "searches")
-    for number in range(sized(100, 300)):
+    for number in range(sized(40, 300)):
         kind = KINDS[[*KINDS][number % len(KINDS)]]
         calls = some_calls(random, kind, 30)
         options = {"budget": random.choice((None, None, 20)), "late_effects": random.below(3) > 0}

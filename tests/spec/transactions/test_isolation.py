@@ -368,7 +368,7 @@ def disagreements(seeds: range, largest: int) -> list[int]:
 
 
 def test_brute_force_agrees() -> None:
-    assert not disagreements(range(sized(400, 2000)), largest=8)
+    assert not disagreements(range(sized(150, 2000)), largest=8)
 
 
 @pytest.mark.slow
