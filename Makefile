@@ -81,8 +81,8 @@ lock: $(NEEDS) ## Pin the development dependencies of pyproject.toml
 		$(UPGRADE) --no-annotate --custom-compile-command "make lock" \
 		--output-file $(LOCK) pyproject.toml
 
-# The scripts left out here have their own targets.
-NOT_BENCHMARKS := sampled verification mutation hazards corpus%
+# The scripts left out here have their own targets, or need inputs.
+NOT_BENCHMARKS := report_delay sampled verification mutation hazards corpus%
 BENCHMARKS := $(filter-out $(NOT_BENCHMARKS),$(sort $(basename $(notdir $(wildcard benchmarks/*.py)))))
 
 # The arguments of each script for `make bench`. With SIZE=full there are none, and it takes hours.

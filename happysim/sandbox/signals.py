@@ -1,4 +1,4 @@
-"""Lets SIGTERM end a check as Ctrl-C does, with its partial results."""
+"""Lets Ctrl-C and SIGTERM end a check with its partial results."""
 
 from __future__ import annotations
 
@@ -39,6 +39,33 @@ def sigterm_as_ctrl_c() -> Iterator[None]:
         signal.signal(signal.SIGTERM, signal.SIG_DFL)
         if sys.unraisablehook is on_unraisable:
             sys.unraisablehook = outer_hook
+
+
+@contextmanager
+def deferred_interrupt(seconds: float) -> Iterator[threading.Event]:
+    """Yield an event that Ctrl-C or SIGTERM sets, so that the block can end by itself.
+
+    `KeyboardInterrupt` is raised only `seconds` later, or for a second signal.
+    """
+    is_main = threading.current_thread() is threading.main_thread()
+    both = (signal.SIGINT, signal.SIGTERM) if is_main else ()
+    numbers = [each for each in both if signal.getsignal(each) is signal.default_int_handler]
+    asked, timer = threading.Event(), threading.Timer(seconds, _thread.interrupt_main, numbers[:1])
+
+    def on_signal(*_: object) -> None:
+        if asked.is_set():
+            raise KeyboardInterrupt
+        sandboxed(None, asked.set)
+        sandboxed(None, timer.start)
+
+    try:
+        for number in numbers:
+            signal.signal(number, on_signal)
+        yield asked
+    finally:
+        timer.cancel()
+        for number in numbers:
+            signal.signal(number, signal.default_int_handler)
 
 
 def _interrupt_soon() -> None:

@@ -11,7 +11,6 @@ from typing import Any
 from happysim.model.choice import Choice
 from happysim.search.schedule import initial_world
 from happysim.search.shrinking.deadline import Deadline
-from happysim.search.shrinking.programs import script_of
 from happysim.search.shrinking.shrink import shrink
 from happysim.spec.verdict import Broken, Holds
 
@@ -19,23 +18,22 @@ from happysim.spec.verdict import Broken, Holds
 _EFFORT = 400_000
 # The state budget for the search for a shorter run, if there are programs.
 _WORLDS_OF_PROGRAMS = 4096
-# A random run of programs with more steps than the first number is shrunk by its script of random
-# choices. Deleting its steps one by one takes many seconds and seldom helps, so only as many steps
-# as the second number are replayed for that.
-_LONG_OF_PROGRAMS, _EFFORT_OF_PROGRAMS = 30, 400
 
 
 def shrink_and_prove(
     verdict: Broken,
     progress: Callable[[tuple[Choice, ...]], None] | None = None,
     seconds: float | None = None,
+    quick: bool = True,
 ) -> Broken:
     """Shrink a counterexample for about `seconds`. `progress` is called with each shorter run.
 
     For an untimed run, a bounded search then tries to prove that no shorter one exists.
+    See `shrink` for `quick`.
     """
     if verdict.schedule is None:
         return verdict
+    limits: dict[str, Any] = {"progress": progress, "seconds": seconds, "quick": quick}
     if has_times(verdict):
         deadline = Deadline(seconds)
         found: list[Broken] = []
@@ -47,14 +45,11 @@ def shrink_and_prove(
             found.append(shrink_in_time(other, seconds=deadline.seconds_left))
         # The longer run may shrink further.
         if not found or len(found[0].schedule) > SHORT_ENOUGH:
-            found.append(shrink_in_time(verdict, progress=progress, seconds=deadline.seconds_left))
+            found.append(shrink_in_time(verdict, **limits | {"seconds": deadline.seconds_left}))
         return min(found, key=lambda each: len(each.schedule))
     if initial_world(verdict.of.scenario, verdict.start).tables.has_programs:
-        limits: dict[str, Any] = {"prove_worlds": _WORLDS_OF_PROGRAMS, "seconds": seconds}
-        if script_of(verdict) is not None and len(verdict.schedule) > _LONG_OF_PROGRAMS:
-            limits["effort_max"] = _EFFORT_OF_PROGRAMS
-        return shrink(verdict, progress=progress, **limits)
-    return shrink(verdict, progress=progress, effort_max=_EFFORT, seconds=seconds)
+        return shrink(verdict, prove_worlds=_WORLDS_OF_PROGRAMS, **limits)
+    return shrink(verdict, effort_max=_EFFORT, **limits)
 
 
 def has_times(verdict: Broken | Holds) -> bool:

@@ -29,7 +29,7 @@ from happysim.trace.replay import Replayed, replay
 
 def add_arguments(shrink: argparse.ArgumentParser) -> None:
     """Define the command `shrink`."""
-    shrink.description = "Shrink a saved counterexample, and save the result as a new trace."
+    shrink.description = "Shrink a saved counterexample further, and save it as a new trace."
     shrink.add_argument("trace", type=Path, metavar="TRACE", help="a .trace file")
     place = shrink.add_mutually_exclusive_group()
     place.add_argument(
@@ -70,7 +70,7 @@ def _shrink_trace(options: argparse.Namespace, console: Console, trace: Trace) -
         console.out(f"{said}; there is nothing to shrink", highlight=False)
         return BAD_INPUT
     reporter = Reporter(Screen.of(console))
-    best = reporter.shrunk(replace(verdict, shortest=False, minimal=False))
+    best = reporter.shrunk(replace(verdict, shortest=False, minimal=False), quick=False)
     # Recorded first, because drawing could use up the time that is left after Ctrl-C.
     new = reporter.attempt(lambda: trace_of(best, trace.test, trace.options))
     reporter.write([reporter.shown(best, fold=False).text])

@@ -16,6 +16,7 @@ import pytest
 from happysim.content.plain_text import plain
 from happysim.errors import HappysimError
 from happysim.front.plugin.failure_reports import FailureReports, Searched, key_of
+from happysim.front.plugin.property_host import origin_of
 from happysim.front.plugin.settings import search_settings, unused_limits
 from happysim.front.plugin.terminal import has_terminal, reporter_of
 from happysim.front.policy_options import group_by_policy, policy_text
@@ -36,7 +37,7 @@ from happysim.trace.bug_search import Effort
 from happysim.trace.file.apply_renames import renamed
 from happysim.trace.file.format import Trace
 from happysim.trace.file.record import home_of
-from happysim.trace.file.storage import read, saved
+from happysim.trace.file.storage import newest_first, read, saved
 from happysim.trace.replay import replay
 from happysim.trace.shared_search import SharedSearch
 
@@ -423,7 +424,7 @@ class SharedSearches:
             self._announced_suites.update([key_of(item)] * item.prop.is_in_suite)
             draws = is_first and not (self.fatal or item.prop.is_in_suite)
             then = "shrinking the counterexample" if draws else "its test will show the steps"
-            reporter.announce(verdict, then)
+            reporter.announce(verdict, then, origin_of(item))
             if draws:
                 reporter.write([self.failures.shown(verdict, (item, None), [(item, None)]).text])
 
@@ -460,7 +461,7 @@ class SharedSearches:
         home, root = home_of(prop), self.session.config.rootpath
         paths = saved(home, self.folder)
         shared = SharedSearch(root, paths)
-        for path in sorted(paths, key=lambda path: path.stat().st_mtime_ns, reverse=True):
+        for path in newest_first(paths):
             try:
                 trace = read(path)
                 if (current := renamed(trace, root)).prop != home or not _is_of(current, prop):

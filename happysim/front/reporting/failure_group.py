@@ -155,8 +155,9 @@ class FailureGroup:
 
     def _shrunk(self, failure: Failure) -> Broken:
         shrinks = not (failure.verdict.shortest or self.reporter.is_interrupted)
+        self.reporter.keep(failure.verdict, failure.origin)
         if self.announces and failure.verdict.schedule and shrinks:
-            self.reporter.announce(failure.verdict, "shrinking the counterexample")
+            self.reporter.announce(failure.verdict, "shrinking the counterexample", failure.origin)
         return self.reporter.shrunk(failure.verdict, failure.seconds)
 
 

@@ -3,26 +3,29 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple, TypeVar
 
+from happysim.content.plain_text import count_of
 from happysim.front.reporting.counterexamples import drawing
-from happysim.front.reporting.rows import Row, count_of
+from happysim.front.reporting.rows import Row
 from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.totals import Outcome, totals
 from happysim.front.reporting.trace_commands import Origin, Saved, saved_trace
 from happysim.front.reporting.verdict_lines import note_lines, verdict_lines
 from happysim.model.choice import Choice
 from happysim.model.note import Note, NoteKind
+from happysim.sandbox.signals import deferred_interrupt
 from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible, suspended_watchdog
 from happysim.search.shrinking.deadline import heartbeat
 from happysim.search.timing.early_timers import without_timer_note
 from happysim.search.validation import is_under_timing
 from happysim.spec.verdict import Broken, Course, Holds
+from happysim.trace.file.storage import NOT_SHRUNK
 from happysim.trace.minimize import shrink_and_prove
 
 _INTERRUPTED = Note(NoteKind.STOPPED, "interrupted; this is the shortest counterexample so far")
@@ -67,6 +70,8 @@ class Reporter:
     is_interrupted: bool = False
     has_written: bool = False
     _hurries_since: float | None = None
+    # By `_key_of`: each counterexample whose trace is saved as it was found, and that trace.
+    _kept: dict[Hashable, tuple[tuple[Choice, ...], Saved]] = field(default_factory=dict)
 
     @property
     def is_hurried(self) -> bool:
@@ -111,29 +116,51 @@ class Reporter:
             self.screen.write("\n" * self.has_written + text)
             self.has_written = True
 
-    def announce(self, verdict: Broken, then: str) -> None:
-        """Print at once that the counterexample `verdict` was found.
+    def keep(self, verdict: Broken, origin: Origin | None) -> None:
+        """Save the trace of `verdict` as it was found, in case the process is killed.
+
+        The next trace that is saved for its property replaces it.
+        """
+        kept, _ = self._kept.get(_key_of(verdict), (None, None))
+        if kept != verdict.schedule and not self.is_hurried:
+            self._kept[_key_of(verdict)] = (
+                verdict.schedule,
+                self._saved(verdict, origin, NOT_SHRUNK),
+            )
+
+    def announce(self, verdict: Broken, then: str, origin: Origin | None = None) -> None:
+        """Keep the counterexample `verdict`, and print at once that it was found.
 
         `then` ends the line and says what happens next, such as "shrinking the counterexample".
         """
+        self.keep(verdict, origin)
         steps = count_of(len(verdict.schedule or ()), "step")
         self.write(self.screen.wrapped(f"{verdict.of.name}: violated in {steps}; {then}", 0, "red"))
 
-    def shrunk(self, verdict: Broken, seconds: float | None = None) -> Broken:
+    def shrunk(self, verdict: Broken, seconds: float | None = None, quick: bool = True) -> Broken:
         """Return `verdict` shrunk for at most `seconds`, or as far as it got before Ctrl-C."""
         best: list[tuple[Choice, ...]] = [verdict.schedule or ()]
 
         def describe(lasted: float) -> str:
             return f"{count_of(len(best[-1]), 'step')} so far, {lasted:.0f} s"
 
+        def beat() -> bool:
+            progress.update(describe)
+            return asked.is_set()
+
         try:
             if not self.is_interrupted:
                 with (
                     self._limited(_SHRINKING_SECONDS),
                     self.screen.progress(f"shrinking {verdict.of.name}") as progress,
-                    heartbeat(lambda: progress.update(describe)),
+                    deferred_interrupt(_SHRINKING_SECONDS) as asked,
+                    heartbeat(beat),
                 ):
-                    return shrink_and_prove(verdict, best.append, seconds)
+                    shrunk = shrink_and_prove(verdict, best.append, seconds, quick)
+                if not asked.is_set():
+                    return shrunk
+                self.interrupt()
+                return replace(shrunk, notes=(*shrunk.notes, _INTERRUPTED))
         except KeyboardInterrupt:
             self.interrupt()
         # Shrinking moves faults, so the original run's continuation does not fit a shorter one.
@@ -182,11 +209,18 @@ class Reporter:
         text = "\n".join(self.screen.wrapped(text, 0, "red"))
         return Shown(verdict, text, path, "" if path else saved, is_drawn=False, command=command)
 
-    def _saved(self, verdict: Broken | Holds, origin: Origin | None) -> Saved:
+    def _saved(self, verdict: Broken | Holds, origin: Origin | None, found: str = "") -> Saved:
         if self.folder is None:
             return Saved()
-        save = partial(saved_trace, verdict, self.folder, origin or Origin())
-        return save() if verdict.holds else self.attempt(save) or Saved(None, _UNSAVED)
+        save = partial(saved_trace, verdict, self.folder, origin or Origin(), found)
+        new = save() if verdict.holds else self.attempt(save) or Saved(None, _UNSAVED)
+        _, old = self._kept.pop(_key_of(verdict), ((), Saved()))
+        if old.path is None or old.path == new.path:
+            return new
+        if new.path is None:
+            return old._replace(text=f"only the run before shrinking is {old.text}")
+        old.path.unlink(missing_ok=True)
+        return new
 
     def verdicts(self, rows: Sequence[Row]) -> None:
         """Print a line for each of `rows`, and their notes."""
@@ -199,6 +233,11 @@ class Reporter:
     def totals(self, outcomes: Iterable[Outcome], *more: str) -> None:
         """Print the last line of a command: the counts of `outcomes`, then the texts in `more`."""
         self.write(self.screen.wrapped(totals(outcomes, *more)))
+
+
+def _key_of(verdict: Broken | Holds) -> Hashable:
+    """Identify the property of `verdict`, of which a search or a shrinker may have made a copy."""
+    return verdict.of.name, verdict.of.scenario.function
 
 
 def warned(rows: Iterable[Row]) -> str:

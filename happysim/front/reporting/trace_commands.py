@@ -6,6 +6,7 @@ import shlex
 import subprocess
 import sys
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
@@ -59,8 +60,11 @@ class Saved(NamedTuple):
     shrink: str = ""
 
 
-def saved_trace(verdict: Broken | Holds, folder: Path, origin: Origin) -> Saved:
-    """Save the trace of `verdict` in `folder`, unless no command could replay it."""
+def saved_trace(verdict: Broken | Holds, folder: Path, origin: Origin, found: str = "") -> Saved:
+    """Save the trace of `verdict` in `folder`, unless no command could replay it.
+
+    `found` replaces the header of that name.
+    """
     if verdict.schedule is None:
         return Saved()
     try:
@@ -68,7 +72,7 @@ def saved_trace(verdict: Broken | Holds, folder: Path, origin: Origin) -> Saved:
         if not origin.test:
             home = folder_to_replay(trace, verdict.of, origin.here or Path.cwd())
             origin = origin._replace(folder=home)
-        path = save(trace, folder)
+        path = save(replace(trace, found=found or trace.found), folder)
     except TraceError as error:
         return Saved(None, f"not saved: {error}")
     text = f"saved: {origin.shown(path)}\n{origin.replay_line(path)}"

@@ -1,4 +1,4 @@
-"""The time and memory limits of shrinking, and the heartbeat that shows its progress."""
+"""The limits of shrinking on time, memory and futile work, and its heartbeat for progress."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from typing import Any, TypeVar, cast
 
 from happysim.errors import ScenarioError, memory_error_in
 from happysim.kernel.memory import spare_mib
-from happysim.model.note import Note, NoteKind
+from happysim.model.note import Note, NoteKind, info
 from happysim.spec.verdict import Broken
 
 # Not a context variable, because those are copied into the tasks of a program and hashed.
@@ -24,6 +24,9 @@ _MEMORY_INTERVAL = 0.01
 _NO_MEMORY = Note(
     NoteKind.STOPPED, "shrinking ran out of memory; there may be a shorter counterexample"
 )
+_MAY_GO_ON = info("shrinking stopped when it no longer gained; `happysim shrink TRACE` goes on")
+# A run of at most this many steps does not get that note.
+_READABLE = 20
 
 
 def survives_memory_error(shrinker: _Shrinker) -> _Shrinker:
@@ -42,8 +45,11 @@ def survives_memory_error(shrinker: _Shrinker) -> _Shrinker:
 
 
 @contextmanager
-def heartbeat(beat: Callable[[], None]) -> Iterator[None]:
-    """Call `beat` whenever a shrinker looks at its deadline, which it does for each candidate."""
+def heartbeat(beat: Callable[[], bool]) -> Iterator[None]:
+    """Call `beat` whenever a shrinker looks at its deadline, which it does for each candidate.
+
+    If it returns true, the shrinker ends with its best run, as it does at the deadline.
+    """
     outer, _HERE.beat = getattr(_HERE, "beat", None), beat
     try:
         yield
@@ -51,24 +57,29 @@ def heartbeat(beat: Callable[[], None]) -> Iterator[None]:
         _HERE.beat = outer
 
 
-def beat(counts: object = None) -> None:
-    """Show that shrinking is still at work, by calling the callback that `heartbeat` has set.
+def _is_asked_to_stop() -> bool:
+    listener = getattr(_HERE, "beat", None)
+    return listener is not None and bool(listener())
 
-    `counts` is ignored, so that this can be a search's `progress` callback.
-    """
-    if (listener := getattr(_HERE, "beat", None)) is not None:
-        listener()
+
+def beat(counts: object) -> None:
+    """Call the callback of `heartbeat` as the `progress` of a search, and end that if it asks."""
+    if _is_asked_to_stop():
+        raise KeyboardInterrupt
 
 
 class Deadline:
-    """A wall-clock deadline `seconds` from now, or none. It also passes if memory runs out."""
+    """A wall-clock deadline `seconds` from now, or none. It also passes if memory runs out.
 
-    def __init__(self, seconds: float | None = None) -> None:
+    If shrinking `is_quick`, each pass ends soon after its last gain; see `is_futile`.
+    """
+
+    def __init__(self, seconds: float | None = None, is_quick: bool = False) -> None:
         if seconds is not None and not (isinstance(seconds, int | float) and seconds >= 0):
             raise ScenarioError(f"seconds={seconds!r}: give a number of at least 0, or None")
-        self._seconds = seconds
+        self._seconds, self.is_quick = seconds, is_quick
         self._end = math.inf if seconds is None else time.perf_counter() + seconds
-        self._was_missed = self._lacks_memory = False
+        self._was_missed = self._lacks_memory = self._has_given_up = False
         self._measure_at = 0.0
 
     @property
@@ -81,17 +92,28 @@ class Deadline:
 
         Call this only if work is left, because `noted` reports a passed deadline as an early stop.
         """
-        beat()
+        if _is_asked_to_stop():
+            return True
         now = time.perf_counter()
         if now >= self._measure_at and not self._was_missed:
             self._measure_at, self._lacks_memory = now + _MEMORY_INTERVAL, spare_mib() < 0
         self._was_missed = self._was_missed or self._lacks_memory or now >= self._end
         return self._was_missed
 
+    def is_futile(self, work: float, patience: float) -> bool:
+        """Return whether a pass should end, because its `work` without a gain exceeds `patience`.
+
+        Both are counts, so the result does not depend on the speed of the machine.
+        """
+        is_futile = self.is_quick and work > patience
+        self._has_given_up |= is_futile
+        return is_futile
+
     def noted(self, broken: Broken) -> Broken:
         """Return `broken`, with a note if shrinking was cut short."""
         if not self._was_missed:
-            return broken
+            may_go_on = self._has_given_up and broken.schedule[_READABLE:] and not broken.shortest
+            return replace(broken, notes=(*broken.notes, _MAY_GO_ON)) if may_go_on else broken
         if self._lacks_memory:
             return replace(broken, notes=(*broken.notes, _NO_MEMORY))
         what = "the search for a simpler run" if broken.minimal else "shrinking"

@@ -47,10 +47,12 @@ _PARTS, _COARSE = 32, 8
 _REORDERING_MAX = 40_000
 # The most steps to spend on reducing delayed messages: by reordering, and by searching.
 _DELAYS_BY_ORDER, _DELAYS_BY_SEARCH = 4_000, 1_000
+# Quick shrinking of programs ends after this many new states without a gain. They are slow to make.
+_NEW_STATES_MAX = 100
 
 
 class _OutOfEffortError(Exception):
-    """The limit on replayed steps or on time has been reached."""
+    """The limit on replayed steps, on futile work or on time has been reached."""
 
 
 def _delayed(run: Run) -> int:
@@ -101,6 +103,8 @@ class DeltaDebugger:
         self.tried: set[tuple[Choice, ...]] = set()
         # The steps replayed so far, and their limit.
         self.effort, self.effort_max = 0, effort_max
+        # For programs: the states that candidates have reached, and their number at the last gain.
+        self.states, self.gained_at = set[object](), 0
         self.reordering = 0  # the part of the effort spent on reordering
         self.delay_effort_left = _DELAYS_BY_ORDER
         self.delay_reduced: set[tuple[Choice, ...]] = set()
@@ -366,13 +370,16 @@ class DeltaDebugger:
         """
         if tuple(schedule) in self.tried:
             return False
-        if self.effort >= self.effort_max or self.deadline.has_passed():
+        is_futile = self.deadline.is_futile(len(self.states) - self.gained_at, _NEW_STATES_MAX)
+        if is_futile or self.effort >= self.effort_max or self.deadline.has_passed():
             raise _OutOfEffortError
         self.tried.add(tuple(schedule))
         # Start after the common prefix. It has no violation, or the best run would be shorter.
         monitor = self.monitor_from(same)
         same = same if monitor is None else monitor.seen
         tail = self.follow(self.best.worlds[same], schedule[same:], monitor)
+        if self.world.tables.has_programs:
+            self.states.update(each.numbers for each in tail.worlds)
         run = Run(
             (*self.best.schedule[:same], *tail.schedule),
             (*self.best.worlds[:same], *tail.worlds),
@@ -381,6 +388,8 @@ class DeltaDebugger:
         )
         if not self.breaks(run) or not _is_better(run, self.best):
             return False
+        if measure(run.schedule)[:2] < measure(self.best.schedule)[:2]:
+            self.gained_at = len(self.states)
         self.best = run
         if monitor is not None:
             self.snapshots = {

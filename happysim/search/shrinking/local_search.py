@@ -34,6 +34,8 @@ EFFORT_MAX = 200_000
 # It gives up after this many steps times the square of the length without an improvement, because
 # both the number of edits and the cost of each grow with the length.
 _PATIENCE = 100
+# Quick shrinking also gives up after this much work without an improvement.
+_QUICK_PATIENCE = 15_000
 # With a probability of 1 / this, a candidate may be one step longer than the current run. The draw
 # is repeated for each further step.
 _UPHILL_ODDS = 7
@@ -121,9 +123,11 @@ class LocalSearch:
 
         Stop at `effort_max`, at `deadline`, or after a long time without progress.
         """
-        improved_at, deletions = 0, self._deletions()
+        improved_at, effort_then, deletions = 0, 0, self._deletions()
         while self._steps < improved_at + self._patience * len(self._best.steps) ** 2:
             if self.effort >= effort_max or deadline.has_passed():
+                return
+            if deadline.is_futile(self.effort - effort_then, _QUICK_PATIENCE):
                 return
             # Other runs may hit other bugs in the user's code, which are not the one to show.
             with suppress(ProtocolError, PropertyError):
@@ -131,7 +135,7 @@ class LocalSearch:
                 plan = deletions.pop() if deletions else self._editor.edited(base)
                 self._current = self._neighbour(base, plan) or self._current
             if _cost(self._current) < _cost(self._best):
-                self._best, improved_at = self._current, self._steps
+                self._best, improved_at, effort_then = self._current, self._steps, self.effort
                 deletions = self._deletions()
                 yield [match.choice for match in self._best.matches]
 

@@ -1,20 +1,20 @@
 """Simplifies the scheduling decisions of a random run of programs, before delta debugging.
 
 Most steps of a program cannot be deleted, because each thread has to get to its end. A random run
-is hard to read because of needless faults, overlaps and switches between *strands* (threads, tasks
-and connections). Each candidate without some of them is run on live programs, and only the best is
-repeated in the state search.
+is hard to read because of needless faults, clients, calls, idle periods and switches between
+*strands* (threads, tasks and connections). Each candidate without some of them is run on live
+programs, and only the best is repeated in the state search.
 """
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterator, Sequence
 from dataclasses import replace
 from itertools import pairwise
 
 from happysim.model.choice import Choice
 from happysim.model.note import Note, info
-from happysim.model.program_runs import OfferKind, PickKind
+from happysim.model.program_runs import Offer, OfferKind, PickKind
 from happysim.model.raised import site_of
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.programs.live_walk import LiveWalker, Suspect
@@ -26,9 +26,14 @@ from happysim.spec.verdict import Broken
 
 # The steps of all candidates together.
 _STEPS_MAX = 2000
+# In quick shrinking, a pass ends after one run and this many steps without a gain. Each step that
+# has been removed earns more, because such a run often has more to lose.
+_PATIENCE, _PATIENCE_PER_GAIN = 60, 20
 # The kinds of decisions whose outcome 0 is the ordinary one, such as "no fault".
 _PLAIN_FIRST = PickKind.FAULT, PickKind.PREEMPTION, PickKind.OVERLAP, PickKind.CLOCK, PickKind.OTHER
 _WINDOW_MIN = 3
+
+Turns = tuple[Turn, ...]
 
 
 def script_of(broken: Broken) -> RunScript | None:
@@ -79,37 +84,74 @@ class _Simplifier:
 
     def best(self) -> Suspect | None:
         """Return the simplest run that was found, or None if none is simpler than the script."""
-        tried = {self._script.turns}
-        for turns in self._candidates():
-            if self._steps > _STEPS_MAX or self._deadline.has_passed():
-                break
-            if turns not in tried:
+        tried, length = {self._script.turns}, len(self._script.turns)
+        faults, deadline = self._without_faults(), self._deadline
+        for edits in (
+            faults,
+            self._without_groups(_programs_of),
+            self._without_groups(lambda offer: [offer.strand]),
+            self._without_idle_periods(),
+            self._with_fewer_switches(),
+            self._without_spans(),
+        ):
+            gained_at = self._steps
+            for turns in (each for each in edits if each not in tried):
+                if self._steps > _STEPS_MAX or deadline.has_passed():
+                    return self._best
+                gain = max(0, length - len(self._script.turns))
+                patience = _PATIENCE + length + _PATIENCE_PER_GAIN * gain
+                if edits is not faults and deadline.is_futile(self._steps - gained_at, patience):
+                    break
                 tried.add(turns)
-                self._attempt(turns)
+                if self._attempt(turns):
+                    gained_at = self._steps
         return self._best
 
-    def _candidates(self) -> Iterator[tuple[Turn, ...]]:
-        """Yield simpler versions of the best run's scheduling decisions.
+    # -- candidates, each made from the best script at that moment ---------------------------------
 
-        They lack a fault or a kind of unusual choice, switch threads less often, or lack a span.
-        """
+    def _without_faults(self) -> Iterator[Turns]:
+        """Remove each fault, and then each kind of unusual choice."""
         for fault in reversed([each for each in self._script.turns if _is_fault(each)]):
             yield tuple(each for each in self._script.turns if each.offer != fault.offer)
         for kind in _PLAIN_FIRST:
             yield tuple(_plain(each, kind) for each in self._script.turns)
+
+    def _without_groups(self, groups_of: Callable[[Offer], Sequence[Hashable]]) -> Iterator[Turns]:
+        """Remove all turns of each group that `groups_of` names, except those of the last turn.
+
+        The groups that end first come first, because they are the least likely to be needed.
+        """
+        offers = [each.offer for each in self._script.turns if each.offer]
+        latest_first = dict.fromkeys(group for e in reversed(offers) for group in groups_of(e))
+        for group in reversed(latest_first):
+            if group not in groups_of(offers[-1]):
+                turns = self._script.turns
+                yield tuple(e for e in turns if not e.offer or group not in groups_of(e.offer))
+
+    def _without_idle_periods(self) -> Iterator[Turns]:
+        """Remove all that happens from the first to the last time that the same timer fires."""
+        for timer in dict.fromkeys(filter(None, map(_timer_of, self._script.turns))):
+            turns = self._script.turns
+            if places := [at for at, each in enumerate(turns) if _timer_of(each) == timer]:
+                yield turns[: places[0]] + turns[places[-1] :]
+
+    def _with_fewer_switches(self) -> Iterator[Turns]:
         size = len(self._script.turns)
         while size >= _WINDOW_MIN:
             for first in range(1, len(self._script.turns), size):
                 turns = self._script.turns
                 yield *turns[:first], *_grouped(turns[first : first + size]), *turns[first + size :]
             size = 2 * size // 3
+
+    def _without_spans(self) -> Iterator[Turns]:
         size = len(self._script.turns) // 2
         while size:
             for first in reversed(range(1, len(self._script.turns), size)):
                 yield self._script.turns[:first] + self._script.turns[first + size :]
             size //= 2
 
-    def _attempt(self, turns: tuple[Turn, ...]) -> None:
+    def _attempt(self, turns: Turns) -> bool:
+        """Run `turns`, keep a simpler run, and return whether it has fewer faults or steps."""
         start, sample, old = self._script
         walked = self._walker.walk(ScriptPlayer(turns), start, sample, len(old).__gt__, ())
         self._steps += walked.steps
@@ -117,10 +159,25 @@ class _Simplifier:
         is_same = suspect and 0 in suspect.found and site_of(suspect.found[0]) == self._site
         if suspect and is_same and _measure(suspect.script.turns) < _measure(old):
             self._best, self._script = suspect, suspect.script
+        return _measure(self._script.turns)[:2] < _measure(old)[:2]
 
 
 def _is_fault(turn: Turn) -> bool:
     return turn.offer is not None and turn.offer.kind is OfferKind.FAULT
+
+
+def _programs_of(offer: Offer) -> Sequence[Hashable]:
+    """Return the program of `offer`, and the sender if it is a datagram."""
+    match offer.strand:
+        case _, "from", sender:
+            return offer.program, sender
+    return (offer.program,)
+
+
+def _timer_of(turn: Turn) -> Hashable:
+    """Return the strand and the line that wait for `turn` if it is a timer, or else None."""
+    offer = turn.offer
+    return (offer.strand, offer.site) if offer and offer.kind is OfferKind.TIMER else None
 
 
 def _plain(turn: Turn, kind: PickKind) -> Turn:

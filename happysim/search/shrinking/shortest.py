@@ -29,6 +29,8 @@ Measure = tuple[int, int, int]
 _REACH = 2
 # A trial has this many times fewer states.
 _TRIAL_SHARE = 16
+# Quick shrinking does not search below a longer run of programs, because it seldom gets that deep.
+_STEPS_OF_PROGRAMS = 30
 
 
 def measure(schedule: tuple[Choice, ...]) -> Measure:
@@ -83,7 +85,8 @@ def shortest(
     """
     schedule, world = best.schedule or (), initial_world(best.of.scenario, best.start)
     is_skipped = len(schedule) <= 1 or worlds <= 0 or _is_of_one_run(best.of, world)
-    if is_skipped or deadline.has_passed():
+    is_deep = world.tables.has_programs and len(schedule) > _STEPS_OF_PROGRAMS
+    if is_skipped or (is_deep and deadline.is_quick) or deadline.has_passed():
         return replace(best, shortest=len(schedule) <= 1)
     # A schedule of n choices ends at depth n + 1; look for one of n - 1 at the most.
     scenario, depth = _within_its_faults(best.of.scenario, schedule), len(schedule)

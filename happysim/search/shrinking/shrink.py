@@ -45,6 +45,7 @@ def shrink(
     prove_by: Policy | None = None,
     effort_max: int = _EFFORT_MAX,
     seconds: float | None = None,
+    quick: bool = False,
 ) -> Broken:
     """Shrink a counterexample until no single step can be removed (1-minimal), deterministically.
 
@@ -58,7 +59,7 @@ def shrink(
     Its clocks are exact and its messages quick, unless the violation needs otherwise. A simulated
     run goes to `shrink_in_time` under a `Timing`, or if its property reads the time.
 
-    A random run of programs first loses needless faults, overlaps and switches between threads.
+    A random run of programs first loses needless faults, clients, calls and idle periods.
 
     Unless the result is proved shortest, a local search follows. It removes needless elections,
     clients and reconfigurations by deleting, moving, replacing and inserting steps, for a fixed
@@ -79,6 +80,7 @@ def shrink(
             schedule so far, and its `minimal` is false.
         seconds: A wall-clock limit. If it is reached, the result is the best schedule so far, and
             its `notes` say so.
+        quick: End each costly pass soon after its last gain, as `happysim check` and pytest do.
 
     Raises:
         ValueError: If the verdict is not `Broken` or has no schedule, or if the schedule no longer
@@ -91,11 +93,11 @@ def shrink(
             f"{broken.of.name} failed because no reachable state satisfies it, so there is no "
             "schedule to shrink"
         )
-    deadline = Deadline(seconds)
+    deadline = Deadline(seconds, quick)
     if _needs_simulation(broken):
         from happysim.trace.timed.shrink import shrink_in_time  # noqa: PLC0415 - it imports this
 
-        return shrink_in_time(broken, progress=progress, seconds=seconds)
+        return shrink_in_time(broken, progress=progress, seconds=seconds, quick=quick)
     if is_under_timing(broken):
         in_time = shrink_under_timing if broken.cycle is None else shrink_stuck
         shrunk = in_time(broken, progress, effort_max, deadline)
@@ -134,6 +136,8 @@ def shrink_untimed(
 ) -> Broken:
     """Shrink the counterexample `broken` to a safety property, ignoring time; see `shrink`."""
     found, is_of_run, broken = broken, script_of(broken) is not None, simplified(broken, deadline)
+    if progress is not None and broken.schedule != found.schedule:
+        progress(broken.schedule)
     search = DeltaDebugger(broken, progress, effort_max, deadline)
     best = deleted = search.shrunk(reorders=False)
     is_proved = best.shortest and len(best.schedule) == len(broken.schedule)

@@ -6,6 +6,8 @@ import codecs
 import glob
 import os
 import re
+from collections.abc import Iterable
+from contextlib import suppress
 from itertools import takewhile
 from pathlib import Path
 
@@ -25,6 +27,9 @@ from happysim.trace.file.project_settings import project_of
 
 # The default folder of traces. It is a cache, so it ignores itself in git.
 _IGNORED = ".happysim"
+# The header `found` of a trace that is deleted once the shrunk one is saved. It changes the digest
+# in the name, so such a file is never the final trace of another failure.
+NOT_SHRUNK = "not shrunk yet"
 
 
 def saved(prop: str, folder: Path) -> list[Path]:
@@ -45,6 +50,15 @@ def saved(prop: str, folder: Path) -> list[Path]:
                 stems.add(f"{place}/{name}")
             found.update(*(folder.glob(f"{glob.escape(stem)}--*.trace") for stem in stems))
     return sorted(found)
+
+
+def newest_first(paths: Iterable[Path]) -> list[Path]:
+    """Sort the files `paths` by age. Omit those that another process has replaced meanwhile."""
+    times = {}
+    for path in paths:
+        with suppress(FileNotFoundError):
+            times[path] = path.stat().st_mtime_ns
+    return sorted(times, key=times.__getitem__, reverse=True)
 
 
 def read(path: Path) -> Trace:

@@ -53,6 +53,8 @@ _PATIENCE, _PATIENCE_RUNS = 8_000, 20
 _LOOPS_EFFORT, _LOOPS_STEPS_MAX = 4_000, 200
 # For both limits, a step of programs under a timing counts as so many.
 _PROGRAM_STEP = 16
+# Quick shrinking of programs stops after so many steps without a gain, and so many runs.
+_QUICK_PATIENCE, _QUICK_RUNS = 300, 6
 # The untimed shrinker proposes an order for a run of so many steps, and replays at most that many.
 _PROPOSES_FOR, _PROPOSAL_EFFORT = range(12, 150), 20_000
 # After the faults of a stuck run, so many steps are searched for their effect.
@@ -73,7 +75,11 @@ Progress = Callable[[tuple[Choice, ...]], None]
 @children_stopped()
 @survives_memory_error
 def shrink_in_time(
-    broken: Verdict, *, progress: Progress | None = None, seconds: float | None = None
+    broken: Verdict,
+    *,
+    progress: Progress | None = None,
+    seconds: float | None = None,
+    quick: bool = False,
 ) -> Broken:
     """Shrink the counterexample of a simulation to a shorter run that is possible in virtual time.
 
@@ -90,6 +96,7 @@ def shrink_in_time(
         progress: Called with each better schedule.
         seconds: A wall-clock limit. If it is reached, the result is the best run so far, and its
             `notes` say so.
+        quick: Stop sooner after the last gain if the run has programs, whose steps are slow.
 
     Raises:
         ValueError: If the verdict is not `Broken`.
@@ -97,8 +104,8 @@ def shrink_in_time(
     if not isinstance(broken, Broken):
         raise ValueError(f"{broken!r} is not broken, so there is nothing to shrink")
     if is_under_timing(broken):
-        return shrink(broken, progress=progress, seconds=seconds)
-    deadline = Deadline(seconds)
+        return shrink(broken, progress=progress, seconds=seconds, quick=quick)
+    deadline = Deadline(seconds, quick)
     errors = broken.of.scenario.errors or {}
     if broken.reason in errors:
         # The live run may have noticed it some steps later.
@@ -129,10 +136,11 @@ class _Shrinker:
         network = sum(each.kind in (Kind.DROP, Kind.DUPLICATE) for each in self.schedule)
         self.first_cost = len(broken.schedule) + len(episodes_of(self.schedule)) + network
         # Shrinking ends at the effort `patience`, unless the cost falls to `cost_wanted` by then.
-        self.patience = self.cost_wanted = inf
+        self.patience = self.quick_patience = self.cost_wanted = inf
         # A candidate may cost `slack` more than the best run if it has fewer faults.
         self.slack, self.has_proposed, self.idle = 0, False, idle_in(broken.of.scenario)
-        self.step_cost = _PROGRAM_STEP if self.world.tables.declared.programs else 1
+        self.has_programs = bool(self.world.tables.declared.programs)
+        self.step_cost = _PROGRAM_STEP if self.has_programs else 1
         self.tried: set[tuple[object, ...]] = set()
 
     def run(self) -> Broken:
@@ -179,11 +187,17 @@ class _Shrinker:
 
     def run_passes(self) -> None:
         """Run the passes until none gains anything. One that did not is left out for a while."""
-        passes: list[Callable[[], None]] = [
-            self.silence_clients,
-            self.remove_the_middle,
+        whole = (
             partial(self.remove_faults, is_loss=False),
             partial(self.remove_groups, edits.processes),
+        )
+        first: tuple[Callable[[], None], ...] = self.remove_the_middle, *whole
+        if self.has_programs and not self.candidates.is_of_liveness:
+            # Few runs of programs are affordable, so whole faults, clients and calls go first.
+            first = *whole, partial(self.remove_groups, edits.operations), self.remove_the_middle
+        passes: list[Callable[[], None]] = [
+            self.silence_clients,
+            *first,
             partial(self.remove_groups, edits.sorts),
             self.remove_clock_starts,
             self.follow_proposal,
@@ -370,7 +384,8 @@ class _Shrinker:
         A narrow race survives few other cuts, so this has its own patience.
         """
         before, cost = self.best.cost, inf
-        self.patience = end = self.candidates.effort + _LOOPS_EFFORT // self.step_cost
+        end = self.candidates.effort + _LOOPS_EFFORT // self.step_cost
+        self.patience = self.quick_patience = end
         while self.best.cost < cost and len(self.best.order) <= _LOOPS_STEPS_MAX:
             order, cost = self.best.order, self.best.cost
             for start, stop in edits.loops(order):
@@ -408,6 +423,10 @@ class _Shrinker:
     # -- one candidate ---------------------------------------------------------------------------
 
     def may_go_on(self) -> bool:
+        if self.has_programs and self.deadline.is_futile(
+            self.candidates.effort, self.quick_patience
+        ):
+            return False
         limit = min(self.effort_max, self.patience)
         return self.candidates.effort < limit and not self.deadline.has_passed()
 
@@ -432,12 +451,9 @@ class _Shrinker:
         self.best = found
         if found.cost <= self.cost_wanted:
             self.cost_wanted = found.cost * (1 - 1 / _SHARE_MIN)
-            self.patience = (
-                self.candidates.effort
-                + _PATIENCE // self.step_cost
-                + _PATIENCE_RUNS * len(found.schedule)
-                + found.later_steps
-            )
+            now, steps = self.candidates.effort + found.later_steps, len(found.schedule)
+            self.patience = now + _PATIENCE // self.step_cost + _PATIENCE_RUNS * steps
+            self.quick_patience = now + _QUICK_PATIENCE + _QUICK_RUNS * steps
         # A schedule alone does not say which clients are idle.
         if self.progress and found.cost < self.first_cost and found.rules.idle == self.idle:
             self.progress(found.schedule)

@@ -9,7 +9,7 @@ from happysim import explore
 from happysim.front import time_slicing
 from happysim.front.commands import check_results, shrink
 from happysim.front.reporting import failure_group, reporter, search_listener
-from happysim.search.check import _empty_report
+from happysim.spec.report import Report
 from tests.front.test_cli import interrupted
 
 SUITE = """
@@ -51,7 +51,7 @@ def stopped_by(cause):
 
 
 def finds_nothing(scenario, *properties, **options):
-    return _empty_report(scenario, properties, 0.0)
+    return Report.empty(scenario, properties, "interrupt")
 
 
 def forever(*_, **__):

@@ -166,9 +166,10 @@ class Search:
     def _fail(self, found: Broken, path: Path | None) -> NoReturn:
         """Shrink a counterexample, and raise its exception. `path` is the trace that led to it."""
         config, found = self.item.config, replace(found, of=replace(found.of, name=self.item.name))
-        verdict = reporter_of(config).shrunk(found, self.test.options.get("seconds"))
-        is_same = len(verdict.schedule) == len(found.schedule)
-        failure = Failure.of(verdict, self.traces, path if is_same else None)
+        with self.traces.keeping(found):
+            verdict = reporter_of(config).shrunk(found, self.test.options.get("seconds"))
+            is_same = len(verdict.schedule) == len(found.schedule)
+            failure = Failure.of(verdict, self.traces, path if is_same else None)
         if reporter_of(config).is_interrupted:
             exit_if_interrupted(config, f"{failure.diagram}\n{self.traces.save(failure.trace)}")
         # Of the examples that Hypothesis tries while it shrinks, only the first is compared.

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import shlex
 from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -19,7 +20,7 @@ from happysim.spec.verdict import Broken
 from happysim.trace.divergence.nearby_search import violation_along
 from happysim.trace.file.format import Trace, TraceError
 from happysim.trace.file.hosted import TEST, hosted_trace, property_name
-from happysim.trace.file.storage import read, save, saved
+from happysim.trace.file.storage import NOT_SHRUNK, newest_first, read, save, saved
 
 # Options that only select tests, distribute them or shape the report: without and with a value.
 _FLAGS = """
@@ -80,8 +81,7 @@ class Traces:
         Traces of simulations are skipped, because a simulation repeats its runs from its seed
         anyway.
         """
-        paths = saved(self._name, self._folder)
-        for path in sorted(paths, key=lambda each: each.stat().st_mtime_ns, reverse=True):
+        for path in newest_first(saved(self._name, self._folder)):
             try:
                 trace = read(path)
             except TraceError:
@@ -89,6 +89,17 @@ class Traces:
             is_ours = trace.scenario == TEST and not trace.loose
             if is_ours and repr(dict(trace.arguments)) == repr(self._arguments):
                 yield path, trace
+
+    @contextmanager
+    def keeping(self, found: Broken) -> Iterator[None]:
+        """Save the trace of `found` for as long as the block shrinks it, in case that is killed."""
+        path = None
+        with suppress(TraceError):  # The final trace has the same error, which is reported.
+            trace = hosted_trace(found, self._name, TEST, self._arguments)
+            path = save(replace(trace, found=NOT_SHRUNK), self._folder)
+        yield
+        if path is not None:
+            path.unlink(missing_ok=True)
 
     def trace_of(self, verdict: Broken, error: BaseException) -> Trace | TraceError:
         """Return the trace of `verdict`, which raised `error`, or the error that prevents one."""

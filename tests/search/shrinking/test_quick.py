@@ -1,0 +1,96 @@
+"""Quick shrinking ends soon after its last gain, and takes whole clients out of programs first."""
+
+import asyncio
+
+from happysim import Node, World, action, always, check, program, rpc, shrink, uniform
+from happysim.search.checked_search import CheckedSearch
+from happysim.search.programs.live_walk import LiveWalker
+from happysim.search.shrinking import local_search, programs
+from happysim.search.shrinking.deadline import Deadline
+from happysim.spec.scenario import Bounds
+
+
+class Counter(Node):
+    n: int = 0
+
+    @action
+    def count(self, host):
+        self.n += 1
+
+
+@always(lambda: World.of(*map(Counter, "abcd")))
+def small(world):
+    return any(world[name].n < 6 for name in "abcd")
+
+
+def counted(monkeypatch, owner, name):
+    """Return a list that gets the first argument of each call of the method `name`."""
+    calls, method = [], getattr(owner, name)
+    monkeypatch.setattr(owner, name, lambda self, *more: calls.append(self) or method(self, *more))
+    return calls
+
+
+def test_a_futile_local_search_ends_early_and_says_so(monkeypatch):
+    monkeypatch.setattr(local_search, "_QUICK_PATIENCE", 500)
+    found = check(small, by=uniform(seed=1))
+    candidates = counted(monkeypatch, local_search.LocalSearch, "_neighbour")
+    quick = shrink(found, quick=True, prove_worlds=1, effort_max=12_000)
+    quick_count = len(candidates)
+    patient = shrink(found, prove_worlds=1, effort_max=12_000)
+    assert 0 < 4 * quick_count < len(candidates)
+    assert len(quick.schedule) == len(patient.schedule) == 24
+    assert any("happysim shrink" in note for note in quick.notes)
+    assert not any("happysim shrink" in note for note in patient.notes)
+
+
+class Store:
+    def __init__(self):
+        self.writes = 0
+
+    async def run(self):
+        rpc.serve(self)
+        await asyncio.Event().wait()
+
+    def write(self):
+        self.writes += 1
+
+    def read(self):
+        return self.writes
+
+
+async def client(method):
+    for _ in range(4):
+        await rpc.call("store", method)
+
+
+def cluster():
+    clients = program("writer", client, "write"), program("reader", client, "read")
+    return World.of(program("store", Store(), daemon=True), *clients)
+
+
+@always(cluster)
+def few_writes(world):
+    return world["store"].app.writes < 4
+
+
+class OldestFirst:
+    """Schedules the event that has waited longest."""
+
+    def __init__(self):
+        self.ages = {}
+
+    def event(self, offers):
+        ages = [self.ages.setdefault(each.key, len(self.ages)) for each in offers]
+        return ages.index(min(ages))
+
+    def pick(self, kind, count, site):
+        return 0
+
+
+def test_a_needless_client_goes_with_the_first_candidate(monkeypatch):
+    monkeypatch.setattr(programs, "_STEPS_MAX", 1)
+    walker = LiveWalker(CheckedSearch(few_writes.scenario, [few_writes], Bounds(history=True)))
+    script = walker.walk(OldestFirst(), 0, 0, lambda steps: steps < 99, ()).suspect.script
+    best = programs._Simplifier(walker, script, None, Deadline(is_quick=True)).best().script
+    assert "reader" in str(script.turns)
+    assert "reader" not in str(best.turns)
