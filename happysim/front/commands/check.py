@@ -71,8 +71,8 @@ def add_arguments(check: argparse.ArgumentParser) -> None:
     add(
         "--full",
         action="store_true",
-        help="draw the counterexample of every failure, with all its steps; by default a suite or "
-        "scenario gets one report of about 100 lines at most",
+        help="draw every failure with all its steps, and skip no scenario of a failed suite; by "
+        "default a suite or scenario gets one report of about 100 lines at most",
     )
     add(
         "--save",

@@ -6,12 +6,13 @@ import argparse
 import math
 import sys
 import time
-from collections.abc import Hashable, Sequence
+from collections import Counter
+from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
-from happysim.content.plain_text import plain
+from happysim.content.plain_text import count_of, plain
 from happysim.front.commands.check_json import Unchecked, add_result, add_unchecked
 from happysim.front.commands.scenario_search import ScenarioSearch
 from happysim.front.discovery.marks import Expectation
@@ -32,26 +33,29 @@ from happysim.front.reporting.results import (
     result_of,
     with_approximations,
 )
-from happysim.front.reporting.rows import Row, count_of, row_of
+from happysim.front.reporting.rows import Row, row_of
 from happysim.front.reporting.search_listener import SearchListener
 from happysim.front.reporting.state_growth import OUT_OF_BUDGET, growth_in
 from happysim.front.reporting.summary import Summary
 from happysim.front.reporting.totals import Outcome
 from happysim.kernel.switch import kernel, slower_kernel
+from happysim.search.runs.work import SECOND, work_of
 from happysim.search.vacuity.required import with_inconclusive
 from happysim.search.worker_searches import SearchesAhead
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
+from happysim.spec.suite import invariant_of
 from happysim.spec.verdict import Broken, Holds, Verdict
 
 # After this many seconds, verdicts are also logged one by one, a slow kernel is mentioned, and a
 # suite draws its first counterexample without waiting for a shorter one.
 _LONG = 5.0
-# The budgets that can stop a search before it is complete.
 # A run to an exception with at most this many steps is drawn without waiting for a shorter one.
 _AT_ONCE = 10
 _GOES_ON = "the suite goes on, because other runs may violate its invariants; Ctrl-C stops"
+# Once a scenario of a suite has failed, no other one starts after they have done this much work.
+_WORK_AFTER_FAILURE = 2 * SECOND
 # See `ScenarioSearch.key_of`.
 _Key = tuple[int, int]
 
@@ -86,6 +90,9 @@ class CheckResults:
     waiting: dict[Hashable, dict[_Key, Failure]] = field(default_factory=dict)
     # The suites whose first violation has been announced.
     announced: set[Hashable] = field(default_factory=set)
+    # By `ScenarioSearch.group`: the search that failed first, and the work of the others since.
+    first_failed: dict[Hashable, ScenarioSearch] = field(default_factory=dict)
+    later_work: Counter[Hashable] = field(default_factory=Counter)
     # Looked up at each call, because a debugger's prompt replaces the function.
     began: float = field(default_factory=lambda: time.perf_counter())  # noqa: PLW0108
 
@@ -134,10 +141,20 @@ class CheckResults:
             rest = [e for e in self.searches if e.group == search.group and e.is_pending]
             skipped = rest if search.is_of_suite and ResultStatus.FAILED in statuses else []
             for each in skipped:
-                each.is_skipped = True
+                each.skip()
             self.on_report(search, report, report.scenario)
             if skipped:
                 _log("\nthe rest of the suite is skipped, because a handler raises this early")
+
+    def _count_work(self, search: ScenarioSearch, report: Report) -> None:
+        """Skip the rest of a failed suite, if `search` has used up its work with `report`."""
+        if self.options.full or self.options.duration or not search.is_of_suite:
+            return
+        if self.first_failed.get(search.group, search) is not search:
+            self.later_work[search.group] += work_of(report)
+        for each in self.searches if self.later_work[search.group] >= _WORK_AFTER_FAILURE else ():
+            if each.group == search.group and each is not search:
+                each.skip()
 
     def on_report(self, search: ScenarioSearch, report: Report, scenario_copy: Scenario) -> None:
         """Print the new counterexamples in `report`, the result of a time slice of `search`.
@@ -146,6 +163,8 @@ class CheckResults:
         """
         if report.stopped == "interrupt":
             self.reporter.hurry()
+        elif search.is_pending:
+            self._count_work(search, report)
         lasted = time.perf_counter() - self.began
         if report.stopped == "turn" and lasted < search_listener.PATIENCE:
             return
@@ -209,6 +228,7 @@ class CheckResults:
             if shows_all:
                 self._show(FailureGroup(self.reporter, False, 1, announces=True), {key: failure})
             return
+        self.first_failed.setdefault(search.group, search)
         self.waiting.setdefault(search.group, {})[key] = failure
 
     def show_or_announce(self, search: ScenarioSearch, goes_on: bool) -> None:
@@ -328,7 +348,7 @@ class CheckResults:
             summary.add_skipped(Row(str(home), prop.name, Outcome.SKIPPED, str(mark)))
             add_unchecked(self.options.document, prop, home, "skipped", mark)
         summary.show(self.reporter)
-        self.reporter.write(of_jobs)
+        self.reporter.write([*self._skipped_lines(), *of_jobs])
         interrupted = self.is_interrupted or any(each.is_interrupted for each in searches)
         self._report_rest(summary.rows, reports, interrupted)
         if self.errors or self.traced_errors:
@@ -337,6 +357,15 @@ class CheckResults:
         if interrupted or (self.options.strict and is_partial):
             codes.add(ResultStatus.UNDECIDED.value)
         return next((code for code in (1, BAD_INPUT, 3) if code in codes), 0)
+
+    def _skipped_lines(self) -> Iterator[str]:
+        """Name the scenarios that each suite has skipped to save work."""
+        for group in self.later_work:
+            skipped = [each for each in self.searches if each.group == group and each.is_skipped]
+            if names := ", ".join(each.scenario.function.__name__ for each in skipped):
+                suite = invariant_of(skipped[0].properties[0].name).rpartition(".")[0]
+                text = f"{suite} has failed, so it skipped {names}; --full checks them"
+                yield from self.reporter.screen.wrapped(text)
 
     def _report_rest(self, rows: list[Row], reports: list[Report], interrupted: bool) -> None:
         document, reporter = self.options.document, self.reporter

@@ -138,6 +138,11 @@ class ScenarioSearch:
         if verdict.broken:
             self._violations[self.key_of(prop)] = prop, verdict
 
+    def skip(self) -> None:
+        """Skip the rest of this search, unless it has ended or has a violation to report."""
+        if self.is_pending and not self._violations:
+            self.is_skipped = True
+
     def try_first_steps(self) -> None:
         """End the search with a report or an error if its `preflight` fails."""
         try:
@@ -153,8 +158,10 @@ class ScenarioSearch:
     def advance(self, seconds: float | None) -> Report | None:
         """Search for `seconds`, or to the end if None.
 
-        Return None after an error, and after Ctrl-C if nothing is known yet.
+        Return None if it is skipped, after an error, and after Ctrl-C if nothing is known yet.
         """
+        if self.is_skipped:
+            return None
         if self.observer.is_interrupted:
             return self._known_at_interrupt()
         scenario_copy = replace(self.scenario, errors={})

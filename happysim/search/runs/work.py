@@ -12,6 +12,7 @@ from happysim.content.snapshots.snapshot import Snapshot
 from happysim.search.checked_search import CheckedSearch
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Property
+from happysim.spec.report import Report
 from happysim.worlds.world import World
 
 # -- in *work*, which is about a microsecond of CPU time with the native kernel --------------------
@@ -46,6 +47,11 @@ ZONE_STEP, ZONE_ITEM = 40, 4
 UNTIMED_STATE, UNTIMED_RUN, UNTIMED_STUCK_STEP = 2, 1500, 5
 # A step of the search for dead states, where that is shared with jobs.
 STUCK_STEP = 20
+
+# On average over the strategies of a suite: a step of programs, of a simulation, and any other.
+_SUITE_PROGRAM_STEP, _SUITE_SIMULATED_STEP, _SUITE_STEP = 3000, 40, 2
+# A handler call in those: of programs, which are often run again from their start, and of nodes.
+_SUITE_PROGRAM_CALL, _SUITE_CALL = 15_000, 600
 
 # -- in steps of a random run, or simulated events -------------------------------------------------
 
@@ -115,3 +121,12 @@ def state_weight(prop: Property, world: World) -> float:
 def call_work(search: CheckedSearch) -> int:
     """Return the work of a new handler call in `search`, from the size of its initial state."""
     return CALL * call_cost(next(iter(search.starts.values())))
+
+
+def work_of(report: Report) -> int:
+    """Estimate the work of the search that has made `report`."""
+    if report.scenario.tables.has_programs:
+        return _SUITE_PROGRAM_STEP * report.steps + _SUITE_PROGRAM_CALL * report.handler_calls
+    if report.is_simulated:
+        return _SUITE_SIMULATED_STEP * report.steps
+    return _SUITE_STEP * report.steps + _SUITE_CALL * report.handler_calls
