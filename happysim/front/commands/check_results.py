@@ -383,7 +383,7 @@ class CheckResults:
             e for e in self.errors if e in others or all(e not in it for it in others.values())
         ):
             also = f"\n  also in {count_of(len(others.get(text, ())), 'more scenario')}"
-            _log(f"\nhappysim: {text}{also * (text in others)}")
+            _log(f"\nhappysim: {text}{also if text in others else ''}")
         if not reports and not errors and not interrupted:
             _log("\nhappysim: nothing was checked: every property is skipped")
         more = [

@@ -421,7 +421,8 @@ class SharedSearches:
         reporter = reporter_of(config)
         item = failing[0]
         if has_terminal(config) and key_of(item) not in self._announced_suites:
-            self._announced_suites.update([key_of(item)] * item.prop.is_in_suite)
+            if item.prop.is_in_suite:
+                self._announced_suites.add(key_of(item))
             draws = is_first and not (self.fatal or item.prop.is_in_suite)
             then = "shrinking the counterexample" if draws else "its test will show the steps"
             reporter.announce(verdict, then, origin_of(item))

@@ -113,7 +113,7 @@ class Reporter:
     def write(self, lines: Iterable[str]) -> None:
         """Print `lines`, with an empty line between them and the earlier output."""
         if text := "\n".join(lines):
-            self.screen.write("\n" * self.has_written + text)
+            self.screen.write(f"\n{text}" if self.has_written else text)
             self.has_written = True
 
     def keep(self, verdict: Broken, origin: Origin | None) -> None:

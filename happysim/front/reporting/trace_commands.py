@@ -43,7 +43,8 @@ class Origin(NamedTuple):
         """Return the shell command `happysim VERB` for the trace at `path`."""
         if self.folder in (None, self.here or Path.cwd()):
             name = self.shown(path)
-            return quoted(["happysim", *verb, *self.words, "./" * name.startswith("-") + name])
+            name = f"./{name}" if name.startswith("-") else name
+            return quoted(["happysim", *verb, *self.words, name])
         there = quoted(["happysim", *verb, *self.words, str(path.absolute())])
         return f"{quoted(['cd', str(self.folder)])} && {there}"
 

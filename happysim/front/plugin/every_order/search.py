@@ -135,7 +135,7 @@ class Search:
         if isinstance(verdict, Holds):
             is_single = not verdict.bounds and has_one_schedule(initial_world(report.scenario, ""))
             extent = Extent.ONE_SCHEDULE if is_single else Extent.EXHAUSTIVE
-            within = f"{extent.value} within {verdict.bounds}" * bool(verdict.bounds)
+            within = f"{extent.value} within {verdict.bounds}" if verdict.bounds else ""
             return Result(extent, "", verdict.notes, within)
         assert isinstance(verdict, Unknown)
         if self.test.is_marked and not (verdict.is_sampled and self._has_ended):
