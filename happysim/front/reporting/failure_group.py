@@ -124,10 +124,11 @@ class FailureGroup:
             found = self._shrunk(failure) if shrunk is None else shrunk
             lines = _SUITE_LINES - len(self._invariants) if self.is_suite else room - _LINES_EACH
             lines = min(max(lines, _SUITE_LINES - _DIAGRAM_LINES_MIN), DIAGRAM_LINES_MAX)
+            spare = 0 if self.is_suite else max(room - _LINES_EACH - lines, 0)
             # Callers print an error, with its place, below the diagram.
             reason = "see the error below" if error_behind(found) else ""
             shown = self.reporter.shown(
-                found, failure.place, failure.origin, lines=lines, reason=reason
+                found, failure.place, failure.origin, lines=lines, spare=spare, reason=reason
             )
             if is_due or len(shown.text.splitlines()) <= room:
                 self._drawn.append(shown)

@@ -140,3 +140,31 @@ def test_long_values_leave_room_for_the_actions_between_their_changes():
     text = show(check(always(office)(lambda world: "#20." not in world["clerk"].entry)), width=100)
     wanted = [*(f"#{n}." for n in range(11, 21)), *(f"file('form {n}')" for n in range(11, 20))]
     assert [each for each in wanted if each not in text] == []
+
+
+COUNTER = """
+from happysim import Node, World, action, always
+
+class Counter(Node):
+    count: int = 0
+    text: str = ""
+
+    @action()
+    def add(self, host):
+        self.count += 1
+        self.text = chr(ord("A") + self.count) * 32
+
+def counter():
+    return World.of(Counter("counter"))
+
+@always(counter)
+def small(world):
+    return world["counter"].count < 26
+"""
+
+
+def test_the_command_draws_a_short_run_whole_if_its_report_fits_into_100_lines(project):
+    project.write("counter.py", COUNTER)
+    said = project.run("check", "counter.py", "--workers", "1").out
+    assert "abridged" not in said
+    assert 85 < len(said.splitlines()) <= 100
