@@ -121,12 +121,9 @@ class Reporter:
 
         The next trace that is saved for its property replaces it.
         """
-        kept, _ = self._kept.get(_key_of(verdict), (None, None))
+        kept, _ = self._kept.get(key := _key_of(verdict), (None, None))
         if kept != verdict.schedule and not self.is_hurried:
-            self._kept[_key_of(verdict)] = (
-                verdict.schedule,
-                self._saved(verdict, origin, NOT_SHRUNK),
-            )
+            self._kept[key] = verdict.schedule, self._saved(verdict, origin, NOT_SHRUNK)
 
     def announce(self, verdict: Broken, then: str, origin: Origin | None = None) -> None:
         """Keep the counterexample `verdict`, and print at once that it was found.
