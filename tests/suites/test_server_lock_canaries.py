@@ -8,8 +8,8 @@ import pytest
 from happysim import check, explore
 from happysim.model.note import NoteKind
 from happysim.suites import Suite
-from tests.support.redis import needs_redis
 from properties.support.sizes import sized
+from tests.support.redis import needs_redis
 
 pytest.importorskip("fcntl")  # Real servers need Unix.
 locks = pytest.importorskip("tests.suites.lock_canaries")

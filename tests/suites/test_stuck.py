@@ -36,8 +36,8 @@ from properties.paxos.bugs.safety import TriesOnce
 from properties.primary_backup.bugs.regressions import SendsNoSnapshot
 from properties.raft.bugs.safety import WaitsAfterARestart
 from properties.support.samples import divide_runs, fewer_runs
-from properties.swim.bugs.safety import SuspectsForEver
 from properties.support.sizes import sized
+from properties.swim.bugs.safety import SuspectsForEver
 
 
 def cases_of(suite: Suite) -> list[str]:
