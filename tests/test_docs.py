@@ -45,6 +45,7 @@ LINES_MAX = 300
 # The examples of these pages take seconds, and other tests cover their features.
 COSTLY = (
     "coverage.md",
+    "crdts.md",
     "hypothesis.md",
     "implementations.md",
     "liveness.md",

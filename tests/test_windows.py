@@ -7,6 +7,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from properties.support.sizes import sized
 from tests.support.without_unix import MODULES, NAMES
 
@@ -17,6 +19,7 @@ _UNIX = re.compile(rf"^(?:\S.*)?\b(?:{'|'.join([*_DOTTED, *MODULES])})\b", re.MU
 _IMPORTERS = "test_mutation.py", "quality/test_find_controls.py", "quality/test_tlc_bugs.py"
 
 
+@pytest.mark.slow
 def test_the_tests_are_collected_with_unix_hidden() -> None:
     files = sorted(ROOT.glob("tests/**/test_*.py"))
     suspects = [each for each in files if _UNIX.search(each.read_text("utf-8"))]

@@ -17,7 +17,6 @@ from happysim import (
     on,
 )
 from happysim.search.runs import side_jobs
-from properties.support.sizes import sized
 from tests.support.dice import Die
 
 
@@ -72,11 +71,11 @@ def test_a_job_finds_the_same_run_in_any_place(name, monkeypatch):
     assert results[0] == results[1]
 
 
+@pytest.mark.slow
 def test_the_limit_on_runs_is_exact_also_on_an_executor():
     pytest.importorskip("cloudpickle")
     prop = always(timed)(lambda world: len(world["die"].rolls) >= 0)
-    runs = sized(5, 12)
-    alone = explore(timed, prop, by=guided(runs=runs, workers=1))
+    alone = explore(timed, prop, by=guided(runs=12, workers=1))
     with ThreadPoolExecutor(1) as pool:
-        sent = explore(timed, prop, by=guided(runs=runs, executor=pool))
-    assert (sent.runs, sent.steps) == (alone.runs, alone.steps) == (runs, alone.steps)
+        sent = explore(timed, prop, by=guided(runs=12, executor=pool))
+    assert (sent.runs, sent.steps) == (alone.runs, alone.steps) == (12, alone.steps)

@@ -35,6 +35,7 @@ def trace(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     del sys.modules["bells"]
 
 
+@pytest.mark.slow
 def test_a_trace_replays_with_any_arguments_that_keep_the_command(
     trace: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

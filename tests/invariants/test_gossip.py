@@ -231,6 +231,7 @@ def test_correct_gossip_is_not_accused(kind, faults):
     assert not check(prop, by=swarm(1, runs=sized(2, 20), until=5)).broken
 
 
+@pytest.mark.slow
 def test_gossip_once_in_many_rounds_is_not_accused():
     assert not check(agree(kind=Seldom), max_worlds=sized(30, 3000)).broken
     assert not check(agree(kind=Seldom), by=simulated(runs=1, until=20)).broken

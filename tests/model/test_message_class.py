@@ -74,6 +74,7 @@ def test_a_guided_search_groups_foreign_messages_by_their_tags() -> None:
     assert ping == again != sync
 
 
+@pytest.mark.slow
 def test_a_stall_lists_each_tag_that_repeats() -> None:
     prop = eventually(probers, fair=eventual_synchrony())(lambda world: False)
     steps = [each.step for each in check(prop, by=replay([])).stall.repeats]

@@ -183,6 +183,7 @@ def test_liveness_sees_all_fair_cycles(seed: int, is_patient: bool) -> None:
             assert is_broken(eventually, protocol, goal) == is_missed, protocol
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_monitors_see_all_fields_under_patient_timers(seed: int) -> None:
     def avoids(protocol: Protocol, is_bad: Callable[[Hashable], bool]) -> Property:

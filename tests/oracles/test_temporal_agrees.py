@@ -31,9 +31,11 @@ from happysim import (
 )
 from happysim.specifications import refines
 from properties.support.sizes import sized
+from tests.support.kernels import one_kernel
 
 VALUES = range(3)
 Table = tuple[tuple[tuple[int, ...], ...], ...]
+pytestmark = sized([one_kernel], [])
 SEEDS = sized(range(12), range(200))
 
 

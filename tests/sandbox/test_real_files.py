@@ -258,6 +258,7 @@ gc.collect()
 """
 
 
+@pytest.mark.slow
 def test_the_users_own_finalizers_and_files_work_after_a_check(tmp_path) -> None:
     done, _ = run(tmp_path, ["app.py"], [], OWN)
     assert (done.returncode, done.stderr) == (0, "")

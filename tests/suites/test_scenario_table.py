@@ -197,6 +197,7 @@ def test_a_single_run_has_the_seed_that_was_given():
     assert "run 0, seed 7" in " ".join(check(member, by=simulated(seed=7, runs=1, until=9)).notes)
 
 
+@pytest.mark.slow
 def test_each_scenario_has_runs_of_its_own_that_change_with_the_seed():
     def run(name, by=None, **options):
         suite = suites.leader_election(

@@ -43,6 +43,7 @@ def test_a_useless_server_never_passes_even_without_the_goals(project, name, sty
         assert "likely cause: KeyError" in " ".join(said.out.split())
 
 
+@pytest.mark.slow
 def test_the_command_shows_an_exception_once_and_has_the_evidence_in_json(project):
     write(project, "leader_election", "asyncio", "threads die")
     said = project.run("check", "test_mine.py", "--json", *SMALL)

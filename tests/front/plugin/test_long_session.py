@@ -15,6 +15,7 @@ def _small_jobs(monkeypatch):
     monkeypatch.setattr(seeded_jobs, "_WORK_MIN", 5000)
 
 
+@pytest.mark.slow
 def test_jobs_fail_their_tests_and_the_command_finds_it_again(project, run):
     project.write("mine.py", SUITE)
     run("mine.py").assert_outcomes(passed=3)

@@ -102,7 +102,8 @@ def test_recovers_has_the_same_rule():
     assert suspicions(verdict)
 
 
-@pytest.mark.parametrize(("limit", "is_stuck"), [(m.LIMIT, False), (-1, True)][: sized(1, None)])
+@pytest.mark.slow
+@pytest.mark.parametrize(("limit", "is_stuck"), [(m.LIMIT, False), (-1, True)])
 def test_a_random_run_that_stays_hot_may_be_counting(limit, is_stuck):
     class Counts(m.Counting):
         def has_counted(self, host):

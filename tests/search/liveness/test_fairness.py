@@ -45,6 +45,7 @@ from happysim import (
     weakly_fair,
 )
 from happysim.errors import ScenarioError
+from properties.support.sizes import sized
 from tests.models import livelocks
 from tests.models.broken import livelocks as broken
 
@@ -332,7 +333,7 @@ def test_a_run_that_stays_hot_is_reported_by_random_runs_and_said_to_be_unproved
     verdict = shrink(check(done(Climber("n")), by=uniform(1, runs=1, steps=5)))
     assert (verdict.schedule, verdict.hot) == ((), 1000)
     assert "no cycle proves" in verdict.reason
-    assert check(done(Climber("n", must_at=50)), by=uniform(1, runs=8, steps=5)).unknown
+    assert check(done(Climber("n", must_at=50)), by=uniform(1, runs=sized(2, 8), steps=5)).unknown
 
 
 def test_a_property_that_never_has_to_wait_is_vacuous() -> None:

@@ -212,6 +212,7 @@ def test_the_rule_dismisses_that_lasso_but_proves_nothing(by):
     assert check(prop.over(m.detection, beat=1.0, timeout=0.3), by=by, **FEW).stall is not None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(sized(1, 8)))
 def test_a_stall_may_need_an_offset_between_timers(seed):
     verdict = check(
@@ -232,6 +233,7 @@ def replicas(restarts):
     return World.of(Replica("a"), Replica("b"), faults=Faults(crashes=2, restarts=restarts))
 
 
+@pytest.mark.slow
 def test_the_goal_must_be_reached_whichever_faults_end():
     needs_a = eventually(replicas, fair=TIMELY, restarts=2)(lambda world: world["a"].is_ready)
     assert check(needs_a).holds

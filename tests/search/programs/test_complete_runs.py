@@ -260,6 +260,7 @@ def counts_in_redis():
         log.append((store.incr("count"), time.time()))
 
 
+@pytest.mark.slow
 @needs_redis
 @pytest.mark.parametrize("count", [sized(6, 60)])
 @pytest.mark.parametrize("faults", [Faults(), Faults(pauses=1, drops=1)], ids=["calm", "faulty"])
@@ -299,6 +300,7 @@ def series(**places):
     return [runs.work for _ in runs.advance(400)], runs._profile, runs.search.tables.held_fixed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "place",
     ["workers", *(pytest.param(each, marks=pytest.mark.slow) for each in ("threads", "processes"))],

@@ -151,6 +151,7 @@ def test_a_goal_that_time_rules_out_is_not_reached():
     assert late.schedule[-1].at >= 10 * 10**9
 
 
+@pytest.mark.slow
 def test_step_properties_and_monitors_obey_the_timing():
     @step_always(lease)
     def is_free_at_expiry(before, after):

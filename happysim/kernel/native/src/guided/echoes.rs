@@ -1,4 +1,4 @@
-//! Echoes and take-backs; see `echoes.py`, which explains the constants.
+//! Echoes and take-backs; see `redeliveries.py`, which explains the constants.
 
 use pyo3::prelude::*;
 

@@ -1,4 +1,4 @@
-//! Idle steps and the soup; see `soup.py`, which explains the constants.
+//! Idle steps and the soup; see `flooding.py`, which explains the constants.
 
 use pyo3::prelude::*;
 
