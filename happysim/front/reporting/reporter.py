@@ -215,7 +215,7 @@ class Reporter:
         if old.path is None or old.path == new.path:
             return new
         if new.path is None:
-            return old._replace(text=f"only the run before shrinking is {old.text}")
+            return old._replace(text=f"{new.text}\nbefore shrinking, it was {old.text}")
         old.path.unlink(missing_ok=True)
         return new
 
