@@ -99,6 +99,8 @@ def test_after_ctrl_c_no_work_on_a_long_run_delays_the_summary(project, monkeypa
         (check_results, "run_of_verdict"),
     ):
         monkeypatch.setattr(module, name, forever)
+    if where == "shrinking":  # The first trace is saved before Ctrl-C, without a time limit.
+        monkeypatch.setattr(reporter, "saved_trace", in_order(lambda *_: reporter.Saved(), forever))
     monkeypatch.setattr(reporter, "_SHRINKING_SECONDS", 0.01)
     monkeypatch.setattr(reporter, "_GRACE_SECONDS", 0.02)
     project.count("p.py", SUITE)

@@ -109,6 +109,7 @@ def test_xmlrpc_over_http_shows_its_method_arguments_and_result() -> None:
     assert "200 OK returns 5" in text
 
 
+@pytest.mark.slow
 def test_a_long_diagram_of_a_search_leaves_out_what_tasks_do() -> None:
     class Counter:
         count = 0

@@ -28,6 +28,7 @@ from happysim.trace.file.format import TraceError, dumps
 from happysim.trace.file.parser import loads
 from happysim.trace.file.record import trace_of
 from happysim.trace.replay import replay
+from properties.support.sizes import sized
 
 NEVER = 10**9
 LEASE = NEVER
@@ -97,7 +98,7 @@ def saved(prop, is_old, **options):
     return re.sub(r"overtime: .*\n", "", text) if is_old else text
 
 
-@pytest.mark.parametrize("is_old", [False, True])
+@pytest.mark.parametrize("is_old", [False, True][:: sized(2, 1)])
 @pytest.mark.parametrize(
     "prop", [node_ends, declared_ends, pytest.param(program_ends, marks=pytest.mark.slow)]
 )

@@ -74,7 +74,7 @@ def recorded(prop: Any, **options: Any) -> Trace:
         (a_read_by_lease_is_stale, {}),
         (same_term_double_vote, {"by": swarm(seed=1, runs=30, until=8.0)}),
         (two_copies_differ, {"by": swarm(seed=1, runs=30, until=8.0)}),
-    ][:: sized(2, 1)],
+    ][sized(2, 0) :],
 )
 def test_a_simulation_s_counterexample_replays_in_virtual_time(prop: Any, options: Any) -> None:
     trace = recorded(prop, **options)
