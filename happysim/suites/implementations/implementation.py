@@ -103,7 +103,8 @@ class Implementation:
     ) -> Callable[[], None] | None:
         """Return `Case.preflight`, which tries `reads`. Programs get `clients` for it."""
         if self.has_programs:
-            healthy = partial(self.lan_world, clients, Faults())
+            polls = 0 if self.options.get("timing") else self.timeout / 10
+            healthy = partial(self.lan_world, clients, Faults(), polls)
             periods = [self.timeout * each for each in (3, 7, 20, 70)]
             return FirstRun(self.title, healthy, reads, periods)
         if not all(isinstance(each, Connected) for each in [*map(self._extend, self._first)]):

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from happysim import World, always, check, program, simulate, simulated
+from happysim import World, always, check, program, simulate, simulated, suites
 from happysim.trace.file.record import trace_of
 from happysim.trace.replay import replay
 
@@ -87,6 +87,42 @@ def test_a_spinning_thread_takes_few_steps_and_sees_the_change_at_once(bodies, s
 def test_a_thread_that_computes_or_reads_the_clock_goes_on(body):
     (woke_at,) = simulate(world_of(body, on_field), until=2.9).world["n1"].app.woke_at
     assert woke_at < 1
+
+
+def test_a_thread_that_spins_on_the_clock_wakes_no_parked_one():
+    def waits(server):
+        time.sleep(0.1)
+        end = time.monotonic() + 0.4
+        while time.monotonic() < end:
+            pass
+
+    alone = simulate(world_of(waits), until=0.9).handled
+    assert simulate(world_of(waits, on_field), until=0.9).handled < 1.4 * alone
+
+
+class Follower(Server):
+    """Polls its flag on two threads, and the clock on a third, which takes the lead after 20 s."""
+
+    leads = False
+
+    def run(self):
+        for _ in range(2):
+            threading.Thread(target=on_field, args=(self,), daemon=True).start()
+        end = time.monotonic() + 20
+        while time.monotonic() < end:
+            pass
+        self.leads = True
+        threading.Event().wait()
+
+
+def test_a_suite_gets_past_a_long_wait_of_threads_that_all_spin():
+    suite = suites.leader_election(
+        lambda name, peers: program(name, Follower(), preemptions=1),
+        leads="app.leads",
+        term="app.count",
+        timeout=20,
+    )
+    assert check(suite["single_leader_per_term[3_nodes]"], max_worlds=2000).broken
 
 
 def two_spinners():
