@@ -23,6 +23,9 @@ from happysim.spec.scenario import Scenario
 from happysim.spec.stop_reason import INTERRUPTED
 from happysim.spec.verdict import Unknown, Verdict
 
+# While enough scenarios wait, one of a suite gets one of so many shares of the time that is left.
+_SHARES = 3
+
 
 class Observer(Protocol):
     """Receives the events of a search, which runs in time slices ("turns").
@@ -102,6 +105,12 @@ class ScenarioSearch:
     def _suits_workers(self) -> bool:
         is_twofold = loses_faults(self.scenario.bounds.by, self.policy)
         return self.is_of_suite and not (is_twofold or self.budgets["coverage"])
+
+    @property
+    def _seconds_left(self) -> float:
+        """Its part of the command's time. A suite's samples take no turns, so they leave some."""
+        later = sum(each.is_pending for each in self.observer.searches[self.number + 1 :])
+        return self.observer.seconds_left / (min(1 + later, _SHARES) if self.is_of_suite else 1)
 
     @property
     def is_pending(self) -> bool:
@@ -209,7 +218,7 @@ class ScenarioSearch:
             return None
         observer.ahead.tick = lambda: progress.update(lambda lasted: f"on a worker, {lasted:.0f} s")
         return observer.ahead.report(
-            later, lambda each: turn_as_job(each.arguments, turn, observer.seconds_left)
+            later, lambda each: turn_as_job(each.arguments, turn, each._seconds_left)
         )
 
     def _explore(
@@ -222,7 +231,7 @@ class ScenarioSearch:
         """
         declared = self.scenario.bounds
         options = {**self.arguments.options, "progress": progress}
-        options["left"] = self.observer.seconds_left
+        options["left"] = self._seconds_left
         report = explore_for(turn, scenario_copy, self.properties, by=self.policy, **options)
         if report.stopped in ("turn", "interrupt") or not loses_faults(declared.by, self.policy):
             return report

@@ -368,8 +368,10 @@ class TransitionCache:
 
     def fingerprint_of(self, local: LocalState) -> str:
         """Return a fingerprint of `local`, also if it is of a live run, or "" if it has none."""
-        mark = self._mark(self.instance_at(local))
-        return mark.fingerprint[0] if mark is not None and mark.is_whole else ""
+        if Mark not in local.results:
+            mark = self._mark(self.instance_at(local))
+            local.results[Mark] = mark.fingerprint[0] if mark is not None and mark.is_whole else ""
+        return str(local.results[Mark])
 
     def _mark(self, instance: Instance) -> Mark | None:
         """Return a fingerprint that detects a property's changes to `instance`, or None."""

@@ -80,6 +80,19 @@ def test_the_time_limit_gives_the_summary_and_the_drawn_seed(project):
     assert result["counts"]["runs"] == 1 + jobs["runs"]
 
 
+@pytest.mark.slow
+def test_a_long_sample_of_a_suite_leaves_time_to_the_next(project):
+    suite = SUITE.partition("by = ")[0] + (
+        "from happysim import uniform\n"
+        "cases = [Case(e, three_rolls, {'x': is_not(9)}, uniform(runs=10**9)) for e in 'ab']\n"
+        "mine = Suite('dice', cases)\n"
+    )
+    project.write("mine.py", suite)
+    said = project.run("check", "mine.py", "--for", "3s", "--workers", "1", "--json")
+    first, second = (each["counts"]["runs"] for each in json.loads(said.out)["results"])
+    assert second > first / 10
+
+
 def test_a_strategy_without_a_seed_gets_no_jobs_and_no_error(project):
     project.write("dice.py", DICE)
     said = project.run(

@@ -89,17 +89,6 @@ def test_a_thread_that_computes_or_reads_the_clock_goes_on(body):
     assert woke_at < 1
 
 
-def test_a_thread_that_spins_on_the_clock_wakes_no_parked_one():
-    def waits(server):
-        time.sleep(0.1)
-        end = time.monotonic() + 0.4
-        while time.monotonic() < end:
-            pass
-
-    alone = simulate(world_of(waits), until=0.9).handled
-    assert simulate(world_of(waits, on_field), until=0.9).handled < 1.4 * alone
-
-
 class Follower(Server):
     """Polls its flag on two threads, and the clock on a third, which takes the lead after 20 s."""
 
@@ -115,6 +104,7 @@ class Follower(Server):
         threading.Event().wait()
 
 
+@pytest.mark.slow
 def test_a_suite_gets_past_a_long_wait_of_threads_that_all_spin():
     suite = suites.leader_election(
         lambda name, peers: program(name, Follower(), preemptions=1),

@@ -301,26 +301,21 @@ class _HandlerScheduler(Scheduler):
     def _parks(self, step: Step, is_of_thread: bool) -> bool | None:
         """Return whether `step` ends a time slice of a thread that has left the state as it was.
 
-        Such a thread spins, and repeating that is useless. Return None in the middle of a slice,
-        and if the thread spins on the clock. `is_of_thread` says that the step has resumed a
-        thread, and has drawn nothing.
+        Such a thread spins, and repeating that is useless. Return None in the middle of a slice.
+        `is_of_thread` says that the step has resumed a thread, and has drawn nothing.
         """
-        node, is_silent = self.node, not (step.sent or step.records)
+        node, is_silent = self.node, not (step.sent or step.records or self._has_read_clock)
         new = []
         if is_of_thread and is_silent and self.config.parks_spinners:
             new = [step.after.pending[at] for at, origin in enumerate(step.origins) if origin < 0]
-        is_slice = len(new) == 1 and new[0].is_thread
-        if is_slice and self._has_read_clock:
-            # This thread must go on, so a comparison can only spare the parked ones.
-            is_slice = new[0].most > 0 and any(each[1] == _PARKED for each in node.event_queue)
-        if not is_slice:
+        if len(new) != 1 or not new[0].is_thread:
             node.slices, node.before_slice = 0, ("", "")
             return False
         if not new[0].most:
             return None
         (event, state), node.before_slice = node.before_slice, ("", "")
         if state and state == node._cache.fingerprint_of(step.after):
-            return None if self._has_read_clock else True
+            return True
         node.slices = node.slices + 1 if event == new[0].text else 0
         return False
 
