@@ -300,7 +300,8 @@ class _Run:
         try:
             RejectingSandbox("", adversary.tables.allows).run(self._play, steps_max)
         except noted_errors(adversary) as error:
-            self._hits[broken_by(error, adversary, candidates)[0]] = len(adversary.recorder)
+            broken, _ = broken_by(error, adversary, candidates)  # It records the last step.
+            self._hits[broken] = len(adversary.recorder)
         for raised in filter(None, (live.raised for live in adversary.processes.values())):
             prop = next(each for each in candidates if each.is_broken_by(raised))
             self._hits[prop] = len(adversary.recorder)

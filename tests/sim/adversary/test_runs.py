@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from itertools import product
 from typing import Any
 
@@ -306,6 +307,22 @@ def test_some_runs_switch_off_an_option_of_a_client() -> None:
         return World.of(Tenant("a"), Script("c", chooses_often), timing=Timing())
 
     assert next(hits_of(always(world)(lambda world: True), 100))
+
+
+class Misaddressed(Node):
+    def on_start(self, host: Host) -> None:
+        host.set_timer("tick", seconds=1)
+
+    @on.timer("tick")
+    def tick(self, host: Host) -> None:
+        host.send("nobody", Get())
+
+
+def test_the_schedule_of_a_recorded_error_ends_with_its_step() -> None:
+    prop = always(lambda: World.of(Misaddressed("a"), timing=Timing()))(lambda world: True)
+    scenario = replace(prop.scenario, errors={})
+    result = LiveRuns(scenario.worlds[""], no_handler_raises(scenario), 0).run([])
+    assert [[each.kind for each in steps] for steps in result.hits.values()] == [[Kind.FIRE]]
 
 
 class Lamp:
