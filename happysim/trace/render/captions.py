@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from happysim.content.snapshots.snapshot import displayed
 from happysim.content.styled_text import Span, cells
-from happysim.content.value_diff import How
+from happysim.content.value_diff import Edit, How
 from happysim.model.choice import Choice, Kind
 from happysim.model.link import Link
 from happysim.model.message_class import unwrapped
@@ -45,6 +45,7 @@ UP, CUT, DOWN = range(3)
 _MESSAGE_MAX = 2000
 # In an abridged diagram, a longer change loses its old value, to leave room for other steps.
 _CHANGE_MAX = 240
+_OWNER = re.compile(r"^(\w+\.)+")
 
 
 @dataclass(frozen=True)
@@ -206,9 +207,11 @@ class _Programs:
         """Yield the caption of the row that ends with step `number`, if a row ends there."""
         if cluster := self._cluster:
             late = cluster.late.get(number, "")
-            notes = [re.sub(r"^(\w+\.)+", "", each) for each in self._values_read(number, ())]
+            read = [_OWNER.sub("", each) for each in self._values_read(number, ())]
+            edits = (_new_value(each, self._look) for each in cluster.edits.get(number, ()))
+            notes = [*dict.fromkeys([*read, *edits])]
             made = self._caption(number, number, cluster.texts.get(number, ""), notes)
-            yield replace(made, suffix=late, late=bool(late), is_whole=False, kept=len(notes))
+            yield replace(made, suffix=late, late=bool(late), is_whole=False, kept=len(read))
             return
         if number not in self._observed:
             yield self._unobserved(number)
@@ -296,6 +299,12 @@ class _Programs:
         return Caption(last, drawn, *texts, *states, False, is_whole=True, folded=last - first)
 
 
+def _new_value(edit: Edit, look: Look) -> str:
+    """Describe the `edit` of a program's variable without its old value."""
+    shown = edit._replace(before="", how=How.ASSIGNED) if edit.how is How.REPLACED else edit
+    return shown.text(look.becomes, look.dots).removeprefix("self.")
+
+
 def _event(choice: Choice, before: World) -> str:
     what = _what(choice, before)
     # A wait may end a nanosecond before a round time.
@@ -340,6 +349,8 @@ def _notes(run: Run, number: int, look: Look, is_timed: bool) -> tuple[list[str]
     for slot, name in enumerate(before.tables.names):
         prefix = "" if name == choice.node else f"{name}."
         for _, field, edit in (each for each in found if each.node == name):
+            if edit.before != edit.after and readable(edit.before) == readable(edit.after):
+                continue  # An adopted object has only begun to obey the timing.
             is_read = field in (look.brief or ())
             keeps_old = is_read and len(edit.text()) <= _CHANGE_MAX
             is_short = look.brief is not None and edit.how is How.REPLACED and not keeps_old

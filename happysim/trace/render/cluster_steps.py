@@ -13,15 +13,17 @@ from __future__ import annotations
 import heapq
 import re
 from collections import Counter, defaultdict
+from functools import cached_property
 from math import log2
 from statistics import median
 from typing import Any
 
+from happysim.content.value_diff import Edit
 from happysim.model.choice import Kind
 from happysim.model.program_node import ProgramNode
 from happysim.model.program_step import ProgramStep, StepKind
 from happysim.search.schedule import Run
-from happysim.trace.render.program_steps import steps_of
+from happysim.trace.render.program_steps import activities_of, steps_of
 from happysim.trace.render.timed_facts import senders_of
 from happysim.trace.render.values_read import changes_read
 
@@ -36,6 +38,8 @@ _REPLY = 0
 _ROUTINE = 3
 # A message is late if it takes this many times as long as the median, and as 1% of the run.
 _LATE = 2
+# A longer run is not repeated for the changes of its variables.
+_EDITS_STEPS_MAX = 300
 _NUMBER = re.compile(r"\d[\d.]*")
 _MINOR = (StepKind.TRANSPORT, StepKind.CONNECT, StepKind.THREAD, StepKind.CONTINUE)
 
@@ -95,8 +99,19 @@ class Cluster:
             stands_for[number] = latest.get(choice.node, 0)
         limit = _LATE * max(median(ages.values() or [0]), (run.schedule[-1].at or 0) / 100)
         self.late = {n: f", {age / 1e9:.3g} s in flight" for n, age in ages.items() if age > limit}
+        self._run, self._stands_for = run, stands_for
         self._follow_replies(run, requests)
         self.ranked = self._ranked(run)
+
+    @cached_property
+    def edits(self) -> dict[int, list[Edit]]:
+        """The changes of the programs' variables, by the step whose row stands for them."""
+        found = defaultdict[int, list[Edit]](list)
+        if len(self.steps) <= _EDITS_STEPS_MAX:
+            for number, activity in activities_of(self._run, None)[0].items():
+                for part in activity.slices:
+                    found[self._stands_for[number]] += part.edits
+        return found
 
     def _follow_replies(self, run: Run, requests: dict[int, int]) -> None:
         """Link timers to the replies before them. `requests` has the step that each one answers."""

@@ -49,6 +49,8 @@ def outline_of(run: Run, prop: Property, dead: int | None = None) -> Outline:
     if cluster := cluster_of(run):
         carrying = {n for n, e in cluster.steps.items() if e and e.kind is StepKind.TRANSPORT}
         changing = [number for number in cluster.ranked if cluster.changes.get(number)]
+        # A property of the history reads no variable, so any may be the cause.
+        changing = changing or [number for number in cluster.ranked if cluster.edits.get(number)]
         ranked = _cause_first(run, cluster.ranked, changing, ())
         return Outline(ranked, carrying - {*ranked}, ())
     if run.world.tables.has_programs and (is_stuck or not facts_of(run)):

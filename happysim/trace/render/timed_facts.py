@@ -146,7 +146,8 @@ class TimedFacts:
 
     def _class_of(self, trip: Trip) -> str:
         text = self._run.world.tables.envelopes.text(*trip.content[2:])
-        return message_class(text)
+        name = message_class(text)
+        return "a dict" if name.startswith("{") else name
 
     def clock(self, name: str) -> str:
         """Describe the offset and the rate of the clock of `name`; "" if it is exact."""

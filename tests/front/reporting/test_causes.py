@@ -13,6 +13,7 @@ from benchmarks.harness.suite_bugs import BUGS
 from happysim import (
     Faults,
     Node,
+    Timing,
     World,
     action,
     always,
@@ -28,6 +29,7 @@ from happysim import (
     program,
     recovers,
     replay,
+    rpc,
     show,
     shrink_in_time,
     simulated,
@@ -230,3 +232,58 @@ def test_an_early_crash_is_drawn_although_the_goal_reads_a_field_that_keeps_chan
 def test_a_run_is_drawn_although_its_replay_orders_simultaneous_steps_in_another_way() -> None:
     verdict = check(BUGS["raft/DropsStalePreVotes"]()["progress[lasting_partition]"])
     assert "the client late is not done" in show(shrink_in_time(verdict))
+
+
+class Voter:
+    """Forgets its vote when it hears a heartbeat, and so votes twice."""
+
+    voted, votes = None, 0
+
+    async def run(self):
+        rpc.serve(self)
+        await asyncio.Event().wait()
+
+    def ask(self, name):
+        if self.voted is None:
+            self.voted, self.votes = name, self.votes + 1
+
+    def beat(self):
+        self.voted = None
+
+    def ping(self): ...
+
+
+async def canvasses():
+    for request in [("ask", "a"), *[("ping",)] * 22, ("beat",), ("ask", "b")]:
+        await rpc.call("voter", *request, timeout=5)
+
+
+@pytest.mark.slow
+def test_a_cluster_shows_the_changes_of_variables_that_the_property_does_not_read() -> None:
+    def cluster():
+        return World.of(program("voter", Voter(), daemon=True), program("other", canvasses))
+
+    prop = always(cluster)(lambda world: not world["voter"].is_up or world["voter"].app.votes < 2)
+    text = show(check(prop, by=simulated(runs=1)), width=100)
+    assert "abridged" in text
+    assert re.search(r"beat\(\) +voted = None", text), text
+
+
+class Poller:
+    def __init__(self, name, send):
+        self.send = send
+
+    def poll(self):
+        self.send("b", {"at": time.monotonic()})
+
+    def receive(self, sender, message): ...
+
+
+def test_a_timed_run_shows_no_change_of_an_object_that_has_only_read_its_clock() -> None:
+    kind = connect(Poller, receive="receive", tick="poll", seconds=1)
+    prop = always(lambda: World.of(kind("a"), kind("b"), timing=Timing(latency=(0, 0.1))))(
+        lambda world: world.now_seconds < 2
+    )
+    text = show(check(prop))
+    assert "fire tick" in text
+    assert "Adopted" not in text
