@@ -15,6 +15,7 @@ from happysim.content.value_diff import Edit, How
 from happysim.model.choice import Choice, Kind
 from happysim.model.link import Link
 from happysim.model.message_class import unwrapped
+from happysim.model.program_node import ProgramNode
 from happysim.model.program_step import StepKind
 from happysim.search.schedule import Run
 from happysim.sim.runtime.event_queue import NS
@@ -207,11 +208,11 @@ class _Programs:
         """Yield the caption of the row that ends with step `number`, if a row ends there."""
         if cluster := self._cluster:
             late = cluster.late.get(number, "")
-            read = [_OWNER.sub("", each) for each in self._values_read(number, ())]
+            values = [_OWNER.sub("", each) for each in self._values_read(number, ())]
             edits = (_new_value(each, self._look) for each in cluster.edits.get(number, ()))
-            notes = [*dict.fromkeys([*read, *edits])]
+            notes = [*dict.fromkeys([*values, *edits])]
             made = self._caption(number, number, cluster.texts.get(number, ""), notes)
-            yield replace(made, suffix=late, late=bool(late), is_whole=False, kept=len(read))
+            yield replace(made, suffix=late, late=bool(late), is_whole=False, kept=len(values))
             return
         if number not in self._observed:
             yield self._unobserved(number)
@@ -295,7 +296,8 @@ class _Programs:
         time = "" if choice.at is None else f"{choice.at / NS:.6f} "
         before, (latest, after) = self._run.worlds[first - 1], _around(self._run, last)
         states = states_of(before, columns), states_of(after or latest, columns)
-        texts = time + event, "", tuple(notes)
+        unsynced = _unsynced(before, choice.node) if choice.is_crash else []
+        texts = time + event, "", (*notes, *unsynced)
         return Caption(last, drawn, *texts, *states, False, is_whole=True, folded=last - first)
 
 
@@ -364,6 +366,13 @@ def _notes(run: Run, number: int, look: Look, is_timed: bool) -> tuple[list[str]
     if choice.at is not None and not (choice.crashing or is_timed):
         notes += [f"{timer} reset" for timer in reset_timers(before, choice)]
     return read, notes
+
+
+def _unsynced(world: World, name: str) -> list[str]:
+    """Name the files of the simulated program `name` whose last writes a crash may lose."""
+    programs = [e for e in world.own_nodes() if e.name == name and isinstance(e, ProgramNode)]
+    files = [file for each in programs for file in getattr(each, "disk", ())]
+    return [f"{file.name} was not synced" for file in files if file.contents[1:]]
 
 
 def _cancelled(choice: Choice, before: list[str], after: list[str]) -> Iterator[str]:

@@ -107,10 +107,16 @@ class Cluster:
     def edits(self) -> dict[int, list[Edit]]:
         """The changes of the programs' variables, by the step whose row stands for them."""
         found = defaultdict[int, list[Edit]](list)
-        if len(self.steps) <= _EDITS_STEPS_MAX:
-            for number, activity in activities_of(self._run, None)[0].items():
-                for part in activity.slices:
-                    found[self._stands_for[number]] += part.edits
+        if len(self.steps) > _EDITS_STEPS_MAX:
+            return found
+        # The rows after which a timer without a row has fired. Later changes are not theirs.
+        ended = set[int]()
+        for number, activity in activities_of(self._run, None)[0].items():
+            row, step = self._stands_for[number], self.steps[number]
+            if row != number and step and step.kind is StepKind.TIMER:
+                ended.add(row)
+            if row not in ended:
+                found[row] += [each for part in activity.slices for each in part.edits]
         return found
 
     def _follow_replies(self, run: Run, requests: dict[int, int]) -> None:

@@ -6,6 +6,7 @@ import asyncio
 import re
 import time
 from concurrent.futures import ProcessPoolExecutor
+from pathlib import Path
 
 import pytest
 
@@ -287,3 +288,21 @@ def test_a_timed_run_shows_no_change_of_an_object_that_has_only_read_its_clock()
     text = show(check(prop))
     assert "fire tick" in text
     assert "Adopted" not in text
+
+
+class Saver:
+    async def run(self, folder):
+        Path(folder, "count").write_text("1")
+        rpc.serve(self)
+        await asyncio.Event().wait()
+
+
+def test_a_crash_names_the_files_that_were_not_synced(tmp_path) -> None:
+    def cluster():
+        saver = program("saver", Saver(), str(tmp_path), folder=str(tmp_path), daemon=True)
+        return World.of(saver, faults=Faults(crashes=1, unsynced_loss=True))
+
+    prop = always(cluster)(lambda w: w.now_seconds < 0.5 or w["saver"].is_up)
+    by = simulated(runs=1, until=4, faults=[at(1, Crash("saver"), lasting=1)])
+    text = show(check(prop, by=by), width=200)
+    assert "count was not synced" in text, text
