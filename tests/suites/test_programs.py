@@ -312,7 +312,9 @@ def test_a_loop_that_never_lets_time_pass_is_an_error(monkeypatch):
             await asyncio.sleep(0.001)
 
     monkeypatch.setattr(first_run, "_STEPS_MAX", 50)
-    suite = suites.leader_election(lambda name, peers: program(name, polls), leads="app.x", nodes=1)
+    suite = suites.leader_election(
+        lambda name, peers: program(name, polls), leads="app.x", nodes=1, timing=Timing()
+    )
     with pytest.raises(HappysimError, match=r"steps in their first .* let it sleep"):
         check(suite.never_stuck)
 
