@@ -60,7 +60,7 @@ _TIMED_STEPS = {False: 8, True: 300}
 _TIMED_STEPS_MAX = 16
 # They stop at so many steps until the narrowed search has had the round of `_EARLY_WORLDS`. It
 # reaches a dozen steps in seconds, and would otherwise wait for minutes of runs.
-_EARLY_TIMED_STEPS, _EARLY_WORLDS = 2500, 2048
+_EARLY_TIMED_STEPS, _EARLY_WORLDS = 1200, 2048
 _CUT_SHORT = "seconds", "memory", "interrupt"
 _NO_TIME = 1e-9
 _SAMPLE_STEPS = 200
