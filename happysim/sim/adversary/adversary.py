@@ -111,8 +111,7 @@ class Adversary(TimedRun):
         self._is_sluggish = self.draw() < 0.15
         self._repeat_chance = pick((0, 0.02, 0.1, 0.4))
         self._paces: dict[str, tuple[int, float]] = {}
-        # The share of the actions and calls that are switched off, and for each whether it is.
-        self.off_share, self._off = pick(_OFF_SHARES), dict[object, bool]()
+        self.switch_off(pick(_OFF_SHARES))
         ends = (0, 1), (0.4, 0.6), (0.4, 0.6), (0.9, 0.9), (0.1, 0.1), (0.5, 0.5)
         self._timer_ends = {each.name: pick(ends) for each in self.nodes}
 
@@ -166,9 +165,13 @@ class Adversary(TimedRun):
 
         return draw
 
+    def switch_off(self, share: float) -> None:
+        """Avoid a new random `share` of the actions and of the clients' options from now on."""
+        self._off_share, self._off = share, dict[object, bool]()
+
     def is_off(self, name: object) -> bool:
         if name not in self._off:
-            self._off[name] = self.draw() < self.off_share
+            self._off[name] = self.draw() < self._off_share
         return self._off[name]
 
     def _actions(self, live: LiveNode) -> list[str]:

@@ -1,8 +1,8 @@
 """A series of adversarial runs, which learns the model's time scales and returns to rare states.
 
 **Scales** are the delays of timers. An object that polls its clock also shows one whenever a timer
-does something new after a silence. A few *probes* cut nodes off for good and take no actions. They
-show such silences, and the deadlines at which a node that polls gives up or takes over.
+does something new after a silence. A few *probes* cut nodes off for good. They show such silences,
+and the deadlines at which a node that polls gives up or takes over.
 Each run has one scale as its unit of time, and lasts several. The longest gets the most work, but
 not all, because it may have nothing to do with the bug.
 
@@ -45,7 +45,8 @@ _STEPS_MIN, _STEPS_MAX = 40, 50_000
 _SCALE_MIN, _SCALE_MAX = 1000, 2**50  # a microsecond and 13 days, in nanoseconds
 # After its last event a run waits for 1, 2, 4... seconds, which comes to about a year.
 _DOUBLINGS = 26
-# The numbers of the probes that cut off one node, and of those that cut all links.
+# The numbers of the probes that cut off one node and take no action, and of those that cut all
+# links and take actions only until then. An action may start a deadline, or keep putting it off.
 _PROBES, _PROBES_OF_ALL = (2, 40, 400, 4000), (6, 600)
 _FIRE = Kind.FIRE
 # A step's process, its message class or timer, whether it changed a flag, and the class it sent.
@@ -279,7 +280,7 @@ class _Run:
         self._cut_at: int | None = None
         self._after_cut: dict[tuple[int, int], int] = {}
         if is_probe:
-            adversary.off_share = 1
+            adversary.switch_off(0 if series.cuts_all else 1)
         # How many more strikes may prolong the run, so that their effects can show.
         self._extensions = 3
         for live in adversary.processes.values():
@@ -447,6 +448,7 @@ class _Run:
                     self.silences.add(delay)
         elif self.is_settled:
             self._cut_at, self._until = now, now + 1000 * adversary.unit
+            adversary.switch_off(1)
             side = [self._chief().name]
             # The guess of the chief may be wrong, so in some probes nobody hears anybody.
             adversary.cut_off(side, adversary.processes, self._until, self._series.cuts_all)

@@ -294,6 +294,31 @@ def test_a_probe_learns_a_deadline_that_an_action_keeps_putting_off(seed: int) -
     assert any(6.5e9 < each < 7.5e9 for each in series._scales.values())
 
 
+class Applicant(Tenant):
+    """Has a deadline only once an action has made it apply."""
+
+    has_applied: bool = False
+
+    @on.timer("tick")
+    def tick(self, host: Host) -> None:
+        super().tick(host)
+        self.is_lost &= self.has_applied
+
+    @action(when=lambda self: not self.has_applied)
+    def reset(self, host: Host) -> None:
+        self.has_applied = True
+
+
+@pytest.mark.parametrize("seed", [0, 1, 2])
+def test_a_probe_learns_a_deadline_that_only_an_action_starts(seed: int) -> None:
+    nodes = Applicant("a"), Applicant("b")
+    prop = always(lambda: World.of(*nodes, timing=Timing()))(lambda world: True)
+    series = LiveRuns(prop.scenario.worlds[""], no_handler_raises(prop.scenario), seed)
+    for _ in range(6):
+        series.run([prop])
+    assert any(6.5e9 < each < 7.5e9 for each in series._scales.values())
+
+
 def chooses_often():
     for _ in range(30):
         if (yield choose(["open", "close"])) == "close":
