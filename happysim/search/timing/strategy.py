@@ -59,6 +59,7 @@ _WORK_FOR_WITNESSES = SECOND // 2
 _WORK_PER_TICK = SECOND // 20
 # The seconds that a turn gets to end after the time limit.
 _PATIENCE = 2.0
+_NOT_REPLAYED = "a timed run that decided {} did not replay, so it does not count; try simulated()"
 
 
 def under_timing(scenario: Scenario, job: Job, chosen: Policy) -> Job:
@@ -109,6 +110,8 @@ class TimedCheck:
         self._work_max = math.inf if has_limit else _WORK_OF_RUNS
         self._runs_max = own.get("runs", _RUNS if can.is_sampling and not has_limit else math.inf)
         self._deadline = search.began + (bounds.seconds or math.inf)
+        # The properties with a run that did not replay. It had possible times, so that is odd.
+        self._unconfirmed = set[Property]()
         self._ticks, self._suspicions = 0, dict[Property, Suspicion | None]()
 
     @property
@@ -154,6 +157,7 @@ class TimedCheck:
         )
         handlers = {name: True for each in self.runs for name, ran in each.handlers.items() if ran}
         warnings = [e.warning(p.name) for p, e in self._suspicions.items() if e and p in self.open]
+        warnings += [_NOT_REPLAYED.format(e.name) for e in self.open if e in self._unconfirmed]
         report = self.search.report(explored, verdicts, warnings)
         return replace(report, runs=runs, handlers=handlers)
 
@@ -226,6 +230,8 @@ class TimedCheck:
         for prop, start, schedule in search.new_hits():
             if prop not in self.verdicts and not self._confirm(prop, start, schedule, search.name):
                 search.reject(prop)
+                if search not in self.proofs and not (prop.is_of_liveness or is_companion(prop)):
+                    self._unconfirmed.add(prop)
         for prop in [each for each in asked if each.is_of_liveness]:
             self._suspicions[prop] = shortest(self._suspicions.get(prop), search.suspicion)
         for prop, verdict in () if self._has_raised else search.proved.items():
