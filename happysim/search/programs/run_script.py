@@ -67,7 +67,7 @@ class ScriptPlayer:
             if wanted is not None and (fitting := places.get(_role(wanted))):
                 del self._turns[number]
                 self._picks = [*picks]
-                return next((at for at in fitting if offers[at].key == wanted.key), fitting[0])
+                return max(fitting, key=lambda at: _likeness(offers[at], wanted))
         self._picks = []
         return min(range(len(offers)), key=lambda at: _USUAL_FIRST.index(offers[at].kind))
 
@@ -85,6 +85,14 @@ _USUAL_FIRST = OfferKind.EVENT, OfferKind.REPAIR, OfferKind.TIMER, OfferKind.FAU
 def _role(offer: Offer) -> Hashable:
     """Return the key by which a replay matches the event `offer` with a recorded one.
 
-    A fault must be the same. Other events need only the same kind and thread, task or connection.
+    A fault must be the same. A timer needs only the same line of code, because the tasks that wait
+    there get other numbers if an earlier one is removed. Other events need only the same kind and
+    thread, task or connection.
     """
+    if offer.kind is OfferKind.TIMER:
+        return offer.kind, offer.program, offer.site
     return offer.key if offer.kind is OfferKind.FAULT else (offer.kind, offer.strand)
+
+
+def _likeness(offer: Offer, wanted: Offer) -> tuple[bool, bool, bool]:
+    return offer.site == wanted.site, offer.strand == wanted.strand, offer.key == wanted.key

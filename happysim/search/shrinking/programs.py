@@ -80,32 +80,35 @@ class _Simplifier:
     ) -> None:
         self._walker, self._script, self._site, self._deadline = walker, script, site, deadline
         self._best: Suspect | None = None
-        self._steps = 0
+        self._steps, self._tried = 0, {script.turns}
 
     def best(self) -> Suspect | None:
         """Return the simplest run that was found, or None if none is simpler than the script."""
-        tried, length = {self._script.turns}, len(self._script.turns)
-        faults, deadline = self._without_faults(), self._deadline
-        for edits in (
-            faults,
-            self._without_groups(_programs_of),
-            self._without_groups(lambda offer: [offer.strand]),
-            self._without_idle_periods(),
-            self._with_fewer_switches(),
-            self._without_spans(),
-        ):
-            gained_at = self._steps
-            for turns in (each for each in edits if each not in tried):
-                if self._steps > _STEPS_MAX or deadline.has_passed():
-                    return self._best
-                gain = max(0, length - len(self._script.turns))
-                patience = _PATIENCE + length + _PATIENCE_PER_GAIN * gain
-                if edits is not faults and deadline.is_futile(self._steps - gained_at, patience):
-                    break
-                tried.add(turns)
-                if self._attempt(turns):
-                    gained_at = self._steps
+        self._run(self._without_faults(), is_limited=False)
+        length = None
+        # A run that has lost steps may have gained others in their place, such as a client's.
+        while length != len(self._script.turns):
+            length = len(self._script.turns)
+            self._run(self._without_groups(_programs_of))
+            self._run(self._without_idle_periods())
+        self._run(self._without_groups(lambda offer: [offer.strand]))
+        self._run(self._with_fewer_switches())
+        self._run(self._without_spans())
         return self._best
+
+    def _run(self, edits: Iterator[Turns], is_limited: bool = True) -> None:
+        """Attempt the candidates of one pass. If it `is_limited`, it ends once it is futile."""
+        gained_at, length = self._steps, len(self._script.turns)
+        for turns in (each for each in edits if each not in self._tried):
+            gain = max(0, length - len(self._script.turns))
+            patience = _PATIENCE + len(self._script.turns) + _PATIENCE_PER_GAIN * gain
+            if self._steps > _STEPS_MAX or self._deadline.has_passed():
+                return
+            if is_limited and self._deadline.is_futile(self._steps - gained_at, patience):
+                return
+            if self._attempt(turns):
+                gained_at = self._steps
+            self._tried |= {turns, self._script.turns}
 
     # -- candidates, each made from the best script at that moment ---------------------------------
 
@@ -129,11 +132,17 @@ class _Simplifier:
                 yield tuple(e for e in turns if not e.offer or group not in groups_of(e.offer))
 
     def _without_idle_periods(self) -> Iterator[Turns]:
-        """Remove all that happens from the first to the last time that the same timer fires."""
+        """Remove the rounds of polls and retries: the turns between two firings of one timer.
+
+        Faults and repairs among them stay. The first round may differ, so it is removed last.
+        """
         for timer in dict.fromkeys(filter(None, map(_timer_of, self._script.turns))):
-            turns = self._script.turns
-            if places := [at for at, each in enumerate(turns) if _timer_of(each) == timer]:
-                yield turns[: places[0]] + turns[places[-1] :]
+            for rounds_kept in (0, 1):
+                turns = self._script.turns
+                places = [at for at, each in enumerate(turns) if _timer_of(each) == timer]
+                if places[rounds_kept + 1 :]:
+                    first, last = places[rounds_kept], places[-1]
+                    yield *turns[:first], *filter(_is_of_fault, turns[first:last]), *turns[last:]
 
     def _with_fewer_switches(self) -> Iterator[Turns]:
         size = len(self._script.turns)
@@ -166,6 +175,10 @@ def _is_fault(turn: Turn) -> bool:
     return turn.offer is not None and turn.offer.kind is OfferKind.FAULT
 
 
+def _is_of_fault(turn: Turn) -> bool:
+    return turn.offer is not None and turn.offer.kind in (OfferKind.FAULT, OfferKind.REPAIR)
+
+
 def _programs_of(offer: Offer) -> Sequence[Hashable]:
     """Return the program of `offer`, and the sender if it is a datagram."""
     match offer.strand:
@@ -175,9 +188,9 @@ def _programs_of(offer: Offer) -> Sequence[Hashable]:
 
 
 def _timer_of(turn: Turn) -> Hashable:
-    """Return the strand and the line that wait for `turn` if it is a timer, or else None."""
+    """Return the program and the line that wait for `turn` if it is a timer, or else None."""
     offer = turn.offer
-    return (offer.strand, offer.site) if offer and offer.kind is OfferKind.TIMER else None
+    return (offer.program, offer.site) if offer and offer.kind is OfferKind.TIMER else None
 
 
 def _plain(turn: Turn, kind: PickKind) -> Turn:

@@ -31,6 +31,8 @@ _REACH = 2
 _TRIAL_SHARE = 16
 # Quick shrinking does not search below a longer run of programs, because it seldom gets that deep.
 _STEPS_OF_PROGRAMS = 30
+# Below a shorter one it searches only once, over this many states.
+_STATES_OF_PROGRAMS = 200
 
 
 def measure(schedule: tuple[Choice, ...]) -> Measure:
@@ -85,15 +87,15 @@ def shortest(
     """
     schedule, world = best.schedule or (), initial_world(best.of.scenario, best.start)
     is_skipped = len(schedule) <= 1 or worlds <= 0 or _is_of_one_run(best.of, world)
-    is_deep = world.tables.has_programs and len(schedule) > _STEPS_OF_PROGRAMS
-    if is_skipped or (is_deep and deadline.is_quick) or deadline.has_passed():
+    is_brief = world.tables.has_programs and deadline.is_quick
+    if is_skipped or (is_brief and len(schedule) > _STEPS_OF_PROGRAMS) or deadline.has_passed():
         return replace(best, shortest=len(schedule) <= 1)
     # A schedule of n choices ends at depth n + 1; look for one of n - 1 at the most.
     scenario, depth = _within_its_faults(best.of.scenario, schedule), len(schedule)
     bounds: dict[str, Any] = {"max_depth": depth, "within": within, "samples": 0}
     try:
         trials = limits_for(world.tables).trials or [worlds // _TRIAL_SHARE + 1]
-        for most in (*trials, worlds):
+        for most in [_STATES_OF_PROGRAMS] if is_brief else [*trials, worlds]:
             limits = {"max_worlds": min(most, worlds), "seconds": deadline.seconds_left}
             report = _search(scenario, best.of, by=Bfs(), **limits, **bounds)
             if report.stopped != "worlds" or most >= worlds or _REACH * report.depth < depth:

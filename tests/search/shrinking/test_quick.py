@@ -2,10 +2,15 @@
 
 import asyncio
 
+import pytest
+
 from happysim import Node, World, action, always, check, program, rpc, shrink, uniform
+from happysim.model.program_runs import Offer, OfferKind
+from happysim.search import state_limits
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.programs.live_walk import LiveWalker
-from happysim.search.shrinking import local_search, programs
+from happysim.search.programs.run_script import RunScript, ScriptPlayer, Turn
+from happysim.search.shrinking import local_search, programs, shortest
 from happysim.search.shrinking.deadline import Deadline
 from happysim.spec.scenario import Bounds
 
@@ -26,7 +31,12 @@ def small(world):
 def counted(monkeypatch, owner, name):
     """Return a list that gets the first argument of each call of the method `name`."""
     calls, method = [], getattr(owner, name)
-    monkeypatch.setattr(owner, name, lambda self, *more: calls.append(self) or method(self, *more))
+
+    def counting(self, *more, **keywords):
+        calls.append(self)
+        return method(self, *more, **keywords)
+
+    monkeypatch.setattr(owner, name, counting)
     return calls
 
 
@@ -94,3 +104,41 @@ def test_a_needless_client_goes_with_the_first_candidate(monkeypatch):
     best = programs._Simplifier(walker, script, None, Deadline(is_quick=True)).best().script
     assert "reader" in str(script.turns)
     assert "reader" not in str(best.turns)
+
+
+def timer(task):
+    return Offer(OfferKind.TIMER, task, "caller", ("caller", task), "retry.py:3")
+
+
+def message(number, method):
+    return Offer(OfferKind.EVENT, number, "db", ("db", "from", "caller"), method)
+
+
+@pytest.mark.parametrize(
+    ("recorded", "offers"),
+    [
+        (timer(9), [message(1, "book"), timer(2)]),
+        (message(9, "cancel"), [message(1, "book"), message(2, "cancel")]),
+        (message(1, "cancel"), [message(1, "book"), message(2, "cancel")]),
+    ],
+)
+def test_a_step_is_recognized_after_the_rounds_before_it_are_removed(recorded, offers):
+    assert ScriptPlayer([Turn(None), Turn(recorded)]).event(offers) == 1
+
+
+def test_the_rounds_of_a_retry_loop_go_together_and_its_repairs_stay():
+    heal = Offer(OfferKind.REPAIR, "heal", "", "heal")
+    offers = None, timer(1), message(1, "book"), timer(2), heal, timer(3), message(2, "book")
+    script = RunScript(0, 0, tuple(map(Turn, offers)))
+    candidates = programs._Simplifier(None, script, None, Deadline())._without_idle_periods()
+    assert [each.offer for each in next(candidates)] == [None, heal, *offers[-2:]]
+
+
+def test_a_quick_search_for_a_shorter_run_of_programs_is_made_once(monkeypatch):
+    found = check(few_writes, by=uniform())
+    searches = counted(monkeypatch, shortest, "_search")
+    monkeypatch.setattr(
+        state_limits, "OF_PROGRAMS", state_limits.OF_PROGRAMS._replace(trials=(60,))
+    )
+    assert shrink(found, quick=True).shortest
+    assert len(searches) == 1
