@@ -70,17 +70,16 @@ def items_in(
         found = [*members_of(name, public, module)]
     if not found:
         return None
-    names = _names_in(module, seen)
     items: list[PropertyItem] = []
     for prop in found:
         title = name if prop is value else prop.name
         place, collect = f"{parent.nodeid}::{title}", collect_mark_of(prop, parent)
         if collect is None and (prop is value or prop.is_in_suite) and parent.funcnamefilter(name):
             collect = True  # It is named like a test.
-        is_foreign = name in names.imported or is_imported(prop, module)
+        is_foreign = is_imported(prop, module) or name in _names_in(module, seen).imported
         if collect is False or (collect is None and (is_foreign or name.startswith("_"))):
             continue
-        if collect is None and _is_used(name, names, parent.cls):
+        if collect is None and _is_used(name, _names_in(module, seen), parent.cls):
             seen.left.setdefault(prop, place)
         elif (collect or prop not in seen.left) and seen.collected.setdefault(prop, place) == place:
             prop.name = title
