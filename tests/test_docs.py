@@ -354,7 +354,8 @@ def test_the_files_that_comments_and_pages_name_exist() -> None:
 def named_files(path: Path) -> set[str]:
     """Return the files that `path` mentions, except those that its own examples write."""
     text = path.read_text(encoding="utf-8")
-    names = {match[1] or match[2] for match in FILE.finditer(text)}
+    lines = (line for line in text.splitlines() if ".py" in line or ".rs" in line or ".md" in line)
+    names = {match[1] or match[2] for line in lines for match in FILE.finditer(line)}
     return {name for name in names if f"<!-- file: {name} -->" not in text and "NAME" not in name}
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import re
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from functools import cache
@@ -10,6 +11,8 @@ from graphlib import CycleError, TopologicalSorter
 from pathlib import Path
 
 import pytest
+
+from tests.support.sources import parse_parts_with
 
 ROOT = Path(__file__).resolve().parents[1]
 PACKAGE = "happysim"
@@ -260,7 +263,7 @@ def imports_of(source: str, name: str, known: Collection[str], is_package: bool)
             for child in ast.iter_child_nodes(node) if has_calls else blocks_in(node):
                 visit(child, inside, typing_only)
 
-    visit(ast.parse(source), False, False)
+    visit(parse_parts_with(re.compile("import"), source), False, False)
     return found
 
 
@@ -395,15 +398,13 @@ def find_cycle(imports: dict[str, list[Import]], typing_too: bool = False) -> li
     return []
 
 
-def imports_of_file(name: str, path: Path, known: Collection[str]) -> list[Import]:
-    source = path.read_text(encoding="utf-8")
-    return _imports_once(source, name, frozenset(known), is_package=path.name == "__init__.py")
-
-
-_imports_once = cache(imports_of)
-
-
 MODULES = modules_of(ROOT)
+
+
+@cache
+def imports_of_file(name: str, path: Path) -> list[Import]:
+    source = path.read_text(encoding="utf-8")
+    return imports_of(source, name, MODULES, is_package=path.name == "__init__.py")
 
 
 @pytest.mark.parametrize("rule", [broken_rules, against_the_order, extensions_in_the_core])
@@ -411,7 +412,7 @@ def test_imports_follow_the_arrows(rule) -> None:
     broken = [
         f"{path.relative_to(ROOT).as_posix()}:{line}"
         for name, path in MODULES.items()
-        for line in rule(name, imports_of_file(name, path, MODULES))
+        for line in rule(name, imports_of_file(name, path))
     ]
     assert MODULES
     assert not broken, "\n".join([*broken, REMEDY])
@@ -454,7 +455,7 @@ def test_the_core_may_not_load_an_extension(name: str, source: str, is_allowed: 
 
 
 def test_there_are_no_import_cycles() -> None:
-    imports = {name: imports_of_file(name, path, MODULES) for name, path in MODULES.items()}
+    imports = {name: imports_of_file(name, path) for name, path in MODULES.items()}
     cycle = find_cycle(imports)
     remedy = "move what two of them need into a module that imports neither"
     assert not cycle, f"import cycle: {' -> '.join(cycle)}; {remedy}"
@@ -468,7 +469,7 @@ KNOTTED = {"worlds", "protocols", "smt"}
 def test_no_layer_has_an_import_cycle_even_for_type_checking(layer: str) -> None:
     """Type-checking imports count too. Break a cycle with a protocol that one module owns."""
     own = {name: path for name, path in MODULES.items() if layer_of(name) == layer}
-    imports = {name: imports_of_file(name, path, MODULES) for name, path in own.items()}
+    imports = {name: imports_of_file(name, path) for name, path in own.items()}
     cycle = find_cycle(imports, typing_too=True)
     remedy = "let one of them own a Protocol with what it needs of the other"
     assert not cycle, f"import cycle: {' -> '.join(cycle)}; {remedy}"

@@ -13,11 +13,12 @@ from happysim import Node, World, action, always, check, explore, replay, shrink
 from happysim.model.raised import Raised
 from happysim.spec import stop_reason as stopped
 from happysim.spec.verdict import Broken
+from tests.support.sources import parse_parts_with
 
 PACKAGE = Path(__file__).resolve().parents[1] / "happysim"
 PROSE = re.compile(r"(.*\.)?(reason|wrong|note|explanation)|str\(\w*error\)")
 # Every match of PROSE has one of these words.
-WORDS = re.compile(r"reason|wrong|note|explanation|error\b")
+WORDS = re.compile(r"\b(reason|wrong|note|explanation)\b|str\(\w*error\)")
 MATCHING = {"startswith", "endswith", "partition", "split", "replace", "find", "index"}
 MATCHING |= {"rpartition", "rsplit", "removeprefix", "removesuffix"}
 # z3 gives its reason for `unknown` only as text, and SQLite has no code for a table that exists.
@@ -27,7 +28,7 @@ FOREIGN = {"smt/solver.py", "front/commands/try_app/database_setup.py"}
 def nodes_near_prose(source: str) -> Iterator[ast.AST]:
     """Yield the nodes of `source`, skipping the statements that have none of the words."""
     marked = {at for at, line in enumerate(source.split("\n"), 1) if WORDS.search(line)}
-    waiting: list[ast.AST] = [ast.parse(source)] if marked else []
+    waiting: list[ast.AST] = [parse_parts_with(WORDS, source)] if marked else []
     while waiting:
         node = waiting.pop()
         if isinstance(node, ast.stmt):
