@@ -49,6 +49,7 @@ def test_the_pytest_plugin_imports_almost_nothing() -> None:
     assert not loaded & {"rich", "z3", "hypothesis"}
 
 
+@pytest.mark.slow
 def test_a_first_file_imports_no_simulation_solver_or_protocol() -> None:
     names = "Faults, Host, Node, World, always, call, check, message, on, quiescent"
     loaded = {*run(f"from happysim import {names}{LOADED}").split()}
@@ -74,6 +75,7 @@ def dark(world):
 """
 
 
+@pytest.mark.slow
 def test_plain_nodes_are_checked_and_replayed_without_an_extension(tmp_path: Path) -> None:
     (tmp_path / "lamp.py").write_text(LAMP)
     *output, loaded = run(
@@ -133,6 +135,7 @@ def test_a_missing_name_is_named_in_the_error() -> None:
         _ = happysim.chek  # type: ignore[attr-defined]
 
 
+@pytest.mark.slow
 def test_a_handler_may_be_the_first_to_use_a_name(tmp_path: Path) -> None:
     # The lazy import must not be reported as file access by the handler.
     (tmp_path / "first.py").write_text(

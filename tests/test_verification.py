@@ -9,6 +9,7 @@ import pytest
 
 from benchmarks import verification
 from tests.support import slow_properties
+from tests.support.tables import slow_cases
 
 ROOT = Path(__file__).resolve().parents[1]
 
@@ -24,11 +25,35 @@ def test_the_page_has_a_row_for_each_protocol_and_names_files_that_exist() -> No
 
 
 def test_the_slow_scenarios_and_traces_exist() -> None:
-    for module, names in slow_properties.SCENARIOS.items():
-        source = (ROOT / "properties" / f"{module.replace('.', '/')}.py").read_text("utf-8")
+    for module, names in [*slow_properties.SCENARIOS.items(), *slow_properties.BUGS.items()]:
+        folder = ROOT if module.startswith("tests.") else ROOT / "properties"
+        source = (folder / f"{module.replace('.', '/')}.py").read_text("utf-8")
         assert {*names.split()} <= {*re.findall(r"\w+", source)}, module
     traces = [*ROOT.glob("traces/*/*.trace"), *ROOT.glob("tests/models/traces/*/*.trace")]
     assert {each.stem.partition("--")[0] for each in traces} >= slow_properties.TRACES
+
+
+def test_each_slow_bug_of_a_protocol_has_a_trace_that_is_not_slow() -> None:
+    saved = "".join(
+        each.read_text("utf-8")
+        for each in ROOT.glob("traces/*/*.trace")
+        if each.stem.partition("--")[0] not in slow_properties.TRACES
+    )
+    for module, names in slow_properties.BUGS.items():
+        for name in [] if module.startswith("tests.") else names.split():
+            assert f"property: properties.{module}:{name}\n" in saved, name
+
+
+@pytest.mark.parametrize(
+    ("words", "slow"), [(["bfs"], ["bfs2-1", "dfs-1"]), (["dfs", "bfs2"], ["bfs-1"]), (["x"], [])]
+)
+def test_slow_except_keeps_the_named_cases_or_else_all(pytester, words, slow) -> None:
+    pytester.makeini("[pytest]\nmarkers = slow_except")
+    items = pytester.getitems(
+        f"import pytest\n@pytest.mark.slow_except(*{words})\n"
+        "@pytest.mark.parametrize('case', ['bfs-1', 'bfs2-1', 'dfs-1'])\ndef test_x(case): ..."
+    )
+    assert [each.callspec.id for each in slow_cases(items)] == slow
 
 
 PROPERTIES = """

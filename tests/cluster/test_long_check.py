@@ -88,6 +88,7 @@ def counters():
     return World.of(Counter("a"), Counter("b"))
 
 
+@pytest.mark.slow
 def test_a_suite_gets_jobs_for_each_of_its_scenarios():
     def case(name, most):
         checks = {"low": lambda each: always(each)(lambda world: world["a"].count < most)}
@@ -112,6 +113,7 @@ def series_after(prop, jobs, by=None, **options):
     return series
 
 
+@pytest.mark.slow
 def test_the_totals_say_whether_new_states_still_turn_up():
     assert not series_after(dice.in_range, 6).totals.has_new_states
     growing = dice.in_range.over(dice.three_rolls)
@@ -146,6 +148,7 @@ ENGINES = {
 }
 
 
+@pytest.mark.slow_except("default", "uniform", "swarm", "timed", "programs")
 @pytest.mark.parametrize("name", ENGINES)
 def test_every_engine_makes_runs_in_a_job_and_notes_its_states(name):
     prop, by = ENGINES[name]
@@ -189,6 +192,7 @@ def test_a_job_that_hangs_is_named_and_does_not_pass():
     assert re.search(r"job \d+ with the seed 1 did not end: Spinning.roll", result.text)
 
 
+@pytest.mark.slow
 def test_an_error_in_a_job_is_raised_with_its_traceback():
     @bounded(by=dice.three_rolls.happysim_bounds.by)
     def table():

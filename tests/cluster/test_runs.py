@@ -91,6 +91,7 @@ def test_a_failure_is_reported_while_the_runs_continue(load):
     assert heard.early == outcome_of(dice, workers=1)[1::2]
 
 
+@pytest.mark.slow
 def test_a_pool_whose_worker_dies_costs_only_time(load, caplog):
     dice = load()
     with new_pool() as dying:
@@ -99,6 +100,7 @@ def test_a_pool_whose_worker_dies_costs_only_time(load, caplog):
     assert "continuing without it" in caplog.text
 
 
+@pytest.mark.slow
 def test_an_exception_in_a_later_run_is_raised_locally(pool, load):
     dice = load(DICE.replace("(SIDES)", "(SIDES) == 7 and time.time()"))
     with pytest.raises(DeterminismError, match=r"time\.time"):

@@ -38,6 +38,7 @@ class AtOnce(Executor):
         return future
 
 
+@pytest.mark.slow
 def test_it_agrees_with_the_reference_on_random_protocols(monkeypatch):
     @drawn(sized(5, 100))
     @given(cases(), some_options(), st.integers(1, 3), st.integers(1, 4))
@@ -62,6 +63,7 @@ def two_commit(world):
     return sum(each.state == "committed" for each in world.nodes()) == 3
 
 
+@pytest.mark.slow_except("<lambda>")
 @pytest.mark.parametrize("max_worlds", [None, 100][:: sized(2, 1)])
 @pytest.mark.parametrize(
     "within",
@@ -77,6 +79,7 @@ def test_it_stops_at_the_same_state_as_a_local_search(prop, within, max_worlds):
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "harm",
     [lambda task, job, *_: tasks.forget(job.folder), lambda task, *given: task(*given)][
@@ -89,6 +92,7 @@ def test_any_task_can_be_done_by_a_new_worker_or_again(harm):
     assert outcome_of(*both, by=bfs(executor=AtOnce(3, harm))) == outcome_of(*both, by=bfs())
 
 
+@pytest.mark.slow
 def test_threads_search_without_dead_messages_and_leave_no_file(tmp_path):
     with ThreadPoolExecutor(3) as pool:
         found = outcome_of(managers_agree, by=bfs(executor=pool, disk=tmp_path, reduce=True))
@@ -96,6 +100,7 @@ def test_threads_search_without_dead_messages_and_leave_no_file(tmp_path):
     assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.slow
 def test_fingerprints_report_their_collision_probability():
     worlds = outcome_of(by=bfs())[0]
     said = str(check(managers_agree, by=bfs("fingerprint", executor=AtOnce())))

@@ -58,6 +58,7 @@ def outcome(search):
     return report.steps, [*map(str, report.verdicts.values())]
 
 
+@pytest.mark.slow_except("connected")
 @pytest.mark.parametrize("make", SUITES)
 def test_a_copy_has_the_same_outcome(make):
     for scenario, properties in group_by_scenario([*make()])[: sized(1, 2)]:

@@ -89,6 +89,7 @@ def check_trouble(trouble: str, policy, folder: Path, seconds: float) -> None:
         assert NoteKind.WARNING in [note.kind for note in report.warnings]
 
 
+@pytest.mark.slow_except("guided-dies", "guided-fails", "simulated-grows")
 @pytest.mark.parametrize("trouble", [pytest.param("hangs", marks=slow), "grows", "dies", "fails"])
 @pytest.mark.parametrize("kind", ["guided", "simulated"])
 def test_trouble_in_a_forked_worker_gives_unknown(trouble, kind, tmp_path, monkeypatch) -> None:
@@ -154,6 +155,7 @@ def test_a_patched_module_is_not_sent(another_thread, monkeypatch, caplog) -> No
     assert f"{__name__} has changed since it was imported" in caplog.text
 
 
+@pytest.mark.slow
 def test_a_job_that_cannot_be_pickled_runs_here(another_thread, caplog) -> None:
     lock = threading.Lock()
     made = run_with_two_workers(lambda number: (lock.locked(), os.getpid()))

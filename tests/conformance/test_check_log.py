@@ -115,6 +115,7 @@ def is_run(world, logs, unlogged):
     return False
 
 
+@pytest.mark.slow_except("unordered")
 @pytest.mark.parametrize(
     ("network", "unlogged"), combinations(NETWORKS, [(), ("forget",), ("Add",)]), ids=str
 )

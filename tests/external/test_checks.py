@@ -40,6 +40,7 @@ from properties.support.sizes import sized
 from tests.external.support import alone, election, is_quiet, node, one_wins
 
 
+@pytest.mark.slow
 def test_a_crash_can_fall_between_a_send_and_a_later_write() -> None:
     small = check(one_wins.over(election, order="hasty"))
     # Two requests, two votes and a restart. The crash is inside the first request's step.
@@ -60,6 +61,7 @@ def test_a_verdict_says_that_it_rests_on_keys() -> None:
     assert str(verdict) == "Holds (exhaustive, assuming that the audited state keys are complete)"
 
 
+@pytest.mark.slow_except("arguments0")
 @pytest.mark.parametrize(
     "arguments", [("bell", 2, "part"), ("bell", 1000, "part"), ("latch",)][:: sized(2, 1)]
 )
@@ -68,6 +70,7 @@ def test_a_key_that_hides_the_alarm_is_rejected(arguments: tuple[object, ...]) -
         check(is_quiet.over(alone, arguments=arguments))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("run", [prove, lambda prop: check(prop, by=smt())][: sized(1, 2)])
 def test_a_proof_is_audited_too(run: Any) -> None:
     pytest.importorskip("z3")
@@ -93,6 +96,7 @@ def test_an_interrupted_audit_does_not_hold(monkeypatch: pytest.MonkeyPatch) -> 
     assert str(verdict) == "Unknown (interrupted during the audit of external nodes)"
 
 
+@pytest.mark.slow_except("clock")
 @pytest.mark.parametrize(
     ("source", "by"),
     [("clock", bfs()), ("process", bfs()), ("process", simulated())][:: sized(2, 1)],
@@ -132,6 +136,7 @@ def test_forked_workers_have_their_own_children() -> None:
     assert verdict.reason == "no violation in 4 simulated runs"
 
 
+@pytest.mark.slow
 def test_fairness_rules_name_the_timers_of_the_child() -> None:
     finishes = eventually(alone, arguments=("toggle",))(lambda world: world["n"].view["done"])
     assert check(finishes).holds
@@ -139,6 +144,7 @@ def test_fairness_rules_name_the_timers_of_the_child() -> None:
     assert (list(map(str, verdict.schedule)), verdict.cycle) == (["fire n idle"], 1)
 
 
+@pytest.mark.slow_except("durable")
 @pytest.mark.parametrize(("kind", "holds"), [("durable", True), ("volatile", False)])
 def test_scripts_call_an_external_node(kind: str, holds: bool) -> None:
     def client() -> Any:
@@ -154,6 +160,7 @@ def test_scripts_call_an_external_node(kind: str, holds: bool) -> None:
     assert simulate(store, prop).world.history.calls[-1].result == (1, "x")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("code", "takes_effect", "holds"),
     [("11", "no", True), ("11", "yes", False), ("13", "no", True), ("13", "yes", True)][

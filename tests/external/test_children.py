@@ -21,6 +21,7 @@ from tests.external.support import alone, is_quiet
 on_linux = pytest.mark.skipif(sys.platform != "linux", reason="only Linux can adopt daemons")
 
 
+@pytest.mark.slow_except("sys.exit(3)", "say(dest='nobody', body=1)")
 @pytest.mark.parametrize(
     ("code", "text"),
     [
@@ -105,6 +106,7 @@ def test_no_descendant_outlives_a_check(run: Callable[..., object], tmp_path: Pa
     assert survivors(tmp_path / "pids") == []
 
 
+@pytest.mark.slow
 @on_linux
 @pytest.mark.parametrize("ending", sized(["SIGKILL"], ["SIGKILL", "SIGINT"]))
 def test_no_descendant_outlives_a_killed_checker(ending: str, tmp_path: Path) -> None:

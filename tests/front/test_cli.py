@@ -75,6 +75,7 @@ def test_a_saved_trace_is_in_its_golden_file(lock: Project) -> None:
     agrees_with_golden("trace.txt", lock.trace().read_text())
 
 
+@pytest.mark.slow
 def test_a_replay_of_a_fixed_bug_says_what_has_changed(lock: Project) -> None:
     trace = lock.trace()
     lock.edit("properties/lock.py", ("not self.fenced or ", ""))
@@ -144,6 +145,7 @@ def test_a_reachable_property_replays_as_reached(project: Project) -> None:
     assert project.run("replay", str(trace)).code == 3
 
 
+@pytest.mark.slow
 def test_a_timed_trace_replays_in_virtual_time(project: Project) -> None:
     """A simulated failure is saved with its times, and its timed replay fails until it is fixed."""
     project.write("ring.py", RING)
@@ -190,6 +192,7 @@ def rings_once(world):
 """
 
 
+@pytest.mark.slow
 def test_a_saved_trace_is_realised_within_bounds_or_ruled_out(project: Project) -> None:
     """The exit code is 1 if the trace can happen, 0 if it cannot, and 3 if that is unknown."""
     ring = RING.replace("@bounded(by=simulated(until=5))\n", "")
@@ -388,6 +391,7 @@ def test_the_version_is_printed(project: Project) -> None:
 # -- details of a check --------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_an_expected_violation_is_drawn_only_on_request(lock: Project) -> None:
     target = "properties/lock.py::caught"
     assert "broken: the store took [2, 1]" not in lock.run("check", target).out
@@ -423,6 +427,7 @@ def test_a_random_counterexample_is_shrunk_and_shows_its_original_length(lock: P
     assert int(found[1]) > 7
 
 
+@pytest.mark.slow
 def test_a_property_requested_twice_is_checked_once(lock: Project) -> None:
     said = lock.run("check", "properties/lock.py::caught", "properties", "properties/lock.py")
     assert said.out.count("  caught  ") == 1
@@ -486,6 +491,7 @@ def test_show_reports_a_trace_that_no_longer_fails(project: Project) -> None:
     assert "Broken" not in said.out
 
 
+@pytest.mark.slow_except("traces/lock")
 @pytest.mark.parametrize("folder", ["traces/lock", "kept", "."][:: sized(2, 1)])
 def test_shrink_leaves_the_old_trace_and_writes_beside_it(lock: Project, folder: str) -> None:
     text = longer(lock.trace())
@@ -655,6 +661,7 @@ def test_one_worker_fits_a_policy_without_workers(project: Project, by: tuple[st
     assert "--workers needs --by" in project.run("check", "p.py", *by, "--workers", "2").err
 
 
+@pytest.mark.slow
 def test_a_misspelled_scenario_of_a_suite_gets_the_members_of_its_invariant(
     project: Project,
 ) -> None:

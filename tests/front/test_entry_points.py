@@ -130,6 +130,7 @@ def test_the_matrix_has_every_policy_and_option():
     assert {*_PARAMETERS, *SETTINGS} - {"by", "executor", "every", "resume"} == set(VALUES)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ballot", LAYOUTS[: sized(1, 2)], indirect=True)
 def test_the_library(ballot):
     with ballot.imported("properties/claims.py") as claims:
@@ -141,6 +142,7 @@ def test_the_library(ballot):
             assert not check(claims.one_leader, by=by).holds, name
 
 
+@pytest.mark.slow_except("src-")
 @pytest.mark.parametrize(
     ("ballot", "by"), [*zip(cycle(LAYOUTS), ["", *BUILT_IN])][:: sized(5, 1)], indirect=["ballot"]
 )
@@ -161,6 +163,7 @@ def test_the_command(ballot, by):
             )
 
 
+@pytest.mark.slow
 @in_each_layout("place", ["properties", "tests"][:: sized(2, 1)])
 def test_pytest(ballot, pytester, place):
     given = [f"happysim_{name}={value or 1}" for name, value in VALUES.items() if name in SETTINGS]

@@ -289,6 +289,7 @@ def test_runs_are_exported_as_itf_and_repeat_with_their_seed(tmp_path) -> None:
     assert [e.read_text() for e in save_itf(runs(adding), tmp_path, count=5, seed=1)] == texts
 
 
+@pytest.mark.slow
 def test_tests_that_share_a_strategy_share_no_cached_steps(monkeypatch) -> None:
     strategy, tables, quick = runs(adding, steps=0), [], settings(DRAWN, phases=[Phase.generate])
     for name in ("one", "one", "other"):

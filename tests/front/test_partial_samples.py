@@ -61,6 +61,7 @@ def test_a_sample_is_whole_after_its_last_run_or_at_its_own_limit(project, runs,
     assert "1 sampled, no violation" in said.out
 
 
+@pytest.mark.slow_except("safe[guided]")
 @pytest.mark.parametrize(
     ("member", "states", "made", "code"),
     [

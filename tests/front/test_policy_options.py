@@ -110,6 +110,7 @@ def test_a_policy_is_printed_as_the_call_that_makes_it():
     assert policy_text(uniform(7, runs=5)) == "uniform(seed=7, runs=5)"
 
 
+@pytest.mark.slow
 def test_the_command_prints_only_a_policy_that_has_changed(project):
     project.count("p.py", MODEL)
     assert "by=" not in project.run("check", "p.py").out
@@ -150,6 +151,7 @@ def test_a_check_of_skipped_properties_says_that_it_checked_nothing(project):
     assert project.run("check", "p.py", "--strict").code == 3
 
 
+@pytest.mark.slow
 def test_the_table_gives_no_depth_for_a_simulation(project):
     project.count("p.py", MODEL)
     said = project.run("check", "p.py::twice", "--runs", "77")
@@ -157,6 +159,7 @@ def test_the_table_gives_no_depth_for_a_simulation(project):
     assert row.split().count("77") == 1
 
 
+@pytest.mark.slow
 def test_a_lasso_has_one_length_in_the_table_and_in_its_diagram(project, monkeypatch):
     monkeypatch.setenv("COLUMNS", "200")
     text = """
@@ -191,6 +194,7 @@ def test_an_option_that_only_some_scenarios_take_gets_a_note(project):
     assert "the option max_depth is ignored by simulations (for twice)" in said.out
 
 
+@pytest.mark.slow_except("False")
 @pytest.mark.parametrize(("is_of_liveness", "timing"), [(True, None), (True, LAN), (False, LAN)])
 def test_runs_replaces_a_suites_limit_on_states(is_of_liveness, timing):
     budgeted = (each for each in suites.paxos(timing=timing) if each.scenario.bounds.max_worlds)

@@ -27,6 +27,7 @@ def bounded_by_three(world):
 ACTION, CLASS = "Resetting.reset was never enabled", "world.nodes(Watcher) is always empty"
 
 
+@pytest.mark.slow_except("resets_at=8", "left1")
 @pytest.mark.parametrize(
     ("arguments", "left"),
     [

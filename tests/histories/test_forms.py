@@ -21,6 +21,7 @@ def saved(text: str) -> list[bytes]:
     return [*map(str.encode, ends + edges), *encoded, gzip.compress(text.encode())]
 
 
+@pytest.mark.slow_except("ops.csv")
 @pytest.mark.parametrize("name", ["kv.txt", "log.log", "ops.csv", "ops.jsonl"])
 def test_a_form_is_read_the_same_in_thirteen_other_ways(name: str, tmp_path: Path) -> None:
     assert RECORDED is not None

@@ -111,6 +111,7 @@ def test_a_history_is_read_back_as_it_was_written(write: Writer) -> None:
     assert verdicts == {True, False}
 
 
+@pytest.mark.slow_except("json_lines")
 @pytest.mark.parametrize("write", [written.edn, written.json_lines, written.json_array])
 def test_the_fast_path_agrees_with_the_general_parser_on_damaged_files(
     write: Writer, monkeypatch: pytest.MonkeyPatch

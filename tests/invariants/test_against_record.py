@@ -260,6 +260,7 @@ def test_each_counterexample_is_one_in_the_record_too(by):
     assert checked
 
 
+@pytest.mark.slow
 def test_a_replay_breaks_at_the_step_that_the_record_names():
     decided_by_sends = 0
     for seed in range(sized(5, 200)):

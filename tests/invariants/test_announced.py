@@ -86,6 +86,7 @@ def test_known_limit_any_other_message_before_the_assignment_only_gives_a_note(s
     assert any("a value that j assigned after a send" in note for note in verdict.notes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("strategy", [simulated, pytest.param(swarm, marks=pytest.mark.slow)])
 def test_simulated_runs_count_it_too(strategy):
     faults = [

@@ -25,7 +25,7 @@ from happysim.invariants import converges
 from happysim.sans_io import connect
 from happysim.trace.minimize import shrink_and_prove
 from properties.support.sizes import sized
-from tests.support.tables import combinations, slow_for
+from tests.support.tables import combinations
 
 
 @message
@@ -169,13 +169,15 @@ STYLES = [Replica, RandomPeer, Digests, Beating, Ring, connected]
 SUFFIX = "the timers go on, but no later step changes a value"
 
 
-@pytest.mark.parametrize("kind", slow_for(STYLES, Beating, connected))
+@pytest.mark.slow_except("Replica", "RandomPeer", "Digests", "Ring")
+@pytest.mark.parametrize("kind", STYLES)
 def test_the_default_strategy_finds_a_tie_that_is_never_broken(kind):
     verdict = check(agree(kind=kind, breaks_ties=False), max_worlds=20_000)
     assert verdict.reason == f"a ends with (1, 'a'), but b with (1, 'b'); {SUFFIX}"
     assert [str(each) for each in verdict.schedule] == ["act a write", "act b write"]
 
 
+@pytest.mark.slow_except("by0", "by1")
 @pytest.mark.parametrize(
     ("by", "network"),
     combinations(
@@ -189,6 +191,7 @@ def test_so_do_other_strategies_on_each_network(by, network):
     assert verdict.reason.endswith(SUFFIX)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [Replica, connected, Beating][: sized(1, 3)])
 def test_a_simulation_finds_it_and_its_run_shrinks(kind):
     verdict = check(agree(kind=kind, breaks_ties=False), by=simulated(runs=50, until=10))
@@ -206,6 +209,7 @@ class Forgetful(Replica):
         self.has_sent = not self.writes
 
 
+@pytest.mark.slow
 def test_a_message_in_flight_still_counts_and_a_lost_one_does_not():
     assert not check(agree(kind=Forgetful), max_worlds=2000).broken
     verdict = check(agree(kind=Forgetful, faults=Faults(drops=1)), max_worlds=20_000)
@@ -221,6 +225,7 @@ FAULTS = [
 ]
 
 
+@pytest.mark.slow_except("faults0")
 @pytest.mark.parametrize(
     ("faults", "kind"), combinations(FAULTS, sized([RandomPeer, Ring, Busy], [*STYLES, Busy]))
 )

@@ -78,6 +78,7 @@ STRATEGIES = sized([bfs()], [bfs(), SIMULATED])
 SAMPLING = sized([], [uniform(1, 3), guided(1, runs=3, workers=1)])
 
 
+@pytest.mark.slow_except("Bfs")
 @pytest.mark.parametrize("has_node", [False, True][:: sized(2, 1)])
 @pytest.mark.parametrize("by", [bfs(), SIMULATED, *SAMPLING], ids=repr)
 def test_two_programs_that_lead_one_after_the_other_need_different_terms(by, has_node):
@@ -94,6 +95,7 @@ def test_the_counterexample_is_shrunk_and_replayed():
     assert check(small.of, by=replay(small.schedule)).broken
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("by", STRATEGIES, ids=repr)
 @pytest.mark.parametrize(
     ("invariant", "accessors", "reason"),
@@ -107,6 +109,7 @@ def test_programs_must_agree(invariant, accessors, reason, by):
     assert not check(invariant(cluster, second_term=1, **accessors), by=by).broken
 
 
+@pytest.mark.slow
 def test_programs_that_have_ended_must_have_converged():
     verdict = check(converges(cluster, value=lambda p: p.app.term, second_term=2))
     assert verdict.reason == "a ends with 1, but b with 2"
@@ -163,6 +166,7 @@ def late(second_term):
     return World.of(*made, program("c", asyncio.sleep, 3))
 
 
+@pytest.mark.slow_except("app.raft.leads-1", "app.late.leads-2", "<lambda>-1")
 @pytest.mark.parametrize("second_term", [1, 2])
 @pytest.mark.parametrize(
     "leads", ["app.raft.leads", "app.late.leads", "app.table.leads", lambda p: p.app.raft.leads]
@@ -216,6 +220,7 @@ def test_an_accessor_that_reads_a_clock_is_an_error_and_not_an_accusation(by):
         check(prop, by=by)
 
 
+@pytest.mark.slow_except("search")
 @pytest.mark.parametrize("by", [bfs(), simulated(until=10, runs=1)], ids=["search", "simulation"])
 def test_a_property_that_reads_a_clock_neither_accuses_nor_passes_strictly(by):
     def valid(world):
@@ -258,6 +263,7 @@ def test_a_simulation_by_hand_does_not_accuse_by_an_old_time(prop):
         Simulation(leases_in_turn(), seed=1, properties=[prop]).run(10)
 
 
+@pytest.mark.slow
 def test_an_old_time_in_one_property_does_not_hide_the_violation_of_another():
     reading = always(leases_in_turn)(lambda world: valid_leases(world) < 3)
     other = always(leases_in_turn)(lambda world: world["b"].app.until < 3)

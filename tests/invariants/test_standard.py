@@ -135,6 +135,7 @@ def test_verdict_and_explanation(invariant, a, b, reason):
     assert verdict.holds == (not reason)
 
 
+@pytest.mark.slow_except("guided")
 @pytest.mark.parametrize(
     "by", [guided(runs=30), simulated(runs=1, until=30)], ids=["guided", "sim"]
 )
@@ -235,6 +236,7 @@ def test_a_method_is_called():
     assert check(single_leader_per_term(world, term="value", leads="leads")).holds
 
 
+@pytest.mark.slow
 def test_the_defaults_fit_a_subclass_of_raft():
     class Generous(RaftNode):
         def is_quorum(self, names):
@@ -283,6 +285,7 @@ def lock_server(tickets, a, b=""):
     return World.of(Locks("locks", tickets), Script("a", asks, *a), Script("b", asks, *b))
 
 
+@pytest.mark.slow_except("tickets0", "a got token 1 after a had got 2", "a and b both got token 1")
 @pytest.mark.parametrize(
     ("tickets", "a", "b", "options", "reason"),
     [
@@ -302,6 +305,7 @@ def test_fencing(tickets, a, b, options, reason):
     assert (verdict.reason if verdict.broken else "", verdict.notes) == (reason, ())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("token", ["tikket", lambda result: result.tikket])
 def test_a_wrong_token_lists_the_fields_of_the_result(token):
     with pytest.raises(HappysimError, match="the fields of Got are name, ticket"):

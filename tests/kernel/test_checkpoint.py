@@ -173,6 +173,7 @@ def test_an_out_of_bounds_step_is_not_counted_after_an_interrupt(tmp_path: Path)
         assert (rest.worlds, rest.steps) == (whole.worlds, whole.steps), left
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fingerprints", [False, True][:: sized(2, 1)])
 @pytest.mark.usefixtures("_same_code")
 def test_an_interrupt_stops_at_the_same_point_on_any_number_of_threads(
@@ -217,6 +218,7 @@ def inside(world: World) -> bool:
     return bool(world["a"].went < 9)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("within", [inside, None], ids=["bounded", "not bounded"])
 @pytest.mark.usefixtures("_same_code")
 def test_an_interrupt_while_expanding_a_state_counts_no_step_twice(
@@ -378,6 +380,7 @@ def test_a_corrupted_file_with_a_valid_checksum_does_not_crash(tmp_path: Path) -
     assert refused > flips / 3
 
 
+@pytest.mark.slow
 def test_an_inconsistent_checkpoint_is_rejected(tmp_path: Path) -> None:
     file = tmp_path / "search.checkpoint"
     interrupted_search(file)
@@ -521,6 +524,7 @@ def test_a_full_disk_is_reported_before_the_search_and_the_old_checkpoint_stays(
     assert {path.name: path.read_bytes() for path in tmp_path.iterdir()} == {file.name: before}
 
 
+@pytest.mark.slow
 def test_a_checkpoint_that_cannot_be_written_later_leaves_the_older_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -534,6 +538,7 @@ def test_a_checkpoint_that_cannot_be_written_later_leaves_the_older_one(
     assert file.read_bytes() == before
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("_same_code")
 def test_a_violation_found_before_the_interrupt_is_reported_after_resuming(tmp_path: Path) -> None:
     file = tmp_path / "search.checkpoint"

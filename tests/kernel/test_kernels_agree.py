@@ -274,6 +274,7 @@ def test_a_step_to_a_visited_state_is_checked_on_any_number_of_threads() -> None
         assert found(kernel_named("native"), threads) == wanted
 
 
+@pytest.mark.slow
 def test_states_on_a_disk_have_the_same_numbers_and_paths(tmp_path: Path) -> None:
     native = kernel_named("native")
 

@@ -102,6 +102,7 @@ def test_a_state_takes_24_bytes_at_most_and_12_without_its_trace(native: None) -
     assert bytes_a_world(world, True, fingerprints=True, traces=False) <= 12
 
 
+@pytest.mark.slow
 @needs_native
 @pytest.mark.parametrize("threads", [2, 3])
 def test_fingerprints_do_not_depend_on_the_number_of_threads(threads: int) -> None:

@@ -100,6 +100,7 @@ def two_phase_commit(managers: int) -> World:
     return two_phase.messages(managers, symmetric=True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("managers", "orbits", "worlds", "depth"),
     [
@@ -121,6 +122,7 @@ def test_two_phase_commit_has_the_published_number_of_orbits(
         assert by != bfs() or found.depth == depth
 
 
+@pytest.mark.slow
 def test_a_search_from_an_asymmetric_state_reaches_the_same_depth() -> None:
     start = two_phase_commit(4).after("act rm2 prepare", "deliver rm2 -> tm Prepared()")
     reduced, full = explore(start), explore(start, symmetry=False)
@@ -144,6 +146,7 @@ def test_a_counterexample_is_found_shrunk_and_replayed_under_symmetry() -> None:
         assert check(at_most_one_gives_up, by=replay(small.schedule or ())).broken
 
 
+@pytest.mark.slow_except("bfs")
 @pytest.mark.parametrize("by", [bfs(), dfs()], ids=["bfs", "dfs"])
 def test_an_asymmetric_property_is_rejected(by: Policy) -> None:
     def commit() -> World:
@@ -199,6 +202,7 @@ def verdicts(report: Report, by: Policy) -> list[str]:
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(CASES)[:: sized(2, 1)])
 def test_one_state_per_orbit_is_visited_in_any_search_order(seed: int, kernel: str) -> None:
     start, _ = some_world(seed)
@@ -213,6 +217,7 @@ def test_one_state_per_orbit_is_visited_in_any_search_order(seed: int, kernel: s
             assert found.depth == slow.depth
 
 
+@pytest.mark.slow_except("2")
 @pytest.mark.parametrize("seed", range(CASES)[:: sized(2, 1)])
 def test_verdicts_are_those_of_a_search_without_symmetry(seed: int, kernel: str) -> None:
     start, _ = some_world(seed)
@@ -226,6 +231,7 @@ def test_verdicts_are_those_of_a_search_without_symmetry(seed: int, kernel: str)
                 assert follow(start, verdict.schedule, prop).wrong is not None
 
 
+@pytest.mark.slow
 def test_symmetry_reduction_works_on_a_disk(tmp_path: Path) -> None:
     world = two_phase.messages(sized(4, 5), symmetric=True)
     found = explore(world, by=bfs(disk=tmp_path, spill_mib=1e-6))

@@ -155,6 +155,7 @@ def counted_once(network: Any, faults: str, histories: bool) -> tuple[int, int, 
     return naive(world, histories, depth, uses_up=True)
 
 
+@pytest.mark.slow_except("ordered", "losing")
 @pytest.mark.parametrize(
     ("histories", "network", "faults"),
     [(histories, *shape) for histories in (False, True) for shape in SHAPES][:: sized(14, 1)],
@@ -201,6 +202,7 @@ def test_messages_of_two_nodes_under_one_sender_name_arrive_in_either_order(netw
     assert (report.worlds, report.steps, report.depth) == naive(world, False, None)[:3]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("faults", ["none", "crash"])
 def test_dfs_and_bfs_visit_the_same_states_within_a_depth(faults: str) -> None:
     world = start(unordered, FAULTS[faults][0])

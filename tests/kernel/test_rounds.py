@@ -146,6 +146,7 @@ QUICK = [each for each in SEARCHES if each != "symmetric"]
 SYMMETRIC = pytest.param("symmetric", marks=pytest.mark.slow)
 
 
+@pytest.mark.slow_except("bounded")
 @pytest.mark.parametrize("search", [*QUICK, SYMMETRIC][:: sized(8, 1)])
 def test_any_number_of_threads_matches_the_reference_kernel(search):
     planned, judged = SEARCHES[search]
@@ -193,6 +194,7 @@ class Pausing:
             self.pauses.append(explored.expanded)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("search", [*[*QUICK][:: sized(18, 1)], "depth first", SYMMETRIC])
 def test_pauses_change_nothing(search):
     planned, judged = SEARCHES.get(search, ({"depth_first": True}, {}))
@@ -225,6 +227,7 @@ def test_a_search_that_is_finished_early_is_interrupted_and_keeps_its_paths(name
     assert len(explored.path(explored.worlds - 1)) == explored.depth
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "search", [each for each in SEARCHES if each != "interrupted"][:: sized(5, 1)]
 )
@@ -239,6 +242,7 @@ def test_a_search_on_a_disk_matches_except_that_it_runs_handlers_earlier(search,
     assert found_by(native, replace(on_disk, threads=16), **judged) == found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("memory", ["exact", "fingerprint"])
 def test_states_claimed_by_an_interrupted_round_are_visited_after_resuming(
     memory, monkeypatch, tmp_path

@@ -214,6 +214,7 @@ def both():
     return World.of(Pool("pool"), Pairs("n"))
 
 
+@pytest.mark.slow_except("Bfs", "Guided", "Simulated")
 @pytest.mark.parametrize(
     "by",
     [bfs(), dfs(), uniform(seed=0), pct(seed=0), guided(seed=0), simulated(runs=60, workers=1)],

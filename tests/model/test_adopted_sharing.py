@@ -204,6 +204,7 @@ def test_it_reads_what_the_node_has_written(run, disk):
     assert run(server(disk, by_position, work)).other == 2
 
 
+@pytest.mark.slow_except("search")
 @pytest.mark.parametrize("by", [None, happysim.simulated(until=5, runs=1)], ids=["search", "timed"])
 def test_so_does_a_property(by):
     def cluster():

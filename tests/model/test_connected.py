@@ -245,6 +245,7 @@ def test_a_restart_keeps_only_the_durable_part(construct, durable, kept):
     assert (impl.count, impl.disk.count, impl.started_at, impl.volatile) == (kept, kept, kept, 0)
 
 
+@pytest.mark.slow_except("method-before", "method-after", "callback-never", "no sync-before")
 @pytest.mark.parametrize("flushes", ["before", "after", "never"])
 @pytest.mark.parametrize("style", ["method", "callback", "no sync"])
 def test_a_crash_loses_what_was_announced_unless_a_sync_came_first(style, flushes):
@@ -452,6 +453,7 @@ def test_a_simulation_fires_ticks_and_timeouts_at_their_periods():
     assert impl.times[2] - impl.times[0] == pytest.approx(6, abs=2)
 
 
+@pytest.mark.slow
 def test_the_seed_of_a_simulation_decides_the_draws_of_a_constructor():
     kind = connect(lambda name: Greeter(random.randrange(64)), receive="hear", returns=True)
     runs = [simulate(World.of(kind("a")), seed=seed, until=1) for seed in range(8)]

@@ -185,6 +185,7 @@ def is_durable(flush, store=Store):
     return check(stated(lambda w: not w["a"].is_up or w["b"].impl.heard <= w["a"].impl.store.count))
 
 
+@pytest.mark.slow_except("True0", "False0")
 @pytest.mark.parametrize("store", [Store, Decorated][:: sized(2, 1)])
 @pytest.mark.parametrize(
     ("flush", "is_safe"),

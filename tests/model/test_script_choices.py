@@ -157,6 +157,7 @@ def test_a_release_between_choices_is_sent_before_the_next_request() -> None:
     assert len(make().after(*schedule).history.completed) == 2
 
 
+@pytest.mark.slow
 def test_each_kind_of_choice_replays_in_virtual_time_and_without() -> None:
     seen = set()
     for seed in range(40):
@@ -172,6 +173,7 @@ def test_a_search_tries_every_combination() -> None:
     assert searched(logs, 2) == outcomes_of(2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kernel", ["reference", pytest.param("native", marks=needs_native)])
 def test_a_guided_burst_begins_at_the_chosen_server(kernel, monkeypatch) -> None:
     monkeypatch.setenv(VARIABLE, kernel)
@@ -218,6 +220,7 @@ def test_a_simulation_continues_after_a_choice_that_its_scenario_made() -> None:
     assert written(simulate(lambda: world, until=1).world) == ((), (2,))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("shrinker", [shrink, shrink_in_time][:: sized(2, 1)])
 def test_a_shrunk_simulation_keeps_the_choices_that_matter(shrinker: Any) -> None:
     prop = always(lambda: logs(20))(lambda world: world["b"].values.count(2) < 2)

@@ -229,7 +229,7 @@ def ways_to_count() -> Iterator[Any]:
         if known.unique > _STATES_MAX[kernel, by]:
             continue
         marks = [*each.marks, *[needs_native] * (kernel == "native")]
-        marks += [slow] * (known.unique > 100 and (kernel, by) != quickest)
+        marks += [slow] * (known.unique > 10 and (kernel, by) != quickest)
         yield pytest.param(kernel, known, by(), marks=marks, id=f"{kernel}-{each.id}-{by.__name__}")
 
 
@@ -244,6 +244,7 @@ def test_counts_are_the_published_ones(known: Row, by: Policy, kernel: str) -> N
         assert known.depth in (None, report.depth)
 
 
+@pytest.mark.slow_except("paxos")
 @pytest.mark.parametrize(
     "known",
     [each for each in ROWS if each.values[0].depth and each.values[0].unique < 500][:: sized(8, 1)],
@@ -252,6 +253,7 @@ def test_iterative_deepening_reports_the_depth_too(known: Row) -> None:
     assert known.explored(dfs(deepening=True)).depth == known.depth
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("by", [bfs(), dfs()], ids=["bfs", "dfs"])
 def test_initial_states_outside_the_bound_are_not_generated(by: Policy, kernel: str) -> None:
     """With the first machine in state 0 the other three have 4^3 states.

@@ -119,6 +119,7 @@ def assert_sees(
         assert not check(no_other, by=by).broken, (protocol, by)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_invariants_see_all_fields(seed: int) -> None:
     for protocol, plain in protocols(seed):
@@ -126,6 +127,7 @@ def test_invariants_see_all_fields(seed: int) -> None:
         assert_sees(protocol, expected, always, lambda world: fields(world.nodes()))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_invariants_see_all_messages_in_flight(seed: int) -> None:
     def view(world: World) -> Hashable:
@@ -151,6 +153,7 @@ def test_step_properties_see_all_changes_of_a_node_that_stays_up(seed: int) -> N
             )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_quiescent_properties_see_all_ends(seed: int) -> None:
     for protocol, _ in protocols(seed):
@@ -160,6 +163,7 @@ def test_quiescent_properties_see_all_ends(seed: int) -> None:
             assert_sees(protocol, expected, quiescent, lambda world: fields(world.nodes()))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_patient", [False, True][:: sized(2, 1)])
 @pytest.mark.parametrize("seed", SEEDS)
 def test_liveness_sees_all_fair_cycles(seed: int, is_patient: bool) -> None:

@@ -63,6 +63,7 @@ def properties_of(module: ModuleType, scenario: Scenario) -> list[Property]:
     return [each for each in found if each.scenario == scenario]
 
 
+@pytest.mark.slow_except("transaction", "lock", "alternating_bit")
 @pytest.mark.parametrize(("name", "function", "arguments", "states"), PUBLISHED)
 def test_properties_hold_in_as_many_states_as_tlc_counts(
     name: str, function: str, arguments: dict[str, Any], states: int
@@ -86,11 +87,13 @@ def test_a_token_ring_stabilises_only_with_enough_values() -> None:
     assert check(model.stabilises.over(model.ring, machines=4, modulus=2)).cycle
 
 
+@pytest.mark.slow
 def test_an_allocator_without_a_queue_needs_strong_fairness() -> None:
     served = importlib.import_module("allocator").nobody_starves[0]
     assert check(served.assuming("weak")).broken
 
 
+@pytest.mark.slow
 def test_replicated_logs_need_never_be_in_sync() -> None:
     assert check(importlib.import_module("replicated_log").in_sync_again_and_again).cycle
 

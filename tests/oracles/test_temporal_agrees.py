@@ -98,6 +98,7 @@ def lasso_of(table: Table, verdict: Broken) -> tuple[list[int], list[int], set[i
     return states, states[begin:], taken
 
 
+@pytest.mark.slow_except("eventually", "leads_to")
 @pytest.mark.parametrize("kind", ["eventually", "leads_to", "eventually_always"])
 def test_liveness_verdicts_and_lassos_are_those_of_brute_force(kind: str) -> None:
     results = Counter[bool]()

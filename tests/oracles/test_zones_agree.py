@@ -409,6 +409,7 @@ def test_realise_accepts_the_orders_of_integer_times(first: int) -> None:
         compare_orders(seed, 10)
 
 
+@pytest.mark.slow_except("1", "3")
 @pytest.mark.parametrize("seed", [1, 3, 4, 7, 8, 13, 16, 17][: sized(3, None)])
 def test_zones_reach_the_states_of_integer_times(seed: int) -> None:
     compare(seed)

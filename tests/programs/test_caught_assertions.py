@@ -100,6 +100,9 @@ def lines_in(verdict):
     return [int(re.findall(r"jobs_\w+\.py, line (\d+)", each)[0]) for each in warnings]
 
 
+@pytest.mark.slow_except(
+    "library.call(pays)", "library.in_thread(job)", "library.call(library.check)", "KeyError"
+)
 @pytest.mark.parametrize(("body", "line"), [*PROGRAMS.items()][:: sized(2, 1)])
 def test_only_an_unexpected_assertion_of_the_user_is_named(body, line, module_with) -> None:
     main = module_with(body).main
@@ -107,6 +110,7 @@ def test_only_an_unexpected_assertion_of_the_user_is_named(body, line, module_wi
     assert lines_in(verdict) == ([line] if line else [])
 
 
+@pytest.mark.slow_except("None")
 @pytest.mark.parametrize("by", [None, uniform(runs=1), simulated(runs=1)])
 def test_every_strategy_warns_of_a_daemon(by, module_with) -> None:
     main = module_with("library.in_thread(job)\nawait asyncio.Event().wait()").main

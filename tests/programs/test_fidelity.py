@@ -64,6 +64,7 @@ def sends(*commands):
 LARGE = f"HSET h a {'x' * 65} b 1"
 
 
+@pytest.mark.slow_except("Redis's OBJECT ENCODING")
 @needs_redis
 @pytest.mark.parametrize(
     ("commands", "expected"),
@@ -84,6 +85,7 @@ def test_redis_commands_are_approximated_unless_they_are_listed(commands, expect
     assert noted(sends, *commands, server=redis_server("db")) == {expected} - {None}
 
 
+@pytest.mark.slow
 @needs_redis
 @pytest.mark.parametrize(("events", "expected"), [("Ex", {"no lazy expiry"}), ("E$", set())])
 def test_a_subscriber_to_expiries_could_notice_that_they_are_lazy(events, expected):
@@ -143,6 +145,7 @@ def runs(*statements):
             db.execute(each)
 
 
+@pytest.mark.slow
 @needs_postgres
 @pytest.mark.parametrize(
     ("setup", "expected"),
@@ -256,6 +259,7 @@ def writes(names, looks=None):
     return looks and looks("folder") and None
 
 
+@pytest.mark.slow_except("binds_again", "sets", "up inode numbers")
 @pytest.mark.parametrize(
     ("call", "expected"),
     [
@@ -299,6 +303,7 @@ def test_keepalive_would_notice_a_partition():
     assert searched(*programs, faults=Faults(partitions=1))[1] == {"no TCP keepalive"}
 
 
+@pytest.mark.slow
 def test_many_descriptors_could_reach_the_limit(monkeypatch):
     def opens():
         with Path(__file__).open(), Path(__file__).open():
@@ -310,6 +315,7 @@ def test_many_descriptors_could_reach_the_limit(monkeypatch):
     assert noted(binds_again, True, True) == set()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("other", "expected"), [("a", {"no shared files"}), ("b", set())])
 def test_programs_that_use_one_path_would_share_it(tmp_path, other, expected):
     ann = program("ann", lambda: (tmp_path / "a").write_text("x"))
@@ -317,6 +323,7 @@ def test_programs_that_use_one_path_would_share_it(tmp_path, other, expected):
     assert searched(ann, bob)[1] == expected
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::ResourceWarning")
 def test_tls_between_programs_checks_no_certificate():
     async def serves():

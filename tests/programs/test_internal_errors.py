@@ -93,6 +93,7 @@ async def makes_a_task_of_nothing():
     await asyncio.create_task(None)
 
 
+@pytest.mark.slow_except("draws_from_nothing", "opens_nothing")
 @pytest.mark.parametrize(
     "main",
     [

@@ -33,6 +33,7 @@ def writes_on_two_threads(folder: str) -> None:
     thread.join()
 
 
+@pytest.mark.slow
 def test_a_note_on_a_paused_thread_names_no_file_of_happysim(tmp_path: Path) -> None:
     notes = explore(World.of(program("main", writes_on_two_threads, str(tmp_path)))).notes
     places = [each for each in notes if "inside a builtin" in each]

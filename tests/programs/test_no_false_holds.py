@@ -112,6 +112,7 @@ async def hides(make, read, wrong):
     assert read(held) != wrong
 
 
+@pytest.mark.slow_except("list", "module", "maxlen")
 @pytest.mark.parametrize("corner", [*CORNERS][:: sized(3, 1)])
 def test_a_bit_is_found_wherever_it_is_stored(corner) -> None:
     for wrong in 0, 1:

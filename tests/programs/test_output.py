@@ -34,6 +34,7 @@ def fine(function):
     return always(lambda: World.of(program("app", function)))(lambda world: True)
 
 
+@pytest.mark.slow_except("search")
 @pytest.mark.parametrize("by", [None, uniform(seed=1)], ids=["search", "random runs"])
 def test_output_is_only_shown_under_the_steps(by, capfd, caplog, tmp_path, monkeypatch):
     handlers = [logging.FileHandler(tmp_path / "log"), logging.StreamHandler(sys.stdout)]

@@ -157,6 +157,7 @@ async def serves(reads_lines):
     assert said == [b"ok\n"] * 2
 
 
+@pytest.mark.slow
 def test_a_connection_keeps_the_order_of_its_bytes_and_not_their_cuts() -> None:
     assert isinstance(judged(serves, False), Broken)
     assert isinstance(judged(serves, True), Holds)
@@ -177,6 +178,7 @@ async def waits_for_an_answer(patience):
         writer.close()
 
 
+@pytest.mark.slow
 def test_a_packet_takes_the_given_latency() -> None:
     assert isinstance(judged(waits_for_an_answer, 0.15), Broken)
     assert isinstance(judged(waits_for_an_answer, 5), Holds)
@@ -266,6 +268,7 @@ async def says_who():
     await asyncio.gather(say("a"), say("b"))
 
 
+@pytest.mark.slow
 def test_context_variables_are_part_of_a_state() -> None:
     assert isinstance(judged(says_who), Holds)
 
@@ -286,6 +289,7 @@ async def draws_a_fraction(most):
     assert random.random() < most
 
 
+@pytest.mark.slow
 def test_a_draw_of_many_outcomes_is_sampled_and_never_holds() -> None:
     assert judged(draws_a_fraction, 0.9).broken
     verdict = judged(draws_a_fraction, 1)
@@ -421,6 +425,7 @@ async def measures_by_its_loop():
         await asyncio.sleep(0.95)
 
 
+@pytest.mark.slow
 def test_states_with_different_future_clock_readings_are_not_merged() -> None:
     assert isinstance(judged(measures), Broken)
     assert isinstance(judged(measures_by_its_loop), Broken)
@@ -463,6 +468,7 @@ async def gives_up_connecting():
     assert heard == ["made", "end"], heard
 
 
+@pytest.mark.slow
 def test_a_server_hears_of_a_client_that_gave_up_and_then_of_its_end() -> None:
     assert isinstance(judged(gives_up_connecting), Holds)
 
@@ -506,6 +512,7 @@ def test_a_task_is_cancelled_at_each_await_by_budget() -> None:
     assert judged(borrows, True, cancels=1).holds
 
 
+@pytest.mark.slow
 def test_a_sleep_takes_longer_if_that_is_declared() -> None:
     assert judged(two_timers, 1, 2, slow=0.9).holds
     assert judged(two_timers, 1, 2, slow=1.1).broken
@@ -522,6 +529,7 @@ async def leaves_a_task(error):
     return task
 
 
+@pytest.mark.slow
 def test_an_assertion_counts_in_any_task_and_other_errors_are_noted() -> None:
     assert judged(leaves_a_task, AssertionError).broken
     report = explore(World.of(program("main", leaves_a_task, KeyError)))
@@ -537,6 +545,7 @@ async def holds_a_failed_task(awaits_it):
         await asyncio.gather(task, return_exceptions=True)
 
 
+@pytest.mark.slow_except("False")
 @pytest.mark.parametrize("awaits_it", [False, True])
 def test_a_failed_task_in_a_variable_fails_strict_mode_unless_it_is_awaited(awaits_it) -> None:
     notes = explore(World.of(program("main", holds_a_failed_task, awaits_it))).notes
@@ -549,6 +558,7 @@ async def awaits_late():
         await (await leaves_a_task(AssertionError))
 
 
+@pytest.mark.slow
 def test_an_error_that_is_caught_later_does_not_count() -> None:
     assert judged(awaits_late).holds
 
@@ -584,10 +594,12 @@ async def polls_for_jobs():
         await asyncio.sleep(0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("overlaps", [0, 1][:: sized(2, 1)])
 def test_a_polling_loop_gets_the_data_in_flight(overlaps) -> None:
     assert judged(polls_for_jobs, overlaps=overlaps).holds
 
 
+@pytest.mark.slow
 def test_a_target_without_a_signature_is_accepted() -> None:
     assert run_programs(program("p", max, 1, 2)) == {"p": 2}

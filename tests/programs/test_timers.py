@@ -100,6 +100,7 @@ async def collected_tasks():
     return *heard, *(each() for each in tasks), loop.get_task_factory()
 
 
+@pytest.mark.slow_except("due_timer", "nested_timeouts")
 @pytest.mark.parametrize(
     "function",
     [

@@ -88,6 +88,7 @@ def test_every_bug_and_every_fault_is_in_the_table() -> None:
     assert set.union(*(faults for *_, faults in BUGS.values())) == set(MENU)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "scenario", sized([copying], [*INVARIANTS]), ids=lambda each: each.__name__
 )

@@ -72,6 +72,7 @@ def test_every_bug_and_every_fault_is_in_the_table() -> None:
     assert sorted(shown) == sorted(MENU)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "scenario", sized([lending], [group, copying, lending]), ids=lambda each: each.__name__
 )
@@ -80,6 +81,7 @@ def test_correct_protocols_survive_every_fault(scenario: Any) -> None:
     assert [run for run in runs if violated_property(scenario, *run)] == []
 
 
+@pytest.mark.slow_except("CountsWhoIsLeft")
 @pytest.mark.parametrize("bug", [*BUGS][:: sized(6, 1)])
 def test_each_of_its_faults_exposes_a_bug_within_a_few_seeds(bug: str) -> None:
     scenario, argument, theorem, faults = BUGS[bug]

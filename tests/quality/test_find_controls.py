@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from benchmarks.find import measure, search
 from benchmarks.harness.prefixed_bugs import control, from_the_start
 from happysim import MultiPaxosNode, Node, RaftNode, World, action, always, bfs, check
@@ -47,6 +49,7 @@ def stays_small(world: World) -> bool:
     return world["n"].count < 3
 
 
+@pytest.mark.slow
 def test_a_control_that_cannot_follow_the_counterexample_passes() -> None:
     found, wrong = measure(stays_small, stays_small.over(counter, limit=2), bfs(), 60)
     assert found is not None

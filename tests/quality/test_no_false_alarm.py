@@ -157,6 +157,7 @@ def numbered(cases, step: int | None, always_taken=()):
     ]
 
 
+@pytest.mark.slow_except("connected", "stream", "one node", "programs")
 @pytest.mark.parametrize(
     ("seed", "style", "network", "strategy"),
     numbered(product(STYLES, NETWORKS, STRATEGIES), 43, [("stream", "ordered", "swarm")]),
@@ -216,6 +217,7 @@ SUITES = [
 QUICK_SUITES = [("consensus", "unordered")]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("seed", "kind", "network"), numbered(SUITES, None, QUICK_SUITES))
 def test_no_suite_accuses(seed: int, kind: str, network: str) -> None:
     suite = general_suite(kind, random.Random(seed), network)

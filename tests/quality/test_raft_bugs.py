@@ -127,6 +127,7 @@ def test_every_bug_has_a_length() -> None:
     assert listed(*MODULES) == list(STEPS), ADD_LENGTH
 
 
+@pytest.mark.slow_except("a_change_is_answered_that_another_took_back", "same_term_double_vote")
 @pytest.mark.parametrize("bug", [*STEPS][:: sized(14, 1)], ids=name_of)
 def test_the_bug_is_caught_and_shrinks(bug: Property, monkeypatch: pytest.MonkeyPatch) -> None:
     schedule = [*begun_with(bug, monkeypatch), *counterexample(bug)]
@@ -134,6 +135,7 @@ def test_the_bug_is_caught_and_shrinks(bug: Property, monkeypatch: pytest.Monkey
     assert len(found) <= STEPS[bug], found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("bug", [*KEPT][:: sized(12, 1)], ids=name_of)
 def test_the_variant_has_no_other_bug(bug: Property) -> None:
     assert_keeps(bug, KEPT[bug])

@@ -76,6 +76,7 @@ def test_every_bug_has_a_length() -> None:
     assert listed(primary_backup, chain, craq, multi_leader) == list(STEPS), ADD_LENGTH
 
 
+@pytest.mark.slow_except("a_clean_check_comes_too_early")
 @pytest.mark.parametrize("bug", cases(STEPS)[:: sized(36, 1)], ids=name_of)
 def test_the_bug_is_caught_and_shrinks(bug: Property) -> None:
     found = steps(counterexample(bug))

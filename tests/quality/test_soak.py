@@ -110,6 +110,7 @@ def test_the_start_of_the_thorough_suite_finds_nothing(name: str) -> None:
         assert broken([report]) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", [*LOADS][:: sized(6, 1)])
 def test_a_few_runs_break_nothing_and_check_everything(protocol: str) -> None:
     reports = soak(protocol, sized(1, 2))

@@ -64,6 +64,7 @@ def holds(prop: Property, variant: bool) -> bool:
     return verdict.holds
 
 
+@pytest.mark.slow_except("enters", "done_if_strong")
 @pytest.mark.parametrize("name", [*CLAIMS][:: sized(4, 1)])
 def test_the_verdicts_are_those_recorded_from_spin(name: str) -> None:
     prop, expected = CLAIMS[name]

@@ -105,6 +105,7 @@ def change(value: Any, random: Random) -> None:
         value.increment()
 
 
+@pytest.mark.slow_except("True")
 @pytest.mark.parametrize("reads_addresses", [True, False])
 def test_random_changes_are_all_found(reads_addresses: bool, monkeypatch: Any) -> None:
     monkeypatch.setattr(

@@ -73,6 +73,7 @@ def crashed(tmp_path):
         return Path(shutil.copytree(tmp_path / "live", tmp_path / "crashed"))
 
 
+@pytest.mark.slow
 @settings(max_examples=20, deadline=None)
 @given(st.lists(st.lists(VALUES, max_size=3), min_size=2, max_size=5))
 def test_the_last_of_any_writes_is_read(values):
@@ -161,6 +162,7 @@ def test_a_start_without_room_is_not_damage_and_loses_nothing(age, room, crashed
     assert read(folder) == expected
 
 
+@pytest.mark.slow_except("True")
 @pytest.mark.parametrize("is_new", [True, False])
 def test_a_kill_at_any_line_of_a_start_a_migration_or_a_write_is_harmless(is_new, tmp_path):
     """A killed process leaves the files as they are, so a copy stands for each kill."""
@@ -209,6 +211,7 @@ def test_a_migration_that_is_killed_inside_its_transaction_is_repeated(tmp_path)
         assert read(copy) == expected
 
 
+@pytest.mark.slow_except("emptied-n.sqlite", "removed-n.sqlite-wal", "halved-n.commit")
 @pytest.mark.parametrize("name", FILES)
 @pytest.mark.parametrize("how", ["emptied", "removed", "halved"])
 def test_a_file_that_has_lost_data_is_reported_at_every_start(name, how, crashed):

@@ -126,6 +126,7 @@ def _around() -> type[Node]:
     return InAClosure
 
 
+@pytest.mark.slow_except("InItsClass", "InADefault", "InAGlobal", "InAGenerator", "InAClosure")
 @pytest.mark.parametrize(
     ("kind", "place"),
     [
@@ -311,6 +312,7 @@ def test_our_protocols_keep_nothing_that_changes() -> None:
     assert kept == {f"happysim.protocols.crdt.codec.{name}" for name in tables}
 
 
+@pytest.mark.slow_except("by1", "by2")
 @pytest.mark.parametrize("by", [simulated(runs=6, workers=2), swarm(seed=1, runs=2), smt()])
 def test_simulations_and_proofs_look_for_it_too(by: Policy) -> None:
     for kind in (InItsClass, InAGlobal):
@@ -319,6 +321,7 @@ def test_simulations_and_proofs_look_for_it_too(by: Policy) -> None:
             check(prop, by=by)
 
 
+@pytest.mark.slow_except("None", "by1", "by3")
 @pytest.mark.parametrize("by", [None, uniform(1), simulated(runs=6, workers=2), smt(), induction()])
 def test_each_verdict_says_what_it_assumes_of_handlers(by: Policy | None) -> None:
     def allowed() -> World:

@@ -114,6 +114,7 @@ MISUSES = [
 ]
 
 
+@pytest.mark.slow_except("Bfs")
 @pytest.mark.parametrize("by", [bfs(), simulated(1, 1, workers=1)], ids=repr)
 def test_a_misuse_in_a_handler_is_the_users(by):
     for misuse in MISUSES:
@@ -121,6 +122,7 @@ def test_a_misuse_in_a_handler_is_the_users(by):
         assert as_a_command_does(always(pair, kind=kind)(lambda world: True), by).broken
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("by", [bfs(), simulated(1, 1, workers=1)], ids=repr)
 def test_a_misuse_in_a_property_is_the_users(by):
     for function in (

@@ -87,12 +87,14 @@ def test_an_installed_library_may_keep_a_cache(package) -> None:
             check(prop)
 
 
+@pytest.mark.slow_except("site")
 def test_coverage_includes_the_helpers_of_a_node(package) -> None:
     helper = "def claim(name):\n    if name == 'z':\n        return True\n    return False"
     prop = b_never_owns(package("covered", registry=helper, nodes=WORKER.format("covered")))
     assert "name == 'z'" in str(explore(prop.scenario, prop, coverage=True).coverage)
 
 
+@pytest.mark.slow_except("site")
 def test_a_failure_is_located_in_the_package_of_a_program_and_not_in_a_library(package) -> None:
     package("waits", calls="async def fail(): raise ValueError('inside')")
     service = package(
@@ -116,6 +118,7 @@ PATCHER = """
 """
 
 
+@pytest.mark.slow_except("site")
 def test_a_program_s_patches_stay_in_its_run(package, monkeypatch) -> None:
     monkeypatch.setattr("string.digits", "0123456789")
     assert verdict_on(program("main", package("patcher", main=PATCHER).main)).holds
@@ -132,6 +135,7 @@ APP = """
 """
 
 
+@pytest.mark.slow_except("site", "team")
 def test_an_app_belongs_to_the_package_that_builds_it_and_not_to_its_framework(package) -> None:
     shop = package("shop", web=APP)
     for app in (shop.app, shop.make()):
@@ -140,17 +144,20 @@ def test_an_app_belongs_to_the_package_that_builds_it_and_not_to_its_framework(p
         assert ownership.of_module("fastapi") is Owner.LIBRARY
 
 
+@pytest.mark.slow_except("site")
 def test_one_check_does_not_claim_a_package_for_the_next(package) -> None:
     service = package("earlier", main="async def main(): ...")
     assert verdict_on(program("main", service.main)).holds
     assert (Ownership().of_module("earlier") is Owner.LIBRARY) == package.is_installed
 
 
+@pytest.mark.slow
 def test_only_code_that_is_not_installed_is_sent_to_workers(package) -> None:
     package("shipped", model="")
     assert ("shipped.model" in _own_sources()) != package.is_installed
 
 
+@pytest.mark.slow_except("site")
 def test_an_error_shows_the_line_in_the_package(package) -> None:
     rules = package("raising", holds="def divides(world):\n    return 1 / 0")
     nodes = package("plain", registry="def claim(name): return False", n=WORKER.format("plain"))

@@ -173,6 +173,7 @@ def test_a_check_leaves_the_process_as_it_was(kind: str) -> None:
     assert {name: after[name] for name in before} == before
 
 
+@pytest.mark.slow_except("mock", "time", "pyfakefs")
 @pytest.mark.parametrize("tool", [*TOOLS][1:])
 def test_checks_under_a_tool_are_right_and_leave_it_working(tool: str) -> None:
     before = process_state()
@@ -187,6 +188,7 @@ def test_checks_under_a_tool_are_right_and_leave_it_working(tool: str) -> None:
     rejects("global")
 
 
+@pytest.mark.slow
 def test_a_time_limit_ends_a_search_under_freezegun() -> None:
     class Endless(Node):
         n: int = 0
@@ -200,6 +202,7 @@ def test_a_time_limit_ends_a_search_under_freezegun() -> None:
         assert "time" in check(endless, seconds=0.05, max_worlds=500_000).reason
 
 
+@pytest.mark.slow
 def test_a_program_that_reads_the_clock_says_that_it_ignores_the_faked_time() -> None:
     prop = always(lambda: World.of(program("p", sleeper)))(lambda world: True)
     with TOOLS["time-machine"]():

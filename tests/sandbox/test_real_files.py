@@ -212,6 +212,7 @@ def test_no_step_changes_a_real_file(tmp_path, runner, fails, source) -> None:
     assert checks_made(done) >= len(ways)
 
 
+@pytest.mark.slow
 @EACH_RUN
 def test_no_finalizer_changes_a_real_file(tmp_path, runner, fails) -> None:
     ways = [each for each in WAYS if each not in UNPROTECTED]

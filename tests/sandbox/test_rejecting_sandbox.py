@@ -115,6 +115,7 @@ def test_a_handler_cannot_swallow_a_rejection(caught: type[BaseException]) -> No
         one_node(body).choices()
 
 
+@pytest.mark.slow
 def test_a_call_in_a_rare_branch_is_rejected_in_every_check() -> None:
     for _ in range(20):
         rare = one_node(lambda node, host: setattr(node, "value", random.random() < 0.001))

@@ -58,6 +58,7 @@ called()
 """
 
 
+@pytest.mark.slow
 def test_code_is_traced_after_a_thread_was_watched() -> None:
     """Python 3.11 hangs in a traced call if an asynchronous exception was cancelled."""
     made = subprocess.run(

@@ -287,6 +287,7 @@ def test_a_bound_that_allows_nothing_is_rejected(bounds: dict[str, Any]) -> None
     assert f"{name}={value}" in str(refused.value)
 
 
+@pytest.mark.slow_except("bfs")
 @pytest.mark.parametrize(
     ("budget", "why"),
     [({"seconds": 1e-9}, "the time ran out"), ({"memory_mib": 1e-3}, "the memory budget ran out")],

@@ -174,6 +174,7 @@ RAISES_LATE = Case(
 )
 
 
+@pytest.mark.slow
 @one_kernel
 @settings(
     max_examples=sized(4, 20),

@@ -126,6 +126,9 @@ def observed(prop, by, **bounds):
     return report[prop], (report.worlds, report.steps, report.runs, str(report[prop]))
 
 
+@pytest.mark.slow_except(
+    "nodes", "timed_nodes", "safety-guided", "programs-monitor", "monitor-simulated"
+)
 @pytest.mark.parametrize(
     ("subject", "kind", "name"),
     [*product(SUBJECTS, KINDS, sized(["guided", "uniform", "simulated"], NAMES))][:: sized(2, 1)],
@@ -173,6 +176,7 @@ def test_the_bounds_of_a_users_strategy_get_no_note():
     assert not noted(check(property_of("nodes", "safety"), by=Mine(), max_depth=2))
 
 
+@pytest.mark.slow_except("programs")
 @pytest.mark.parametrize(("subject", "kind"), [("programs", "safety"), ("nodes", "liveness")])
 def test_guided_runs_without_a_number_take_all_of_the_time(subject, kind, monkeypatch):
     monkeypatch.setattr(uniform, "__defaults__", (1, 2, 100))

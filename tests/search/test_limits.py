@@ -109,6 +109,7 @@ def test_a_handler_that_never_returns_is_ended_and_named(habit: str, by: Policy 
     assert "Stubborn.tick of n1 (test_limits.py, line " in said
 
 
+@pytest.mark.slow_except("None", "by1")
 @pytest.mark.parametrize("by", [*POLICIES][:: sized(2, 1)])
 def test_a_property_that_never_returns_is_ended_and_named(by: Policy | None) -> None:
     @always(lone, habit="")
@@ -154,6 +155,7 @@ def test_a_timer_without_delay_is_ended_and_named() -> None:
     assert "no time passes" in said
 
 
+@pytest.mark.slow_except("by1")
 @one_kernel
 @pytest.mark.parametrize("by", [None, simulated(until=1e6)])
 def test_unbounded_growth_is_ended_by_a_memory_budget(by: Policy | None) -> None:

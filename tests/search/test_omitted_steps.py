@@ -150,6 +150,7 @@ def ways_to_see_it(**arguments: Any) -> list[Property]:
     ]
 
 
+@pytest.mark.slow_except("has_heard0", "is_heard_if_up0", "is_heard_or_under_way0")
 @pytest.mark.parametrize("prop", [*ways_to_see_it(), *ways_to_see_it(syncs=False, partial_sends=1)])
 def test_a_server_may_take_a_request_and_crash_before_its_reply(prop: Property) -> None:
     verdict = check(prop)
@@ -171,6 +172,7 @@ def test_an_invariant_of_fields_needs_no_such_crash() -> None:
     assert explore(asking(syncs=True)).steps == explore(asking(syncs=False)).steps
 
 
+@pytest.mark.slow
 @needs_native
 @one_kernel
 def test_a_search_that_has_restarted_for_such_crashes_resumes(tmp_path: Path) -> None:

@@ -126,6 +126,7 @@ def found(report: Report) -> Any:
     return verdicts, report.worlds, report.steps, report.depth, report.stopped
 
 
+@pytest.mark.slow_except("a handler")
 @pytest.mark.parametrize(
     ("name", "old", "new", "said"),
     [
@@ -196,6 +197,7 @@ def test_after_any_other_change_a_resumed_search_matches_a_new_one(
     assert found(resumed) == found(project.search())
 
 
+@pytest.mark.slow
 def test_properties_are_reevaluated_only_if_some_source_has_changed(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -252,6 +252,7 @@ def has_no_gap(world):
 NETWORK_FAULTS = ("splits", Partition()), ("cuts", Partition(one_way=True)), ("clogs", Clog())
 
 
+@pytest.mark.slow
 def test_a_swarm_leaves_gaps_in_an_ordered_link_only_with_drops() -> None:
     by = swarm(1, 30, until=10, menu=NETWORK_FAULTS, workers=1)
     assert check(has_no_gap, by=by).unknown
@@ -267,6 +268,7 @@ def test_messages_wait_for_the_end_of_a_partition_of_an_ordered_link() -> None:
     assert arrivals == [5, 10, *[112] * 7]
 
 
+@pytest.mark.slow
 def test_a_swarm_keeps_the_latency_of_a_network_that_has_no_name() -> None:
     slow = Network(default=Link(constant(50)))
     nothing_yet = is_empty.over(counting, network=slow)

@@ -51,6 +51,7 @@ def test_the_core_is_a_majority_drawn_from_the_seed(seed: int) -> None:
     assert len(cores[0]) == 3
 
 
+@pytest.mark.slow
 def test_different_seeds_draw_different_cores() -> None:
     assert len({draw_core(rough(), Random(seed, "core")) for seed in range(20)}) > 3
 
@@ -140,6 +141,7 @@ def test_an_unknown_core_is_an_error() -> None:
         simulated(core="most")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("plain", "committed"), [(True, 4), (False, 50)])
 def test_known_limit_a_plain_leader_that_receives_nothing_never_steps_down(
     plain: bool, committed: int

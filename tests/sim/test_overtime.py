@@ -64,6 +64,7 @@ def verdict(kind, never=False, sort=eventually, beat=1.0, **options):
     return check(sort(world)(m.is_done), by=swarm(runs=1, menu=(), workers=1, **options))
 
 
+@pytest.mark.slow_except("eventually")
 @pytest.mark.parametrize(
     ("sort", "kind"),
     combinations([eventually, eventually_always], [Lease, Counts, ReadsTheClock][: sized(2, 3)]),
@@ -85,6 +86,7 @@ def test_a_period_that_the_user_gave_is_a_deadline():
     assert verdict(Lease, calm=30.0).broken
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "why"), [(LongLease, "has a timer"), (m.Wheel, "counting")][: sized(1, None)]
 )
@@ -150,6 +152,7 @@ class Window:
         self.recent.append(0)
 
 
+@pytest.mark.slow
 def test_an_object_that_grows_by_itself_gets_all_its_time(monkeypatch):
     monkeypatch.setattr(overtime, "_GROWTH_MAX", 50)
     world = World.of(connect(Window, tick="tick", seconds=1)("n"))
@@ -187,16 +190,19 @@ def test_overtime_outlasts_a_declared_duration(declared):
     assert not slow.notes
 
 
+@pytest.mark.slow
 def test_a_wait_that_is_neither_declared_nor_seen_is_a_stall():
     assert unseen(duration=0).broken
 
 
+@pytest.mark.slow
 def test_a_stall_says_how_long_it_waited():
     stuck = unseen(never=True)
     waited = re.search(r"the run waited ([\d,]+) s in all", stuck.reason)
     assert int(waited[1].replace(",", "")) >= 15_000
 
 
+@pytest.mark.slow
 def test_a_declared_duration_that_is_out_of_reach_gets_a_warning():
     slow = unseen(never=True, duration=10**7)
     assert slow.unknown
@@ -251,11 +257,13 @@ def sleeping(seconds):
     return check(prop, by=swarm(runs=1, menu=(), until=1, workers=1))
 
 
+@pytest.mark.slow
 def test_overtime_waits_for_a_long_sleep_of_a_busy_program():
     assert sleeping(400).unknown
     assert "but not for a program's timer of 1e+06 s" in sleeping(10**6).reason
 
 
+@pytest.mark.slow
 def test_a_stuck_program_with_a_long_timer_is_repeated_with_a_longer_period():
     async def main():
         while True:

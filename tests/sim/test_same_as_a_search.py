@@ -116,6 +116,7 @@ def test_a_run_and_its_untimed_replay_get_the_same_verdict(
         assert not is_broken or found.schedule[-1:] == tuple(steps[-1:])
 
 
+@pytest.mark.slow
 @settings(
     max_examples=sized(8, 20), suppress_health_check=list(HealthCheck), phases=[Phase.generate]
 )
@@ -127,6 +128,7 @@ def test_the_same_seed_gives_the_same_run(case: Case, seed: int) -> None:
     assert timed_steps() == timed_steps()
 
 
+@pytest.mark.slow
 @needs_native
 @settings(
     max_examples=sized(6, 30),
@@ -174,6 +176,7 @@ def test_drops_and_duplicates_of_clogged_messages_are_recorded_in_order(
     assert replay_in_time(world, simulation.schedule).schedule == simulation.schedule
 
 
+@pytest.mark.slow
 def test_a_duplicate_of_an_initial_message_is_recorded_before_its_delivery() -> None:
     world = ticking(Link(constant(0.01), duplicate=1.0), count=1).after("fire source next")
     simulation = Simulation(world, trace=True).run(10)

@@ -126,6 +126,7 @@ def happens_again(run: Simulation, **options: Any) -> Simulation:
     return again
 
 
+@pytest.mark.slow_except("0")
 @pytest.mark.parametrize("seed", range(sized(3, 8)))
 def test_disk_faults_replay_exactly(seed: int) -> None:
     faults: list[Any] = [
@@ -187,6 +188,7 @@ def test_upgrades_replay_exactly() -> None:
     happens_again(run)
 
 
+@pytest.mark.slow
 def test_a_run_of_raft_replays_with_its_fault_free_period() -> None:
     policy: Any = scenario_of(five_simulated).bounds.by
     run = simulate(

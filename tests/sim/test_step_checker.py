@@ -283,6 +283,7 @@ def test_quiescence_and_histories_are_checked_at_the_end() -> None:
         Simulation(asks_and_waits(), properties=[judged]).run(60).finish()
 
 
+@pytest.mark.slow_except("None-unordered", "fault1-ordered")
 @pytest.mark.parametrize("delivery", [unordered(), ordered()], ids=["unordered", "ordered"])
 @pytest.mark.parametrize(
     ("loss", "fault"), [(0.5, None), (0.0, Partition(["source"], ["n1"])), (0.0, Crash("n1"))]

@@ -210,6 +210,7 @@ def test_an_echo_of_a_clogged_or_cut_link_loses_nothing_and_brings_nothing_back(
     assert simulation.world["m2"].total in (12, 21)
 
 
+@pytest.mark.slow
 def test_a_crash_respects_how_many_may_be_down() -> None:
     plan = randomly(Crash(down_max=1), every=0.1, lasting=1.0, at_work=True)
     simulation = Simulation(club(5), seed=1, faults=[plan])
@@ -287,6 +288,7 @@ class Forgetful(Node):
         self.seen = max(self.seen, sent.count)
 
 
+@pytest.mark.slow
 def test_a_witness_run_keeps_its_configuration() -> None:
     """This needs disks that lose unsynced writes, so the witness run must have them too."""
     nodes = [Forgetful(name="n1"), Forgetful(name="n2")]
@@ -422,6 +424,7 @@ def test_every_buggy_variant_is_listed() -> None:
     assert known == {*HUNTS, *ELUSIVE}
 
 
+@pytest.mark.slow_except("NeverExpires", "TakesAnyRelease")
 @pytest.mark.parametrize("name", [*QUICK][:: sized(2, 1)])
 def test_a_bug_is_found_in_a_few_runs(name: str) -> None:
     runs, _, _ = caught(name)

@@ -89,6 +89,7 @@ def runs_of(world, by, count):
     return [run_once(world, [], knobs(each), trace=True)[0].schedule for each in range(count)]
 
 
+@pytest.mark.slow_except("None")
 @pytest.mark.parametrize("network", [None, ordered(), Network(default=internet_network())])
 def test_the_runs_of_a_swarm_are_possible_under_the_timing(network):
     faults = Faults(pauses=2, pause_max=0.5, crashable=("b",))
@@ -135,6 +136,7 @@ class Greeter(Node):
         self.heard = True
 
 
+@pytest.mark.slow
 def test_only_a_declared_loss_breaks_a_liveness_property():
     for drops in (0, 1):
         world = World.of(Greeter("a"), Greeter("b"), timing=Timing(), faults=Faults(drops=drops))

@@ -110,14 +110,19 @@ def drawn(seed):
     return prop, make(seed, 3, until=8, faults=plans, workers=1)
 
 
-@pytest.mark.parametrize("first", range(0, sized(10, 200), 10))
+BATCH = sized(4, 10)
+
+
+@pytest.mark.parametrize("first", range(0, sized(4, 200), BATCH))
 def test_no_found_or_shrunk_run_is_rejected(first: int, monkeypatch) -> None:
     monkeypatch.setattr("happysim.trace.timed.shrink._EFFORT_MIN", 1000)
     # A found run that is rejected raises an error.
     found = {
-        seed: check(prop, by=by) for seed in range(first, first + 10) for prop, by in [drawn(seed)]
+        seed: check(prop, by=by)
+        for seed in range(first, first + BATCH)
+        for prop, by in [drawn(seed)]
     }
     broken = {seed: each for seed, each in found.items() if each.broken}
-    assert len(broken) >= 5
+    assert len(broken) >= BATCH // 2
     for seed, verdict in broken.items():
         assert not [each for each in shrink_and_prove(verdict).notes if "forbids" in each], seed

@@ -90,6 +90,7 @@ def test_the_hash_seed_changes_no_result() -> None:
     assert said == {"\n".join(map(str, outcome_of(2))) + "\n"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", [1, 2, 3][:: sized(2, 1)])
 def test_the_first_failure_is_the_last_run(workers: int) -> None:
     policy = simulated(runs=40, until=5.0, workers=workers)
@@ -104,6 +105,7 @@ def test_the_first_failure_is_the_last_run(workers: int) -> None:
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", [1, 2])
 def test_keep_going_reports_the_first_failing_run_of_each_property(workers: int) -> None:
     policy = swarm(runs=9, until=1.0, calm=1.0, workers=workers, keep_going=True, menu=())

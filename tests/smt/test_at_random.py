@@ -67,6 +67,7 @@ def compared(monkeypatch: pytest.MonkeyPatch, seeds: range) -> tuple[int, int]:
     return decided, runs
 
 
+@pytest.mark.slow
 def test_verdicts_on_random_protocols_match_exhaustive_search(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

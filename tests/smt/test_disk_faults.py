@@ -25,6 +25,7 @@ PROPERTIES = [
 ]
 
 
+@pytest.mark.slow_except("a_torn_entry_is_accepted")
 @pytest.mark.parametrize("prop", [*PROPERTIES][:: sized(6, 1)], ids=lambda prop: prop.name)
 def test_solver_and_search_agree_on_disk_faults(prop: Property) -> None:
     proved, searched = check(prop, by=smt()), check(prop, by=bfs())
@@ -65,6 +66,7 @@ class Careful(Node):
         host.sync()
 
 
+@pytest.mark.slow_except("faults0")
 @pytest.mark.parametrize(
     ("faults", "holds"),
     [
@@ -97,6 +99,7 @@ def test_solver_and_search_agree_on_full_disks(faults: Faults, holds: bool) -> N
         assert prop is not not_both_have_restarted or searched.holds == holds
 
 
+@pytest.mark.slow_except("2-True", "2-False")
 @pytest.mark.parametrize(
     ("rots", "down_max", "holds"), [(1, 2, True), (2, 2, False), (2, 1, False), (2, 0, True)]
 )

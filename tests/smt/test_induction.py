@@ -202,16 +202,19 @@ def p2_is_free_where_a_quorum_is(world: World) -> bool:
 PAXOS = (accepts_are_votes, promises_are_kept, p2_is_free_where_a_quorum_is)
 
 
+@pytest.mark.slow
 def test_paxos_agreement_is_proved_from_its_inductive_invariant() -> None:
     assert str(check(agreement.over(two_ballots), by=induction(*PAXOS))) == "Holds (proved)"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("left_out", range(3)[:: sized(3, 1)])
 def test_each_part_of_the_invariant_is_needed(left_out: int) -> None:
     rest = [each for at, each in enumerate(PAXOS) if at != left_out]
     assert check(agreement.over(two_ballots), by=induction(*rest)).unknown
 
 
+@pytest.mark.slow
 def test_disjoint_quorums_leave_agreement_unproved() -> None:
     prop = agreement.over(two_ballots, phase1=1, phase2=2)
     verdict = check(prop, by=induction(*PAXOS))

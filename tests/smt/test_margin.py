@@ -54,6 +54,7 @@ def value(found: Margin | NoMargin) -> Any:
     return found.value
 
 
+@pytest.mark.slow_except("by_hand0")
 @pytest.mark.parametrize(
     ("prop", "parameter", "timing", "by_hand"),
     [
@@ -80,6 +81,7 @@ def test_the_margin_of_a_lease_matches_algebra(
     assert value(margin(prop, parameter, timing)) == by_hand
 
 
+@pytest.mark.slow
 def test_the_shortest_lease_that_is_safe() -> None:
     """2 round (1 - d) = hold (1 + d)."""
     found = margin(TRUST, "timer lease", Timing(drift="0.01"), safe="above")
@@ -88,12 +90,14 @@ def test_the_shortest_lease_that_is_safe() -> None:
     assert str(margin(LATE, "timer lease", safe="above")) == "timer lease: never safe"
 
 
+@pytest.mark.slow
 def test_a_bound_that_cannot_be_safe_within_its_range_is_never_safe() -> None:
     """A hold of 9 s on a slow clock outlasts a lease of 10 s on a fast one, at any latency."""
     late = margin(LATE, "latency", Timing(latency=("0.5", 1), drift="0.2"))
     assert str(late) == "latency: never safe; its minimum is 1/2"
 
 
+@pytest.mark.slow
 def test_the_counterexample_is_realisable_only_beyond_the_margin() -> None:
     found = margin(TRUST, "drift")
     assert isinstance(found, Margin)
@@ -319,6 +323,7 @@ PAUSING = Faults(pauses=1, pause_max=0.5, crashable=("a",))
 QUICK = Timing(latency=(0, 1))
 
 
+@pytest.mark.slow_except("drift")
 @pytest.mark.parametrize(
     ("prop", "parameter", "safe", "by_hand"),
     [
@@ -370,6 +375,7 @@ def test_zones_find_the_margins_that_cannot_be_encoded(
             assert abs(used - by_hand) <= Fraction(1, 10**6)
 
 
+@pytest.mark.slow
 def test_a_message_that_must_arrive_gives_a_margin() -> None:
     """The request and the grant arrive within the 9 s unless each can take half of that."""
 
@@ -402,6 +408,7 @@ def test_an_unsupported_case_has_no_margin_and_gives_a_reason(
     assert reason in str(found)
 
 
+@pytest.mark.slow
 def test_a_bound_is_named() -> None:
     found = margin(TRUST, "drift", within=lambda world: world["lock"].token <= 2)
     assert str(found) == "drift: safe below 1/19"

@@ -86,6 +86,7 @@ def test_verdicts_on_random_protocols_match_exhaustive_search(network: str, cloc
     assert decided >= (sized(28, 60) if network == "ordered" else sized(48, 100))
 
 
+@pytest.mark.slow
 def test_a_property_with_too_many_combinations_is_evaluated_lazily(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -295,6 +296,7 @@ def hears_no_four(world: World) -> bool:
     )
 
 
+@pytest.mark.slow
 def test_a_cycle_is_walked_as_often_as_its_messages_need(monkeypatch: pytest.MonkeyPatch) -> None:
     verdict = check(hears_two_at_most, by=smt())
     assert isinstance(verdict, Broken)
@@ -569,12 +571,14 @@ def test_without_a_solver_the_verdict_is_unknown(monkeypatch: pytest.MonkeyPatch
     assert str(verdict) == "Unknown (z3 cannot be loaded; install the package z3-solver)"
 
 
+@pytest.mark.slow
 def test_a_solver_out_of_time_is_unknown() -> None:
     verdict = check(single_leader_per_term(5), by=smt(seconds=0.2), within=raft.max_term(3))
     assert verdict.unknown
     assert "the time ran out" in str(verdict)
 
 
+@pytest.mark.slow
 def test_property_evaluation_respects_the_deadline() -> None:
     closure = build_closure(
         raft.cluster(3), lambda world: None if raft.max_term(2)(world) else "outside"

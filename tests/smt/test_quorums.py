@@ -58,6 +58,7 @@ def drawn(random: Random, depth: int = 2) -> Quorums:
     return Quorums(1 + random.below(sum(weight for _, weight in parts)), tuple(parts))
 
 
+@pytest.mark.slow_except("0", "1")
 @pytest.mark.parametrize("seed", range(sized(6, 16)))
 def test_random_quorum_systems_match_brute_force(seed: int) -> None:
     random = Random(seed)
@@ -134,6 +135,7 @@ def test_membership_may_change_by_one_server_and_not_by_two() -> None:
     assert reconfigure({"three": three, "joint": joint}, {"joint": joint}).proved
 
 
+@pytest.mark.slow
 def test_many_nodes_and_large_weights_are_supported() -> None:
     """Clauses would be too slow for these majorities, and a stake may exceed a machine word."""
     names = [f"n{i}" for i in range(51)]
@@ -146,6 +148,7 @@ def test_many_nodes_and_large_weights_are_supported() -> None:
     assert intersect(weights({"a": 2**32, "b": 1}, 1)).disjoint is not None
 
 
+@pytest.mark.slow_except("4", "5")
 @pytest.mark.parametrize(("count", "byzantine"), [(4, 1), (5, 1), (7, 2), (9, 2)])
 def test_byzantine_quorums_need_3f_and_4f_more(count: int, byzantine: int) -> None:
     """Malkhi and Reiter 1998: of n nodes, ceil((n+f+1)/2) and ceil((n+2f+1)/2) are enough."""

@@ -126,6 +126,7 @@ def test_any_run_of_a_random_protocol_is_realisable_under_loose_bounds() -> None
     assert {"act", "crash", "deliver", "drop", "duplicate", "fire", "invoke", "restart"} <= kinds
 
 
+@pytest.mark.slow
 def test_clocks_get_no_drift_unless_it_is_needed() -> None:
     timing = Timing(latency=("0.001", "0.05"), drift="0.01")
     run = realise(found(same_term_double_vote), timing)
@@ -133,6 +134,7 @@ def test_clocks_get_no_drift_unless_it_is_needed() -> None:
     assert run.rates == {}
 
 
+@pytest.mark.slow
 def test_conflicting_bounds_are_reported_as_a_minimal_set() -> None:
     verdict = found(a_stale_write_is_accepted)
     clash = realise(verdict, Timing(latency=("0.001", "0.05")))
@@ -405,6 +407,7 @@ def test_a_verdict_without_a_schedule_is_rejected() -> None:
         realise(verdict, Timing())  # type: ignore[arg-type]
 
 
+@pytest.mark.slow
 def test_without_a_solver_or_time_nothing_is_decided(monkeypatch: pytest.MonkeyPatch) -> None:
     verdict = found(raft.single_leader_per_term.over(same_term_double_vote.scenario))
     assert realise(verdict, Timing(), seconds=0) == Undecided("the time ran out")

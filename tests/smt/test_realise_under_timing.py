@@ -26,6 +26,7 @@ def paused(most: float) -> dict[str, Any]:
     return {"timing": QUICK, "faults": Faults(pauses=1, pause_max=most)}
 
 
+@pytest.mark.slow_except("options0", "options2", "options4")
 @pytest.mark.parametrize(
     ("options", "steps", "kind"),
     [
@@ -54,6 +55,7 @@ def test_it_obeys_the_timing_of_the_world(options: Any, steps: list[str], kind: 
         assert forbidden_by_timing(world, found.schedule) is None
 
 
+@pytest.mark.slow
 def test_a_timed_counterexample_keeps_its_order_under_other_bounds() -> None:
     prop = one_holder.over(lease, timing=Timing(drift=0.06))
     run = realise_schedule(prop.scenario.worlds[""], BOTH)
@@ -69,6 +71,7 @@ def test_a_timed_counterexample_keeps_its_order_under_other_bounds() -> None:
         assert isinstance(realise(broken, Timing(drift=0.0526), reorder=reorder), Unrealisable)
 
 
+@pytest.mark.slow
 def test_independent_steps_may_be_reordered() -> None:
     world, steps = lease(seconds=9, timing=Timing(latency=(0, 0))), [B[0], *BOTH[:4], *B[1:]]
     assert isinstance(realise_schedule(world, steps), Unrealisable)

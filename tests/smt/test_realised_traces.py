@@ -126,6 +126,7 @@ LATE: dict[str, Any] = {"probe": ("0.3", 9), "period": ("1", 9)}
 LATE_IN_TIME = {name: (float(least), most) for name, (least, most) in LATE.items()}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name", ["an_old_claim_comes_back", "an_incarnation_is_made_up"][:: sized(2, 1)]
 )
@@ -149,6 +150,7 @@ def lease_trace() -> Trace:
     return trace_of(shrink(verdict))
 
 
+@pytest.mark.slow
 def test_a_lease_fails_only_with_drift_beyond_the_margin(tmp_path: Path) -> None:
     """10 (1 - d) = 9 (1 + d) + 2 ms where d = 1002/19000; see docs/leases.md."""
     trace = lease_trace()
@@ -181,6 +183,7 @@ def test_a_search_tries_an_order_that_leases_rule_out_and_reordering_does_not() 
     assert any("step 5 (deliver n2 -> n1 ProbeReply" in rule for rule in clash.clash)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("little", "kind"), [(-1, Unrealisable), (1, Realised)])
 def test_a_lease_of_raft_without_margin_takes_as_much_drift_as_algebra_says(
     little: int, kind: type
@@ -199,6 +202,7 @@ def test_a_lease_of_raft_without_margin_takes_as_much_drift_as_algebra_says(
     assert (made.verdict is None) == (kind is Unrealisable)
 
 
+@pytest.mark.slow
 def test_a_stale_read_under_a_lease_without_margin_is_realisable(tmp_path: Path) -> None:
     """Clocks drift by at most the servers' configured `clock_drift` of 0.01."""
     timing = Timing(latency=SWIFT, drift="0.01")
@@ -211,6 +215,7 @@ def searched_lease() -> Any:
     return check(a_lease_outlasts_a_term, by=bfs())
 
 
+@pytest.mark.slow_except("0.01")
 @pytest.mark.parametrize(
     ("drift", "kind"), [("0", Unrealisable), ("0.01", Unrealisable), ("0.02", Realised)]
 )

@@ -108,6 +108,7 @@ def all_steps(world: World, most: int) -> Any:
     return steps
 
 
+@pytest.mark.slow_except("crashes=1")
 @pytest.mark.parametrize(
     "faults", [Faults(), Faults(crashes=1, restarts=1), Faults(fills=1)], ids=str
 )
@@ -287,6 +288,7 @@ class Noting(Node):
             self.record.notes.append(self.count)
 
 
+@pytest.mark.slow_except("by0-record0", "by1-record1")
 @pytest.mark.parametrize("record", [Cached(), Described(), Helped(), Derived(0)])
 @pytest.mark.parametrize("by", [bfs(), uniform(runs=1, steps=400, workers=1)])
 def test_a_frozen_dataclass_that_stores_more_is_rejected_late_in_a_search(

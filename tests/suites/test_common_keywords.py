@@ -30,6 +30,7 @@ def test_a_seed_reaches_every_random_search_and_changes_nothing_else(name: str) 
             assert by_option == replace(by, seed=77)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SHIPPED)
 def test_simulations_follow_the_searches_for_safety(name: str) -> None:
     declared = filter(None, strategies(getattr(suites, name)(nodes=3)).values())

@@ -56,6 +56,7 @@ class Chain:
         return self.state["offset"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("limit", "committed"),
     [(2, "impl.committed"), (1e9, "impl.committed"), (1e9, lambda node: node.impl.committed())][

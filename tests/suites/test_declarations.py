@@ -89,6 +89,7 @@ def excesses(suite: suites.Suite, given: Faults, network=None) -> dict[str, list
     return {name: each for name, each in found.items() if each}
 
 
+@pytest.mark.slow_except("chain", "multi_leader", "phi_accrual")
 @pytest.mark.parametrize("faults", [*GIVEN][: sized(1, None)])
 @pytest.mark.parametrize("name", SHIPPED)
 def test_a_shipped_suite_injects_only_the_given_faults(name: str, faults: str) -> None:
@@ -119,6 +120,7 @@ def general(name: str, **options) -> suites.Suite:
     return getattr(suites, name)(Server, **accessors[name], **options)
 
 
+@pytest.mark.slow_except("FIFO")
 @pytest.mark.parametrize(
     "network", [None, ordered(), duplicating()], ids=["none", "FIFO", "copies"]
 )

@@ -36,6 +36,7 @@ def test_evidence_adds_up():
     assert str(total) == "commits 4, crashes 2 (runs observed: 5)"
 
 
+@pytest.mark.slow_except("single_leader_per_term")
 @pytest.mark.parametrize(
     ("style", "invariant", "scenario", "fault"),
     [
@@ -66,6 +67,7 @@ def test_the_counts_do_not_depend_on_the_workers(scenario):
     assert report_on(member, by=one).evidence == report_on(member, by=two).evidence
 
 
+@pytest.mark.slow
 def test_missing_evidence_gets_four_times_the_work_but_not_past_a_limit_of_the_user():
     def runs(flaw, **options):
         member = member_of(safety("consensus", "nodes", flaw), "agreement", "nodes_given_faults")
@@ -83,6 +85,7 @@ def test_a_suite_without_evidence_is_unknown_with_a_cause():
     assert verdict.reason.startswith("no node ever decided, in any scenario; likely cause:")
 
 
+@pytest.mark.slow
 def test_no_server_has_caught_up_before_any_has_started():
     class Alone:
         def __init__(self, name):
@@ -148,6 +151,7 @@ def test_a_simulation_warns_of_a_failed_task_unless_some_run_awaits_it(main):
     assert all("in 6 of 6 runs" in each and "KeyError: 'lost'" in each for each in said)
 
 
+@pytest.mark.slow
 def test_no_ops_are_not_commits():
     class Idle:
         def __init__(self):

@@ -34,6 +34,7 @@ class UsesNaturalLogarithms(PhiAccrualDetector):
         return super().phi(now) * 2.302585
 
 
+@pytest.mark.slow_except("PingsTheDelegate")
 @pytest.mark.parametrize(
     ("variant", "member"),
     [

@@ -109,12 +109,14 @@ def test_every_scenario_has_a_canary_in_each_style(scenario):
     assert covered == {*styles_of(scenario)} != set()
 
 
+@pytest.mark.slow_except("LeadsAfterRestart")
 @cases(lambda canary: canary.kind.__name__)
 def test_a_canary_is_caught(canary, style):
     member = canary.member(canary.kind, style)
     assert explore(member.scenario, member).verdicts[member].broken
 
 
+@pytest.mark.slow_except("random_faults")
 @cases(lambda canary: canary.suite)
 def test_its_twin_passes_without_a_warning(canary, style):
     member = canary.member(TWINS[canary.suite], style)

@@ -153,6 +153,9 @@ BUGS = [
 ]
 
 
+@pytest.mark.slow_except(
+    "linearizable[3_nodes]", "fencing_monotonic[3_nodes_given_faults]", "hasty"
+)
 @pytest.mark.parametrize(
     ("make", "member"),
     [pytest.param(*each, marks=[] if at in (0, 2, 4, 7) else slow) for at, each in enumerate(BUGS)],
@@ -183,6 +186,7 @@ CORRECT = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name", [pytest.param(each, marks=slow if at else []) for at, each in enumerate(CORRECT)]
 )
@@ -240,6 +244,7 @@ class Lone:
         self.results.setdefault(operation.id, self.reply(found))
 
 
+@pytest.mark.slow_except("value-Reply", "value-<lambda>-<lambda>", "token-Plain")
 @pytest.mark.parametrize(
     ("reply", "accessor"),
     [
@@ -369,6 +374,7 @@ mine = suites.leader_election(Node, leads=lambda node: True, nodes=1, timed=True
 """
 
 
+@pytest.mark.slow
 def test_pytest_and_the_command_say_what_was_left_out(
     pytester: pytest.Pytester, capsys: pytest.CaptureFixture[str]
 ) -> None:

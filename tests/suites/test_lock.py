@@ -45,6 +45,7 @@ def test_a_bad_argument_is_an_error(kinds: Any, arguments: dict[str, Any], said:
         suites.lock(*kinds, **arguments)
 
 
+@pytest.mark.slow_except("kinds1")
 @pytest.mark.parametrize("kinds", [(), (LockServer,)])
 def test_the_shipped_locks_pass_a_few_runs(kinds: tuple[type, ...]) -> None:
     members = [each for each in suites.lock(*kinds) if each.name.endswith("[random_faults]")]

@@ -72,6 +72,7 @@ BUGS = [
 ]
 
 
+@pytest.mark.slow_except("linearizable[long_run]")
 @pytest.mark.parametrize(
     ("make", "member"),
     [pytest.param(*each, marks=slow if at > 1 else []) for at, each in enumerate(BUGS)],
@@ -93,6 +94,7 @@ CORRECT = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name", [pytest.param(each, marks=slow if at else []) for at, each in enumerate(CORRECT)]
 )

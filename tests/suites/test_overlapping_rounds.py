@@ -172,6 +172,7 @@ def test_neither_must_a_log_that_takes_commands_only_as_the_leader(seed: int) ->
     assert verdict.of.name == "logs_agree[3_nodes_interrupted]"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "options",
     [{}, {"network": ordered()}, {"faults": Faults()}, {"faults": Faults(crashes=1, restarts=0)}][
@@ -199,6 +200,7 @@ def test_an_acceptor_must_raise_its_promise_when_it_accepts(seed: int) -> None:
     assert report.runs < 100
 
 
+@pytest.mark.slow_except("options0")
 @pytest.mark.parametrize("options", [{}, {"network": ordered()}, {"nodes": 5}])
 def test_bare_quorums_pass_a_correct_acceptor_and_guided_runs_follow(options: Any) -> None:
     size = options.get("nodes", 3)

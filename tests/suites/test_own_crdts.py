@@ -79,6 +79,7 @@ def test_an_average_is_not_associative():
     assert "commutative" not in found
 
 
+@pytest.mark.slow_except("SetWithoutTombstones")
 @pytest.mark.parametrize(
     ("kind", "arguments", "reason"),
     [
@@ -98,6 +99,7 @@ def test_an_update_that_a_merge_undoes_is_not_inflationary(kind, arguments, reas
     assert reason in violations(suites.state_crdt(kind, **arguments, **SMALL))["inflationary"]
 
 
+@pytest.mark.slow
 def test_a_state_shows_differences_that_no_reader_sees():
     class Log(own.GCounter):
         def merge(self, other):
@@ -132,6 +134,7 @@ def test_an_exception_that_is_not_a_precondition_is_a_violation():
 
 
 # Each needs its delivery guarantee, and fails under the next weaker one.
+@pytest.mark.slow_except("OpSet")
 @pytest.mark.parametrize(
     ("kind", "updates", "enough", "too_weak"),
     [
@@ -146,6 +149,7 @@ def test_each_delivery_allows_more_orders(kind, updates, enough, too_weak):
     assert violations(suites.op_crdt(kind, delivery=too_weak, **arguments)).keys() >= CONSISTENCY
 
 
+@pytest.mark.slow
 def test_a_sequence_needs_more_than_positions():
     assert violations(suites.op_crdt(own.RGA, updates=insert, operations=2)) == {}
     found = violations(suites.op_crdt(own.IndexedText, updates=insert, operations=2))
@@ -165,6 +169,7 @@ def test_two_replicas_have_no_vacuous_member():
     assert violations(suite).keys() == set(suite.invariants) == CONSISTENCY
 
 
+@pytest.mark.slow
 def test_an_update_may_only_prepare_its_operation():
     arguments = {"updates": [lambda it: 1], **SMALL}
     with pytest.raises(ScenarioError, match="pass apply_locally=True"):
@@ -261,6 +266,7 @@ def test_a_mistake_in_a_function_is_an_error_and_not_a_verdict(suite, error):
 COUNTERS = counter(replicas=[1, 2, 3])
 
 
+@pytest.mark.slow
 @settings(max_examples=10, deadline=None, database=None)
 @given(COUNTERS.states(2))
 def test_drawn_replicas_are_separate_objects_from_one_run(pair):
@@ -340,6 +346,7 @@ def test_a_new_replica_is_told_from_a_delta():
     assert "has {2} after an update" in check(suite.inflationary).reason
 
 
+@pytest.mark.slow
 def test_an_update_that_never_changes_a_replica_gets_a_warning():
     def warnings(make, kind, *updates):
         (member,) = make(kind, updates=updates, **SMALL).converges

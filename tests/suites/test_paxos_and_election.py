@@ -112,6 +112,7 @@ def test_a_member_catches_its_bug(make: Callable[..., Suite], kind: type, member
     assert check(make(kind)[member]).broken
 
 
+@pytest.mark.slow
 def test_a_bully_that_waits_long_for_answers_still_replaces_a_dead_leader() -> None:
     member = "highest_rank_leads[bully_5_nodes_failover]"
     assert check(suites.election(strategy=Impatient(0.5))[member]).broken

@@ -59,6 +59,7 @@ def world_of(scenario):
     return scenario.worlds[""]
 
 
+@pytest.mark.slow
 def test_the_healthy_run_lasts_until_the_first_election_and_checks_the_invariants():
     verdict = unshrunk(election()["single_leader_per_term[2_nodes]"])
     assert verdict.broken
@@ -66,6 +67,7 @@ def test_the_healthy_run_lasts_until_the_first_election_and_checks_the_invariant
     assert "polls oversleep" in [e.brief for e in verdict.notes if e.kind is NoteKind.ASSUMPTION]
 
 
+@pytest.mark.slow_except("1_nodes", "random_faults")
 @pytest.mark.parametrize(
     ("options", "name", "oversleeps"),
     [
@@ -85,6 +87,7 @@ def test_polls_oversleep_only_where_time_does_not_matter(options, name, overslee
     assert run.handled < polls + 10
 
 
+@pytest.mark.slow
 def test_a_short_timer_that_sends_stays_exact():
     class Beating:
         term, leads, beats = 1, False, 0
@@ -143,6 +146,7 @@ def late_store(**options):
     )
 
 
+@pytest.mark.slow
 def test_clients_outlast_a_slow_start():
     assert unshrunk(late_store(faults=Faults())["linearizable[3_nodes]"]).broken
 
@@ -227,6 +231,7 @@ class Sleeping:
         await asyncio.Event().wait()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("timeout", "is_vacuous"), [(0.01, True), (1, False)])
 def test_progress_is_vacuous_if_all_runs_end_before_the_start(timeout, is_vacuous):
     suite = election(Sleeping, wait=2, nodes=1, timeout=timeout)

@@ -120,6 +120,7 @@ def test_a_read_during_a_slow_round_of_writes_shows_a_missing_write_back():
     assert not check(quorums()["linearizable[3_nodes]"]).broken
 
 
+@pytest.mark.slow
 def test_the_scenarios_follow_the_faults_and_the_timing():
     def scenarios(**options):
         return {each.name.partition("[")[2][:-1]: each.scenario for each in election(**options)}

@@ -101,6 +101,7 @@ class ErasesVote(RaftNode):
             self.persist(host)
 
 
+@pytest.mark.slow_except("ErasesVote")
 @pytest.mark.parametrize(
     ("kind", "case", "invariant"),
     [
@@ -140,6 +141,7 @@ class ResumesLeaseAfterTransfer(RaftNode):
         self.leases = self.lease_reads
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "case"),
     [(VotesAtOnceAfterRestart, "random_faults"), (ResumesLeaseAfterTransfer, "one_faulty_server")][
@@ -155,12 +157,14 @@ class KeepsItsTermToItself(RaftNode):
         return term >= self.current_term and super().obeys(host, sender, term)
 
 
+@pytest.mark.slow
 def test_a_server_that_is_a_term_ahead_must_rejoin() -> None:
     name = "followers_catch_up[lost_election]"
     assert check(suites.raft(KeepsItsTermToItself)[name]).broken
     assert check(suites.raft()[name]).unknown
 
 
+@pytest.mark.slow
 def test_a_simulated_violation_replays_with_and_without_time() -> None:
     found = check(
         suites.raft(variants.NewMemberStartsMatched)["acknowledgements_are_true[random_faults]"]
@@ -171,6 +175,7 @@ def test_a_simulated_violation_replays_with_and_without_time() -> None:
     assert check(found.of, by=replay(found.schedule)).reason == found.reason
 
 
+@pytest.mark.slow
 def test_elect_goes_through_the_pre_vote_and_max_term_bounds_candidates() -> None:
     world = elect(cluster(3, joining=1), "n2", "n3")
     assert [each.role is Role.LEADER for each in world.nodes()] == [False, True, False, False]

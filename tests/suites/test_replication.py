@@ -89,6 +89,7 @@ def test_a_broken_chain_is_caught(variant: str, member: str) -> None:
     assert check(suites.chain(CHAINS[variant])[member]).broken
 
 
+@pytest.mark.slow_except("AnswersAtOnce")
 @pytest.mark.parametrize(
     ("variant", "member"),
     [
@@ -127,12 +128,14 @@ def test_a_default_that_a_subclass_changes_is_not_varied() -> None:
     assert not [each.name for each in suite.durability if "failover" in each.name]
 
 
+@pytest.mark.slow
 def test_the_drawn_options_are_text_that_a_trace_can_store() -> None:
     suite = suites.primary_backup(BACKUPS["KeepsConfirmations"], mode=Mode.SYNC)
     arguments = dict(check(suite["sound_beliefs[3_nodes_churn]"]).of.scenario.arguments)
     assert (type(arguments["mode"]), arguments["mode"]) == (str, "sync")
 
 
+@pytest.mark.slow
 def test_only_the_given_faults_are_injected() -> None:
     member, careless = "monotonic_history[3_nodes_churn]", BACKUPS["AnswersBeforeItIsOnDisk"]
     losing = Faults(crashes=1, crashable=("n2",), unsynced_loss=True)
@@ -193,5 +196,6 @@ class SealsOnlyItsOffset(PrimaryBackupServer):
         host.send(service, Sealed(self.epoch, 0, (0, self.number), self.mode))
 
 
+@pytest.mark.slow
 def test_a_seal_must_describe_the_log() -> None:
     assert check(suites.primary_backup(SealsOnlyItsOffset).sound_seals).broken

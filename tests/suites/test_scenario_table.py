@@ -138,6 +138,7 @@ def test_a_dead_leader_that_is_never_replaced_is_caught(make):
     assert check(make()["never_stuck[permanent_crashes]"]).broken
 
 
+@pytest.mark.slow
 def test_a_server_that_may_not_crash_does_not():
     faults = Faults(crashes=1, restarts=0, crashable=["n1", "n3"])
     assert not check(fixed(timed=True, faults=faults).never_stuck).broken
@@ -189,6 +190,7 @@ class Impatient:
         await asyncio.Event().wait()
 
 
+@pytest.mark.slow
 def test_a_single_run_has_the_seed_that_was_given():
     suite = suites.leader_election(
         lambda name, peers: program(name, Impatient()), leads="app.leads", term=lambda each: 1

@@ -160,6 +160,7 @@ def test_a_bad_argument_is_named(changes, message) -> None:
         suites.server_lock(**{"server": redis_server("db")} | given | changes)
 
 
+@pytest.mark.slow
 def test_an_id_of_random_letters_does_not_stall_the_exhaustive_scenario() -> None:
     def acquire(name):
         return "".join(random.choice(string.ascii_letters) for _ in range(22))

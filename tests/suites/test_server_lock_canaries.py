@@ -72,6 +72,7 @@ def test_every_scenario_has_a_canary(style) -> None:
     assert {*suite.left_out} <= {each.scenario for each in CANARIES}
 
 
+@pytest.mark.slow_except("mutual_exclusion")
 @cases(("invariant", "scenario", "kind"))
 def test_a_canary_is_caught(invariant, scenario, kind, style) -> None:
     suite = locks.suite(kind, style, has_token=invariant.startswith("fencing"))
@@ -80,6 +81,7 @@ def test_a_canary_is_caught(invariant, scenario, kind, style) -> None:
     assert verdict.of.name == f"{invariant}[{scenario}]"
 
 
+@pytest.mark.slow_except("two_clients")
 @cases(("scenario", "twin"))
 def test_its_twin_passes_without_a_warning(scenario, twin, style) -> None:
     verdict = check(members_in(scenario, locks.suite(twin, style, twin is locks.Fenced)))
@@ -93,12 +95,14 @@ def test_patience_is_for_each_handover_and_not_for_all_together() -> None:
     assert check(suite["never_stuck[contention]"]).unknown
 
 
+@pytest.mark.slow
 def test_a_search_of_two_clients_that_does_not_end_says_so_and_does_not_warn() -> None:
     verdict = check(members_in("two_clients", locks.suite(locks.Lease, "sync")), max_worlds=3)
     assert "the state budget ran out" in verdict.reason
     assert not [note for note in verdict.notes if note.kind is NoteKind.VACUOUS]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "has_handovers"), [(locks.Lease, True), (locks.NeverGranted, False)][: sized(1, None)]
 )
@@ -108,6 +112,7 @@ def test_runs_count_their_handovers(kind, has_handovers) -> None:
     assert (evidence.counts["handovers"] > 0) == has_handovers
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, *(pytest.param(each, marks=slow) for each in (2, 3, 4))])
 @pytest.mark.parametrize(
     ("scenario", "wanted"),

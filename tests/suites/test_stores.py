@@ -68,10 +68,12 @@ def test_two_stores_converge_in_an_exhaustive_search():
     assert "quiescent states were checked" in verdict.notes[0]
 
 
+@pytest.mark.slow
 def test_two_leaders_converge_in_an_exhaustive_search():
     assert check(suites.multi_leader(nodes=2, faults=Faults())["converges[2_nodes]"]).holds
 
 
+@pytest.mark.slow_except("ReadsNothing", "OverwritesWhatItHasNotRead")
 @pytest.mark.parametrize(
     ("kind", "member"),
     [

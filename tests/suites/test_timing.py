@@ -68,6 +68,7 @@ def test_a_lease_bug_is_found(make, invariant) -> None:
     assert check(getattr(make(), invariant)).broken
 
 
+@pytest.mark.slow_except("election")
 @pytest.mark.parametrize("name", sized(["raft", "election"], TAKE_TIMING))
 def test_every_scenario_of_a_shipped_suite_obeys_the_timing(name) -> None:
     for label, scenario in scenarios(getattr(suites, name)(timing=BOUNDED)).items():
@@ -113,6 +114,7 @@ def with_stopwatch(base):
 STAMPED = Timing(latency=(0.002, 0.02))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "make",
     [
@@ -135,6 +137,7 @@ def injected(scenario):
     return [plan.fault for knobs in runs for plan in knobs.faults]
 
 
+@pytest.mark.slow
 def test_simulations_pause_a_node_only_if_that_is_declared() -> None:
     for make in election, suites.raft, suites.paxos:
         for faults, pauses in (Faults(crashes=1), False), (pausing(0.1), True):

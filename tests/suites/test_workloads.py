@@ -174,6 +174,7 @@ BUGS = [
 ]
 
 
+@pytest.mark.slow_except("lock", "FillsOneGap", "crdt_store")
 @pytest.mark.parametrize(("make", "kind", "member"), BUGS[:: sized(2, 1)])
 def test_a_workload_catches_its_bug(make: Callable[..., Suite], kind: type, member: str) -> None:
     # A thorough search has many times the runs that it needs, and ends at the violation.

@@ -1,5 +1,7 @@
 """Tables of test cases with a small size for `make test` and a full size for `make soak`."""
 
+import re
+from collections import defaultdict
 from collections.abc import Iterable
 from itertools import product
 from typing import Any
@@ -17,7 +19,17 @@ def combinations(*columns: Iterable[Any]) -> list[tuple[Any, ...]]:
     return sized(few, [*product(*lists)])
 
 
-def slow_for(cases: Iterable[Any], *costly: Any) -> list[Any]:
-    """Return `cases` as the values of one parameter, with the `costly` ones marked slow."""
-    marked = {each: pytest.param(each, marks=pytest.mark.slow) for each in costly}
-    return [marked.get(each, each) for each in cases]
+def slow_cases(items: Iterable[pytest.Item]) -> list[pytest.Item]:
+    """Return the `items` that a mark `slow_except` leaves to the soak.
+
+    If none of a test's cases has one of the words, all stay, so that a rename cannot hide the test.
+    """
+    others, has_quick_case = defaultdict[str, list[pytest.Item]](list), set()
+    for each in items:
+        if mark := each.get_closest_marker("slow_except"):
+            test, _, case = each.nodeid.partition("[")
+            if any(re.search(rf"(?<!\w){re.escape(word)}(?!\w)", case) for word in mark.args):
+                has_quick_case.add(test)
+            else:
+                others[test].append(each)
+    return [each for test in others if test in has_quick_case for each in others[test]]

@@ -70,6 +70,7 @@ def counted(monkeypatch: pytest.MonkeyPatch, of: Any, name: str) -> list[int]:
     return calls
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("of", "name"), [(LiveScript, "answer"), (Call, "__hash__")])
 def test_clients_and_histories_go_on_from_where_they_were(
     monkeypatch: pytest.MonkeyPatch, of: Any, name: str

@@ -43,6 +43,7 @@ def replays_as_recorded(trace: Trace) -> bool:
     return replayed.broken and replayed.as_recorded
 
 
+@pytest.mark.slow
 def test_each_is_a_current_trace_under_an_old_name_or_replays(released: list[Trace]) -> None:
     """pytest replays the current traces anyway, so only the others are replayed here."""
 

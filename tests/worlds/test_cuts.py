@@ -180,6 +180,7 @@ def test_recovers_counts_a_mend_as_a_repair() -> None:
     assert check(recovers(pair, mends=0)(all_hear.function), by=bfs()).broken
 
 
+@pytest.mark.slow_except("None", "Uniform(seed=1, runs=2000, steps=100)")
 @pytest.mark.parametrize("by", [None, dfs(), uniform(1, 2000), pct(1, 2000), guided(1)], ids=str)
 def test_each_strategy_finds_cuts_and_shrinking_keeps_those_that_matter(by: Any) -> None:
     verdict = check(no_node_turns_deaf.over(greeters, cuts=4), by=by)
@@ -189,6 +190,7 @@ def test_each_strategy_finds_cuts_and_shrinking_keeps_those_that_matter(by: Any)
     assert sum(each.is_fault for each in schedule) == 2
 
 
+@pytest.mark.slow_except("no_node_turns_deaf")
 @pytest.mark.parametrize("prop", [no_node_turns_deaf, all_hear], ids=lambda prop: prop.name)
 def test_a_trace_with_cuts_replays_and_exports(prop: Any) -> None:
     verdict = check(prop.over(greeters, mends=0), by=bfs())

@@ -66,6 +66,7 @@ def each_kernel(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch)
     monkeypatch.setenv("HAPPYSIM_KERNEL", request.param)
 
 
+@pytest.mark.slow_except("Bfs")
 @pytest.mark.usefixtures("each_kernel")
 @pytest.mark.parametrize(
     "by", [bfs(), bfs(reduce=True), dfs(), uniform(1, 30), pct(1, 30)][:: sized(4, 1)], ids=str

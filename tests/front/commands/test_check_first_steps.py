@@ -38,6 +38,7 @@ def write(project, method):
     project.write("glue.py", GLUE)
 
 
+@pytest.mark.slow_except("submit")
 @pytest.mark.parametrize("method", ["receive", "submit"])
 def test_an_exception_in_the_first_steps_is_one_violation_with_a_script(project, method):
     write(project, method)
@@ -60,6 +61,7 @@ def test_the_function_check_gives_that_violation_too():
     assert (verdict.of.name, len(verdict.schedule)) == ("no_handler_raises", 2)
 
 
+@pytest.mark.slow
 def test_a_trace_opens_although_an_accessor_fails(project):
     write(project, "receive")
     project.run("check", "glue.py")

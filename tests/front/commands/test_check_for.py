@@ -39,6 +39,7 @@ def repeats_in(text):
     return [shlex.split(each)[1:] for each in re.findall("find it again: (.*)", text)]
 
 
+@pytest.mark.slow
 def test_each_failure_is_saved_and_found_again_while_the_others_go_on(project):
     project.write("dice.py", DICE)
     targets = "dice.py::no_triple_five", "dice.py::no_straight"

@@ -120,6 +120,7 @@ def test_a_wrong_header_is_rejected(project: Project, header: str, said: str) ->
     assert said in replayed.err
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3)[:: sized(3, 1)])
 def test_stem_and_cycle_shrink(seed: int) -> None:
     found = check(broken.token_lost, by=uniform(seed))
@@ -140,6 +141,7 @@ def test_an_unfair_cycle_is_not_a_counterexample() -> None:
     assert lasso_of(follow(world, found.schedule[:-1]), found.of) is None
 
 
+@pytest.mark.slow
 def test_a_replay_notices_that_a_timer_is_no_longer_reset(project: Project) -> None:
     source = Path(test_timer_resets.__file__).read_text(encoding="utf-8")
     project.write("p.py", source)
@@ -149,6 +151,7 @@ def test_a_replay_notices_that_a_timer_is_no_longer_reset(project: Project) -> N
     assert "no longer violated" in project.run("replay", path).out
 
 
+@pytest.mark.slow
 def test_a_cycle_in_which_messages_pile_up_replays(project: Project) -> None:
     project.write("p.py", Path(test_piled_messages.__file__).read_text(encoding="utf-8"))
     said = project.run("replay", str(project.trace("p.py::answered"))).out

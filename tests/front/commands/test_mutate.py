@@ -53,6 +53,7 @@ def lamp(project: Project) -> Project:
     return project
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", ["1", "3"][sized(1, 0) :: sized(2, 1)])
 def test_mutants_are_reported_in_source_order(lamp: Project, workers: str) -> None:
     before = lamp.files()

@@ -69,6 +69,7 @@ def test_a_fix_that_is_followed_to_its_end_warns_until_it_is_recorded_again(
     assert project.run("replay", str(new)).code == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", sized([""], ["", "kept.trace"]))
 def test_update_replaces_a_failing_trace(project: Project, name: str) -> None:
     path = saved_trace(project)

@@ -36,6 +36,7 @@ def replayed(project: Project, path: str, effort: Effort) -> Replayed:
         return replay(read(Path(path)), project.root, effort)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", sized(["paid twice, timed"], [*FAILURES]))
 def test_a_trace_fails_after_each_refactoring_and_passes_after_the_fix(
     project: Project, name: str
@@ -71,6 +72,7 @@ def combination(project: Project, monkeypatch: pytest.MonkeyPatch) -> str:
         return str(save(trace_of(verdict), Path("traces")))
 
 
+@pytest.mark.slow_except("rename")
 @pytest.mark.parametrize("refactoring", [*FAILURES["lost update"].refactorings][:: sized(3, 1)])
 def test_the_schedule_guides_the_search_to_a_bug_that_is_too_deep_for_the_scenario_s(
     project: Project, combination: str, refactoring: str
@@ -95,6 +97,7 @@ def test_a_pass_in_a_large_scenario_gives_the_same_counts_each_time(
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name", ["double booking", "failed assertion", "beside a node"][:: sized(3, 1)]
 )
@@ -107,6 +110,7 @@ def test_the_captions_of_a_program_s_events_do_not_matter(project: Project, name
     assert len(found.run.schedule) == len(found.trace.steps)
 
 
+@pytest.mark.slow
 def test_a_message_that_gained_a_field_still_matches(project: Project) -> None:
     path = saved(project, FAILURES["paid twice"].source)
     project.edit("system.py", ("# more fields", "serial: int = 7"), ("= False", "= True"))
@@ -118,6 +122,7 @@ def test_a_message_that_gained_a_field_still_matches(project: Project) -> None:
 PAID, GONE = ["paid twice", "paid twice, timed"], ["Request", "amount", "wake", "server"]
 
 
+@pytest.mark.slow_except("Request")
 @pytest.mark.parametrize(
     ("name", "old"), sized([*zip(PAID * 2, GONE, strict=True)], [*product(PAID, GONE)])
 )
@@ -152,6 +157,7 @@ def test_a_bug_one_step_beyond_a_schedule_that_is_followed_exactly_fails(
     assert "is violated in 3 steps, on a schedule near the saved one" in said.out
 
 
+@pytest.mark.slow_except("paid twice")
 @pytest.mark.parametrize(
     "name", ["paid twice", "paid twice, timed", "no retry, timed"][:: sized(2, 1)]
 )
@@ -163,6 +169,7 @@ def test_a_handler_that_now_raises_before_the_bug_is_not_a_fix(project: Project,
     assert "no_handler_raises is violated" in said.out
 
 
+@pytest.mark.slow
 def test_a_bug_that_moved_to_another_initial_state_is_found_by_the_scenario_s_search(
     project: Project,
 ) -> None:
@@ -207,6 +214,7 @@ twin = calm.over(bell, most=2)
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["hasty", "twin"][:: sized(2, 1)])
 def test_a_timed_trace_is_saved_under_the_property_that_broke(project: Project, name: str) -> None:
     project.write("system.py", VARIANTS)
@@ -220,6 +228,7 @@ def test_a_timed_trace_is_saved_under_the_property_that_broke(project: Project, 
         assert (each.name.partition("--")[0], read(each).prop) == (name, f"system:{name}")
 
 
+@pytest.mark.slow
 def test_arguments_that_a_swarm_draws_do_not_change_the_name(project: Project) -> None:
     project.write("system.py", VARIANTS)
     with project.imported("system.py") as module:

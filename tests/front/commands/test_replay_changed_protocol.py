@@ -21,6 +21,7 @@ def replayed(project: Project, path: Path) -> Replayed:
         return replay(read(path), project.root, Effort.NEARBY)
 
 
+@pytest.mark.slow_except("a round trip")
 @pytest.mark.parametrize("change", [*CHANGES][:: sized(2, 1)])
 def test_a_change_that_keeps_the_bug_keeps_the_trace_failing(project: Project, change: str) -> None:
     path = saved_trace(project)
@@ -33,6 +34,7 @@ def test_a_change_that_keeps_the_bug_keeps_the_trace_failing(project: Project, c
         assert end["c"].log[: len(end["a"].acked)] != end["a"].acked
 
 
+@pytest.mark.slow
 def test_guided_runs_continue_from_the_states_of_the_trace(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -110,6 +110,7 @@ CHANGES = {
 }
 
 
+@pytest.mark.slow_except("enough patience")
 @pytest.mark.parametrize(
     ("change", "how"), [*product(CHANGES, ["new", "timed", "untimed"])][:: sized(8, 1)]
 )
@@ -129,6 +130,7 @@ def test_a_trace_fails_until_the_bug_is_fixed(project: Project, change: str, how
         assert project.run("replay", "--in-time", trace).code == code
 
 
+@pytest.mark.slow
 def test_half_a_fix_of_a_timeout_is_shown_and_recorded_at_its_new_time(project: Project) -> None:
     project.write("yard.py", WATCHDOG)
     trace = kept(project, "yard.py")
@@ -149,6 +151,7 @@ def few_runs(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(bug_search, "SIMULATED_STEPS_MAX", 100)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("few_runs")
 def test_a_longer_timeout_warns_until_it_is_accepted(project: Project) -> None:
     project.write("yard.py", WATCHDOG)
@@ -281,6 +284,7 @@ def all_is_done(world):
 """
 
 
+@pytest.mark.slow
 def test_messages_lost_in_a_partition_are_shown_with_the_partition(project: Project) -> None:
     project.write("jobs.py", JOBS)
     said = project.run("replay", kept(project, "jobs.py"))
@@ -337,6 +341,7 @@ end
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("old", "new", "code"),
     [
@@ -380,6 +385,7 @@ def in_time(world):
 """
 
 
+@pytest.mark.slow
 def test_a_property_that_reads_the_time_agrees_on_the_counterexample(project: Project) -> None:
     project.write("properties/deadline.py", DEADLINE)
     said = project.run("replay", str(project.trace("properties/deadline.py")))

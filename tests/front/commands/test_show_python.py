@@ -254,6 +254,7 @@ def goal(world):
 """
 
 
+@pytest.mark.slow
 def test_the_text_of_users_stays_text(project):
     said = script_of(project, HOSTILE)
     assert said.code == 0, said.err
@@ -337,6 +338,7 @@ def goal(world):
 DEPENDS_ON_HAPPYSIM = "self.bag.grow(lambda: int(__import__('sys').modules['happysim'] is None))"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("field", "call", "error"),
     [
@@ -351,6 +353,7 @@ def test_a_run_that_no_script_repeats_is_an_error(project, field, call, error):
     assert error in " ".join(said.err.split())
 
 
+@pytest.mark.slow
 def test_a_check_shows_what_the_object_prints_only_under_the_steps(project):
     project.write("library.py", LIBRARY)
     project.write("model.py", ELECTION + CONNECTED)

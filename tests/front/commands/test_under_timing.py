@@ -66,6 +66,7 @@ def test_it_passes_after_a_fix_of_a_duration_and_says_why(
     assert "warning" not in said.flat
 
 
+@pytest.mark.slow
 def test_it_fails_after_half_a_fix_and_is_recorded_again(project: Project, trace: str) -> None:
     project.edit(FILE, ("seconds=9", "seconds=8.1"), ("(0, 2)", "(0, 1.95)"))
     said = project.run("replay", trace)
@@ -89,6 +90,7 @@ def test_a_trace_from_before_the_timing_is_given_times(project: Project) -> None
     assert (said.code, "no times were found" in said.flat) == (0, True)
 
 
+@pytest.mark.slow
 def test_diff_compares_times_and_graph_says_that_it_has_none(project: Project, trace: str) -> None:
     text = Path(trace).read_text(encoding="utf-8")
     assert " at 0.001 s" in text

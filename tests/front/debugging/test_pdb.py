@@ -19,6 +19,7 @@ from tests.support.project import Project
 Typed = Callable[..., None]
 
 
+@pytest.mark.slow_except("shop.py")
 @pytest.mark.parametrize(
     ("target", "step", "function", "commands", "answer"),
     [
@@ -64,6 +65,7 @@ def test_a_bad_step_is_an_error(shop: Project, step: str, message: str) -> None:
     assert message in said.err
 
 
+@pytest.mark.slow_except("shop.py")
 @pytest.mark.parametrize("command", ["check", "replay"])
 @pytest.mark.parametrize(
     ("target", "line"),

@@ -13,6 +13,7 @@ def small(world):
 """
 
 
+@pytest.mark.slow_except("checks/")
 @pytest.mark.parametrize("folder", ["", "checks/", "some/checks/", "other-checks/"])
 def test_a_file_imports_its_sibling_wherever_it_is(project, folder):
     project.count(f"{folder}p.py", USES)

@@ -40,6 +40,7 @@ def _in_a_hurry(monkeypatch: pytest.MonkeyPatch, _no_hurry: None) -> None:
     monkeypatch.setattr(search_listener, "PATIENCE", 0.0)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("_in_a_hurry")
 @pytest.mark.parametrize(
     "more",
@@ -55,6 +56,7 @@ def test_exitfirst_stops_at_the_first_counterexample(project: Project, run: Runn
         assert result.stdout.str().count("saved: ") == 1
 
 
+@pytest.mark.slow_except("filterwarnings('default')")
 @pytest.mark.usefixtures("_in_a_hurry")
 @pytest.mark.parametrize(
     ("mark", "option", "outcomes"),
@@ -67,6 +69,7 @@ def test_a_violation_that_does_not_end_the_session_skips_nothing(
     run(option, "-o", "happysim_seconds=0.2").assert_outcomes(**outcomes)
 
 
+@pytest.mark.slow
 def test_ctrl_c_while_shrinking_shows_and_saves_the_counterexample(
     project: Project, run: Runner, monkeypatch: pytest.MonkeyPatch
 ):
@@ -77,6 +80,7 @@ def test_ctrl_c_while_shrinking_shows_and_saves_the_counterexample(
     result.stdout.fnmatch_lines(["? broken: it is 2", "saved: *"])
 
 
+@pytest.mark.slow
 def test_shrinking_gets_the_time_limit_of_the_search(
     project: Project, run: Runner, monkeypatch: pytest.MonkeyPatch
 ):
@@ -94,6 +98,7 @@ def test_the_totals_count_a_property_that_ends_in_an_error(project: Project, run
     run().stdout.fnmatch_lines(["happysim: 1 passed, 0 failed, 0 inconclusive; 1 not checked*"])
 
 
+@pytest.mark.slow
 def test_a_deadlock_is_shown_at_a_line_that_waits(project: Project, run: Runner):
     text = """
 import asyncio, pytest

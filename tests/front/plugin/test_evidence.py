@@ -32,6 +32,7 @@ def useless_servers():
             yield pytest.param(name, style, flaw, marks=marks)
 
 
+@pytest.mark.slow_except("consensus")
 @pytest.mark.parametrize(
     ("name", "style", "flaw"), [*useless_servers()][sized(1, 0) :: sized(2, 1)]
 )

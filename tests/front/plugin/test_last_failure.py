@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.front.plugin.conftest import Runner
 from tests.support.project import Project
 
@@ -33,6 +35,7 @@ def test_a_saved_counterexample_replaces_the_search(
     assert searches == [("counting()", ["two", "small"]), ("counting()", ["small"])]
 
 
+@pytest.mark.slow
 def test_a_fixed_property_is_searched_again(
     project: Project, run: Runner, searches: Searches
 ) -> None:
@@ -46,6 +49,7 @@ def test_a_fixed_property_is_searched_again(
     assert searches == [both, rest, both]
 
 
+@pytest.mark.slow
 def test_a_counterexample_with_other_arguments_is_ignored(
     project: Project, run: Runner, searches: Searches
 ) -> None:
@@ -60,6 +64,7 @@ def test_a_counterexample_with_other_arguments_is_ignored(
     assert [scenario for scenario, _ in searches] == ["counting(name='a')", "counting(name='b')"]
 
 
+@pytest.mark.slow
 def test_a_handler_that_raised_is_tried_first_too(
     project: Project, run: Runner, searches: Searches
 ) -> None:

@@ -51,6 +51,7 @@ patched = pytest.mark.usefixtures("bad")(plain.over(three_rolls))
     result.stdout.fnmatch_lines(["FAILED dice.py::patched*"])
 
 
+@pytest.mark.slow_except("function")
 @pytest.mark.parametrize("scope", ["module", "function"])
 def test_workers_make_a_suite_unless_they_would_outlast_a_fixture(project, run, monkeypatch, scope):
     started, start = [], job_pool.JobPool._start

@@ -33,6 +33,7 @@ def marked(mark: str) -> str:
     return MARKED % (mark, mark)
 
 
+@pytest.mark.slow_except("@pytest.mark.xfail(raises=AssertionError)")
 @pytest.mark.parametrize(
     ("mark", "outcomes"),
     [
@@ -63,6 +64,7 @@ def test_a_mark_does_to_a_property_what_it_does_to_a_test(
     assert ("2 failed as expected" in checked.out) == (not fails and not is_skipped)
 
 
+@pytest.mark.slow_except("skip('later')", "xfail(strict=True)", "skipif('config.option.x')")
 @pytest.mark.parametrize(
     ("mark", "code", "said"),
     [
@@ -88,6 +90,7 @@ def test_marks_select(project: Project, run: Runner) -> None:
     run("-o", "markers=slow", "-m", "not slow").assert_outcomes(passed=1, deselected=2)
 
 
+@pytest.mark.slow
 def test_a_mark_stays_with_what_is_expected_to_break(project: Project, run: Runner) -> None:
     project.write(
         "properties/p.py",
@@ -136,6 +139,7 @@ def tiny(world):
 """
 
 
+@pytest.mark.slow
 def test_parametrize_gives_arguments_to_the_scenario(
     project: Project, run: Runner, searches: list[tuple[str, list[str]]]
 ) -> None:
@@ -156,6 +160,7 @@ def test_parametrize_gives_arguments_to_the_scenario(
     result.stdout.fnmatch_lines(["FAILED properties/p.py::tiny[[]many] - tiny: Broken (*"])
 
 
+@pytest.mark.slow
 def test_an_argument_that_no_scenario_takes_is_an_error(project: Project, run: Runner) -> None:
     mark = "@pytest.mark.parametrize('most', [1])"
     project.write("properties/p.py", marked(mark))
@@ -198,6 +203,7 @@ def test_a_fixture_is_there_while_its_properties_are_searched(
 # -- tests beside properties -----------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_tests_in_a_folder_of_that_name_stay_tests(project: Project, run: Runner) -> None:
     project.write("pytest.ini", "[pytest]\npython_files = checks.py *_tests.py\n")
     project.write("app/properties/lock_tests.py", "def test_a(): assert False\n")

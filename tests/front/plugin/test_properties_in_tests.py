@@ -25,6 +25,7 @@ def names(run, *options):
     return [each.partition("::")[2] for each in run.collected(*options) if "test_other" not in each]
 
 
+@pytest.mark.slow_except("options0")
 @pytest.mark.parametrize(
     "options", [(), ("tests/test_p.py",), ("--import-mode=importlib",)][:: sized(2, 1)]
 )
@@ -35,6 +36,7 @@ def test_a_broken_property_fails_the_run(project, run, options):
     result.stdout.fnmatch_lines(["small: Broken (in 2 steps*"])
 
 
+@pytest.mark.slow
 def test_it_is_selected_by_its_id_and_fails_again_by_its_saved_trace(project, run):
     project.count("tests/test_p.py", HEAD + BROKEN)
     for _ in range(2):
@@ -77,6 +79,7 @@ COLLECTED = {
 }  # fmt: skip
 
 
+@pytest.mark.slow_except("a local variable of its name", "a monitor")
 @pytest.mark.parametrize(
     ("rest", "wanted"), [*COLLECTED.values()][:: sized(5, 1)], ids=[*COLLECTED][:: sized(5, 1)]
 )
@@ -106,6 +109,7 @@ USES = {
 }  # fmt: skip
 
 
+@pytest.mark.slow_except("a test")
 @pytest.mark.parametrize("rest", [*USES.values()][:: sized(5, 1)], ids=[*USES][:: sized(5, 1)])
 def test_a_property_that_the_module_uses_is_left_to_it_and_named(project, run, rest):
     project.count("test_p.py", f"{HEAD}{BROKEN}\n{rest}\n")
@@ -123,12 +127,14 @@ def test_an_imported_property_is_collected_only_where_it_is_defined(project, run
     assert run.collected() == ["test_p.py::small"]
 
 
+@pytest.mark.slow
 def test_marks_and_fixtures_apply(project, run):
     marks = "@pytest.mark.parametrize('name', ['a', pytest.param('b', marks=pytest.mark.skip)])"
     project.count("test_p.py", HEAD + marks + BROKEN)
     run().assert_outcomes(passed=1, failed=1, skipped=1)
 
 
+@pytest.mark.slow_except("*bare: a property needs a*")
 @pytest.mark.parametrize(
     ("text", "said"),
     [
@@ -154,6 +160,7 @@ def test_the_command_checks_variants_in_a_list(project, run):
     assert "many[0]" in said.out
 
 
+@pytest.mark.slow
 def test_a_property_is_checked_under_each_case_of_a_fixture(project, run):
     project.count(
         "test_p.py",
@@ -173,18 +180,21 @@ def small(world):
     run().assert_outcomes(passed=1, failed=1)
 
 
+@pytest.mark.slow
 def test_parameters_of_the_tests_of_a_module_are_not_given_to_a_scenario(project, run):
     marks = "import pytest\npytestmark = pytest.mark.parametrize('size', [1])"
     project.count("test_p.py", marks + BROKEN.replace("< 2", "< 9"))
     run().assert_outcomes(passed=1)
 
 
+@pytest.mark.slow
 def test_an_imported_property_with_the_name_of_a_test_is_collected(project, run):
     project.count("shared.py", BROKEN.replace("small", "test_small"))
     project.write("test_p.py", "from shared import test_small")
     run().assert_outcomes(failed=1)
 
 
+@pytest.mark.slow
 def test_an_attribute_that_an_inherited_test_uses_is_left_to_it(project, run):
     test = "class Caught:\n    def test_it(self):\n        assert check(self.prop).broken"
     project.count("shared.py", f"from happysim import check{BROKEN}{test}")
@@ -193,6 +203,7 @@ def test_an_attribute_that_an_inherited_test_uses_is_left_to_it(project, run):
     run().assert_outcomes(passed=1)
 
 
+@pytest.mark.slow
 def test_a_property_file_that_imports_through_a_helper_is_collected(project, run):
     project.count("model.py")
     project.write("properties/p.py", f"from model import always, counting{BROKEN}")

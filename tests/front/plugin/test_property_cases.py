@@ -63,6 +63,7 @@ def test_check_runs_every_case_or_the_named_one(project: Project) -> None:
     assert "some(n=1, other=0)\n    small[1] (always)" in project.run("list", "p.py").out
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", ["(4, Counter)", "(0, Raising)"][:: sized(2, 1)])
 def test_the_trace_of_a_case_replays(project: Project, run: Runner, case: str) -> None:
     project.count("base.py", HEAD)

@@ -111,6 +111,7 @@ def failing(project: Project, run: Runner, name: str) -> str:
     return command
 
 
+@pytest.mark.slow_except("usefixtures")
 @pytest.mark.parametrize("name", [*PROJECTS][:: sized(4, 1)])
 def test_the_printed_command_fails_as_the_test_did(
     project: Project, run: Runner, name: str
@@ -132,6 +133,7 @@ def test_the_command_works_in_the_folder_of_the_user(
     assert typed(project, command).code == 1
 
 
+@pytest.mark.slow
 def test_a_file_outside_the_import_path_is_replayed_in_its_folder(project: Project) -> None:
     project.write("my-shop/it.py", DEAR + SMALL)
     said = project.run("check", "my-shop/it.py", "--save", "traces")
@@ -225,6 +227,7 @@ def test_the_trace_of_a_skipped_test_does_not_pass(project: Project, run: Runner
     run().assert_outcomes(skipped=2)
 
 
+@pytest.mark.slow_except("../test_above.py")
 @pytest.mark.parametrize(
     "file", ["script.py", "odd.name.py", "../test_above.py", "{}/test_above.py"][:: sized(2, 1)]
 )
@@ -243,6 +246,7 @@ def test_a_trace_cannot_have_pytest_import_any_file(
     assert not Path("imported").exists()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", sized(["parameters"], ["autouse", "parameters", "classes"]))
 def test_a_trace_uses_the_fixtures_and_the_search_of_its_collected_test(
     project: Project, run: Runner, name: str

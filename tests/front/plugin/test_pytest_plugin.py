@@ -28,6 +28,7 @@ LOCK_IDS = [
 # -- what is collected ---------------------------------------------------------------------------
 
 
+@pytest.mark.slow_except("options0")
 @pytest.mark.parametrize(
     ("options", "wanted"),
     [
@@ -126,6 +127,7 @@ def test_the_properties_of_a_scenario_share_one_search(
     ]
 
 
+@pytest.mark.slow
 def test_a_deselected_property_is_not_searched(
     project: Project, run: Runner, searches: list[tuple[str, list[str]]]
 ) -> None:
@@ -161,6 +163,7 @@ def test_unknown_fails_unless_the_scenario_says_that_it_passes(
     result.stdout.fnmatch_lines(wanted)
 
 
+@pytest.mark.slow
 def test_a_fault_that_never_happened_fails_in_strict_mode(project: Project, run: Runner) -> None:
     world = "World.of(Counter('a'), faults=Faults(drops=1))"
     project.count(
@@ -198,6 +201,7 @@ def test_a_failure_prints_the_run_and_how_to_replay_it(project: Project, run: Ru
         assert main(["replay", str(place)]) == 1
 
 
+@pytest.mark.slow
 def test_the_folder_of_counterexamples_can_be_set(project: Project, run: Runner) -> None:
     project.count("properties/p.py", BREAKS)
     run("--happysim-save=kept").assert_outcomes(failed=1)
@@ -237,6 +241,7 @@ def test_a_failed_search_is_not_repeated_for_each_property(
     assert searches == [("s()", ["p", "q"])]
 
 
+@pytest.mark.slow
 def test_ctrl_c_in_a_search_ends_the_session(
     project: Project, run: Runner, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -271,6 +276,7 @@ def test_a_search_that_takes_long_says_how_far_it_is(
     run().stdout.fnmatch_lines(said)
 
 
+@pytest.mark.slow
 def test_verbose_says_what_each_verdict_rests_on(project: Project, run: Runner) -> None:
     project.count("properties/p.py", HOLDS + BREAKS)
     wanted = [
@@ -333,6 +339,7 @@ def test_a_trace_is_a_test_that_its_property_holds_now(
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("change", "said"),
     [
@@ -367,6 +374,7 @@ def test_a_witness_is_shown_and_saved_on_request(project: Project, run: Runner) 
     run(str(trace)).assert_outcomes(passed=1)
 
 
+@pytest.mark.slow
 def test_the_trace_of_a_witness_must_reach_its_property(project: Project, run: Runner) -> None:
     text = "\n@reachable(counting)\ndef two(world):\n    return world['a'].n == 2\n"
     project.count("properties/p.py", text)
@@ -389,6 +397,7 @@ def test_a_trace_that_cannot_be_read_fails_with_file_and_line(
     assert "other.trace, line 1: not a trace" in result.stdout.str()
 
 
+@pytest.mark.slow
 def test_an_error_is_shown_with_the_run_that_leads_to_it(project: Project, run: Runner) -> None:
     project.count("properties/p.py", HOLDS)
     project.edit(
@@ -408,6 +417,7 @@ def test_an_error_is_shown_with_the_run_that_leads_to_it(project: Project, run: 
     )
 
 
+@pytest.mark.slow
 def test_the_steps_of_a_search_are_not_kept_for_the_session(project: Project, run: Runner) -> None:
     project.count(
         "p.py",

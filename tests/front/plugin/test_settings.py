@@ -53,6 +53,7 @@ def test_a_setting_names_the_policy(project: Project, run: Runner) -> None:
     result.stdout.fnmatch_lines(["small: Unknown (sampled, no violation)", "*7 random runs"])
 
 
+@pytest.mark.slow
 def test_ci_has_settings_of_its_own(
     project: Project, run: Runner, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -66,6 +67,7 @@ def test_ci_has_settings_of_its_own(
     run("-c", "pytest.ini").assert_outcomes(passed=2)
 
 
+@pytest.mark.slow_except("happysim_seconds=soon")
 @pytest.mark.parametrize(
     ("setting", "said"),
     [
@@ -84,6 +86,7 @@ def test_an_invalid_setting_is_rejected(
     result.stdout.fnmatch_lines([f"*{said}"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("more", [(), ("-o", "happysim_by=simulated")][: sized(1, 2)])
 def test_a_setting_changes_one_field_of_a_scenarios_policy(project, run, more):
     project.count("properties/p.py", MODEL)
@@ -92,6 +95,7 @@ def test_a_setting_changes_one_field_of_a_scenarios_policy(project, run, more):
     assert f"happysim: {EFFECTIVE}" in result.stdout.str()
 
 
+@pytest.mark.slow
 def test_an_expected_violation_does_not_cut_the_runs_of_other_properties_short(project, run):
     canary = "canary = must_break(always(timed)(lambda world: False))"
     project.count("properties/p.py", MODEL + canary)
@@ -99,6 +103,7 @@ def test_an_expected_violation_does_not_cut_the_runs_of_other_properties_short(p
     assert project.run("check").code == 1
 
 
+@pytest.mark.slow
 def test_unexplored_crashes_are_printed_and_fail_a_strict_run(project, run):
     text = """
 from happysim import Faults, durable
@@ -125,6 +130,7 @@ fine = always(World.of(Starter("a"), faults=Faults(crashes=1)))(lambda world: Tr
 _NATIVE = pytest.mark.skipif(pytest.version_tuple < (9,), reason="pytest 9 added native TOML")
 
 
+@pytest.mark.slow_except("pyproject.toml")
 @pytest.mark.parametrize(
     ("file", "text"),
     [
@@ -143,6 +149,7 @@ def test_a_setting_may_be_written_as_in_toml(
     run("-c", file, "-k", "small").stdout.fnmatch_lines(["*state budget ran out after 2 states"])
 
 
+@pytest.mark.slow_except("max_worlds = 1.5")
 @_NATIVE
 @pytest.mark.parametrize(
     ("line", "error"),
@@ -161,6 +168,7 @@ def test_a_value_of_the_wrong_type_is_named(
     pytest.LineMatcher(result.outlines + result.errlines).fnmatch_lines([f"*{error}"])
 
 
+@pytest.mark.slow
 def test_a_setting_without_effect_gets_a_note(project: Project, run: Runner) -> None:
     project.count("properties/p.py", PROPERTIES)
     result = run("-o", "happysim_max_worlds=50", "-o", "happysim_steps=9", "--happysim-strict")

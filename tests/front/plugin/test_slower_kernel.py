@@ -12,6 +12,7 @@ from tests.front.plugin.conftest import Runner
 from tests.support.project import LOCK, Project
 
 
+@pytest.mark.slow_except("1")
 @pytest.mark.parametrize(
     ("built", "chosen", "long", "times"),
     [(None, "", 0, 1), (None, "", 600, 0), (None, "reference", 0, 0), (object(), "", 0, 0)][

@@ -45,6 +45,7 @@ def test_the_trace_and_the_last_failure_find_a_refactored_bug_without_a_new_sear
     result.stdout.fnmatch_lines(["the schedule was *; searched * near it*exhaustive*"])
 
 
+@pytest.mark.slow
 def test_traces_of_one_property_share_the_search_of_its_scenario(
     project: Project, run: Runner, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -147,6 +148,7 @@ def test_a_trace_uses_the_search_of_its_property_unless_a_fixture_may_have_patch
     assert len(explored) == has_fixture
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("short_replays")
 def test_a_partial_replay_warns_and_fails_only_in_strict_mode(
     project: Project, run: Runner

@@ -26,6 +26,7 @@ for n in "fg":
 ALWAYS = {"p", "p[counting-a]", "Group[p]", "p[counting-d]"}
 
 
+@pytest.mark.slow_except("test_p.py")
 @pytest.mark.parametrize(
     ("file", "options", "of_class"),
     [
@@ -64,6 +65,7 @@ def test_what_cannot_be_checked_is_named(project, run):
     result.stdout.no_fnmatch_line("*did not collect*")
 
 
+@pytest.mark.slow
 def test_an_action_that_only_a_later_scenario_enables_passes_strict_mode(project, run):
     text = """
 def sized(n):

@@ -73,6 +73,7 @@ def test_its_search_goes_on_from_the_path_and_accuses_no_fix(tmp_path: Path) -> 
     assert model.look("", path, 0)["run"]["wrong"] == [len(path)]
 
 
+@pytest.mark.slow
 def test_a_saved_path_replays_and_opens_with_its_times(tmp_path: Path) -> None:
     model = explorer(tmp_path, trust=11)
     path = model.find("", [], "one_holder")["path"]

@@ -89,6 +89,7 @@ def test_set_agrees_with_its_definition() -> None:
     assert len(verdicts) == 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "f"), [("set-full", "add"), ("broadcast", "broadcast")][:: sized(2, 1)]
 )
@@ -133,6 +134,7 @@ def test_counter_agrees_with_all_choices_of_concurrent_adds() -> None:
     assert verdicts == {True, False, None}
 
 
+@pytest.mark.slow
 def test_final_reads_agree_with_all_choices_of_indeterminate_adds() -> None:
     verdicts = set()
     for seed in SEEDS:
@@ -156,6 +158,7 @@ BANK_FAULTS: dict[str, Callable[[dict[int, Any]], dict[int, Any]]] = {
 }
 
 
+@pytest.mark.slow_except("negative balance")
 @pytest.mark.parametrize("fault", BANK_FAULTS)
 def test_a_fault_planted_in_a_bank_is_found_in_its_read(fault: str) -> None:
     for seed in range(sized(4, 200)):
@@ -181,6 +184,7 @@ def test_a_fault_planted_in_a_bank_is_found_in_its_read(fault: str) -> None:
         assert checked("bank", calls, negative_balances=True).holds == (fault == "negative balance")
 
 
+@pytest.mark.slow
 def test_unique_ids_agree_with_comparing_all_pairs() -> None:
     verdicts = set()
     for seed in SEEDS:

@@ -240,6 +240,7 @@ def searched(function):
     return found
 
 
+@pytest.mark.slow_except("continue_once_the_app_reads", "pipelined_requests")
 @pytest.mark.filterwarnings("ignore::ResourceWarning")
 @pytest.mark.parametrize("function", [*as_parameters(PROBES)][:: sized(2, 1)])
 def test_a_probe_has_the_outcomes_of_uvicorn(function) -> None:

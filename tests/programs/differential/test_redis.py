@@ -107,6 +107,7 @@ def test_exact_commands_reply_as_on_a_plain_server(plain, protocol):
     assert run_programs(redis_server("db"), ann)["ann"] == replies(plain, EXACT, protocol)
 
 
+@pytest.mark.slow_except("SSCAN s 0")
 @pytest.mark.parametrize(
     "script", [*UNORDERED][:: sized(6, 1)], ids=lambda script: lines_of(script)[-1]
 )

@@ -41,6 +41,7 @@ def test_the_address_of_an_object_is_hashed_as_a_reference(form) -> None:
     assert digest(one, other, form(one))[0] != digest(one, other, form(other))[0]
 
 
+@pytest.mark.slow
 def test_as_completed_starts_coroutines_in_one_order() -> None:
     async def main():
         started = []
@@ -73,6 +74,7 @@ KINDS = {
 }
 
 
+@pytest.mark.slow_except("library")
 @pytest.mark.parametrize("kind", [*KINDS.values()][:: sized(3, 1)], ids=[*KINDS][:: sized(3, 1)])
 def test_a_set_of_objects_has_one_order(kind) -> None:
     async def main():
@@ -88,6 +90,7 @@ def test_a_set_of_objects_has_one_order(kind) -> None:
     assert table[old] == "found"
 
 
+@pytest.mark.slow
 def test_a_set_that_lasts_less_than_a_step_has_one_order_and_old_keys_stay() -> None:
     old = Client()
     table = {old: "found"}
@@ -101,6 +104,7 @@ def test_a_set_that_lasts_less_than_a_step_has_one_order_and_old_keys_stay() -> 
     assert table[old] == "found"
 
 
+@pytest.mark.slow
 def test_a_generator_that_a_framework_shares_is_restored(monkeypatch) -> None:
     masks = types.ModuleType("websockets.test_masks")
     masks.source = random.Random()

@@ -96,6 +96,7 @@ OWN = {
 }
 
 
+@pytest.mark.slow_except("attribute", "global")
 @pytest.mark.parametrize("how", [*OWN][:: sized(3, 1)])
 def test_an_id_of_a_library_differs_between_programs(imported, how):
     library, read = OWN[how]
@@ -205,6 +206,7 @@ def test_an_id_of_a_library_differs_after_a_restart(imported):
     assert check(no_deadlock(world), by=bfs()).holds
 
 
+@pytest.mark.slow_except("attribute", "shortened")
 @pytest.mark.parametrize("how", ["attribute", "object", "shortened", "global", "default"])
 def test_an_id_whose_draw_was_not_logged_differs_or_is_named(imported, monkeypatch, how):
     monkeypatch.setattr(entropy_log, "log", lambda *args: None)

@@ -76,6 +76,7 @@ async def last_write(write, read):
     return before, read()
 
 
+@pytest.mark.slow_except("weak set", "subclass")
 @pytest.mark.parametrize("box", BOXES.values(), ids=BOXES)
 def test_both_orders_of_two_writes_are_found(box) -> None:
     def write(number):
@@ -104,6 +105,7 @@ def test_the_bases_of_a_class_are_restored() -> None:
     assert Switch.__bases__ == (Plugin,)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("make", [mock.MagicMock, mock.AsyncMock][:: sized(2, 1)])
 def test_magic_methods_of_a_mock_are_isolated(make) -> None:
     async def main(client):
@@ -185,6 +187,7 @@ def test_the_scanner_sees_renamed_keys_moved_items_and_replaced_namespaces() -> 
             each.write(each.first)
 
 
+@pytest.mark.slow
 def test_the_context_of_an_exception_and_a_running_hash_are_part_of_the_state() -> None:
     one, other = ValueError(), ValueError()
     other.__context__ = KeyError()

@@ -52,6 +52,7 @@ async def patches(way, patcher, wrong):
     patch.stopall()
 
 
+@pytest.mark.slow_except("patch")
 @pytest.mark.parametrize("way", [*WAYS][:: sized(4, 1)])
 def test_a_patch_is_part_of_its_run_and_of_no_other(way, monkeypatch) -> None:
     assert_holds(verdict_on(program("main", patches, WAYS[way], monkeypatch, "")))
@@ -70,6 +71,7 @@ async def decorated(wrap):
     assert wrap(None, "") in ("ab", "ba")
 
 
+@pytest.mark.slow
 def test_a_patch_by_a_decorator_is_private_to_its_run() -> None:
     assert_holds(verdict_on(program("main", decorated)))
     assert textwrap.wrap("real") == ["real"]
@@ -97,6 +99,7 @@ async def takes_turns(wrong):
     assert answers != wrong, answers
 
 
+@pytest.mark.slow_except("new")
 @pytest.mark.parametrize("path", [PATH, "textwrap.dedent"][:: sized(2, 1)])
 @pytest.mark.parametrize("way", ["new", "side_effect", "autospec"])
 def test_an_existing_fake_is_reset_in_each_run(path, way) -> None:

@@ -77,6 +77,7 @@ def test_a_plain_route_without_a_switch_point_is_atomic_also_by_https() -> None:
     assert any("threads of program shop switched at" in each for each in verdict.notes)
 
 
+@pytest.mark.slow
 def test_a_middleware_of_starlette_runs_the_same_each_time(monkeypatch) -> None:
     monkeypatch.setattr("happysim.programs.states.transition_cache._CHECKED_EVERY", 1)
 
@@ -208,6 +209,7 @@ async def adds_in_redis(is_atomic):
         await (client.incr("n") if is_atomic else client.set("n", await client.get("n") + 1))
 
 
+@pytest.mark.slow
 def test_redis_py_loses_an_update_between_get_and_set() -> None:
     def adding(is_atomic):
         clients = [program(name, adds_in_redis, is_atomic, **QUICK) for name in ("ann", "bob")]

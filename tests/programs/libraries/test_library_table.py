@@ -7,6 +7,8 @@ import pkgutil
 import subprocess
 import sys
 
+import pytest
+
 from happysim.programs import libraries
 from happysim.programs.library import LIBRARIES
 
@@ -18,6 +20,7 @@ def test_each_declaration_is_in_the_table_once() -> None:
     assert sorted(names) == sorted(LIBRARIES)
 
 
+@pytest.mark.slow
 def test_filling_the_table_imports_no_library() -> None:
     code = (
         "import sys; before = set(sys.modules)\n"

@@ -21,6 +21,7 @@ MOVES = {
 }
 
 
+@pytest.mark.slow_except("move_to")
 @pytest.mark.parametrize("how", [*MOVES][sized(1, 0) :: sized(2, 1)])
 def test_moving_a_mocked_clock_is_rejected(how):
     mock, move = MOVES[how]

@@ -126,6 +126,7 @@ async def copies(asks):
     return back["both"] == ([1], [1]), tuple(back["odd"][0].items), back["odd"][1].data
 
 
+@pytest.mark.slow_except("tasks")
 @STYLES
 def test_arguments_and_results_are_copied(store, asks) -> None:
     assert results(copies, asks, store=store) == {(True, (3,), b"x")}
@@ -150,6 +151,7 @@ async def adds(asks):
         return "timeout"
 
 
+@pytest.mark.slow_except("drop-tasks", "duplicate-threads", "partition-tasks", "crash-tasks")
 @STYLES
 @pytest.mark.parametrize(
     ("faults", "expected"),
@@ -246,6 +248,7 @@ def script():
     assert (yield call("store", rpc.Request("refuse"))) == rpc.Failed("RefusedError", "ask n2")
 
 
+@pytest.mark.slow_except("ThreadedStore")
 @pytest.mark.parametrize("store", [Store, ThreadedStore])
 def test_a_script_calls_a_server(store) -> None:
     def parts():
@@ -329,6 +332,7 @@ class Failing(Store):
         raise errors()[number][0]
 
 
+@pytest.mark.slow
 def test_an_exception_keeps_the_attributes_outside_its_dict() -> None:
     async def client():
         for number, (error, names) in enumerate(errors()):

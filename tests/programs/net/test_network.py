@@ -139,6 +139,7 @@ async def adds_twice():
     return tuple(await asyncio.gather(add("localhost"), add("localhost")))
 
 
+@pytest.mark.slow
 def test_tasks_that_only_gather_and_a_reader_lead_to_are_part_of_a_state() -> None:
     lost = (0, 0), (0, 1)
     assert results_of(adds_twice, overlaps=0, latency=1) == {lost, lost[::-1]}
@@ -159,6 +160,7 @@ async def overlapping():
     return most
 
 
+@pytest.mark.slow_except("0")
 @pytest.mark.parametrize(("overlaps", "most"), [(0, 1), (1, 2), (unlimited, 3)][:: sized(2, 1)])
 def test_overlaps_limits_the_overlapping_arrivals(overlaps, most) -> None:
     assert max(results_of(overlapping, overlaps=overlaps)) == most
@@ -172,6 +174,7 @@ async def writes_and_reads():
     await recorded(Read(), ask(""))
 
 
+@pytest.mark.slow_except("1")
 @pytest.mark.parametrize(("lag", "holds"), [(0, True), (1, False)])
 def test_recorded_calls_are_a_history(lag, holds) -> None:
     def scenario():
@@ -185,6 +188,7 @@ async def asks_in_time(host="store"):
         await ask("", host)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("faults", "error"),
     [
@@ -225,6 +229,7 @@ async def polls():
         await asyncio.sleep(1)
 
 
+@pytest.mark.slow
 def test_a_client_that_reconnects_forever_has_few_states() -> None:
     programs = program("store", Store()), program("ann", polls)
     assert_holds(verdict_on(*programs))
@@ -275,6 +280,7 @@ async def floods(reads):
             await writer.drain()
 
 
+@pytest.mark.slow
 def test_a_writer_to_a_unix_socket_waits_once_the_window_is_full() -> None:
     assert_holds(verdict_on(program("main", floods, False)))
     assert "awaits StreamWriter.drain()" in str(

@@ -39,6 +39,7 @@ def states_from(world):
     return waiting
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("others", [(), (Bystander("node"),)])
 def test_programs_that_draw_start_one_by_one_and_every_combination_is_reached(others):
     names, states = ("n0", "n1", "n2", "n3"), states_from(first := dice(*others))
@@ -78,6 +79,7 @@ async def draws_ids():
     return first, random.getrandbits(64)
 
 
+@pytest.mark.slow
 def test_the_wide_draws_of_different_programs_never_collide():
     for world in states_from(World.of(program("a", draws_ids), program("b", draws_ids))):
         drawn = [each for name in "ab" for each in world[name].result or ()]
@@ -187,6 +189,7 @@ def test_timed_runs_wait_for_the_first_rounds_of_the_narrowed_search(monkeypatch
     assert asked == [rounds._EARLY_TIMED_STEPS, rounds._EARLY_TIMED_STEPS, 16 * 200]
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("_small_rounds")
 def test_only_the_full_search_gives_holds():
     prop = never_raises(None)
@@ -203,6 +206,7 @@ async def polls_the_clock():
     return time.monotonic() - began, time.clock_gettime(time.CLOCK_MONOTONIC_RAW)
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not hasattr(time, "CLOCK_MONOTONIC_RAW"), reason="there is no such clock")
 def test_time_passes_for_a_loop_that_polls_the_clock(monkeypatch):
     monkeypatch.setattr("happysim.programs.clock._SPIN_READS", 200)

@@ -105,6 +105,7 @@ def over(kind, then):
     return [daemon(reads, kind, then), program("client", writes, kind)]
 
 
+@pytest.mark.slow_except("rpc", "passed on")
 @pytest.mark.parametrize(("how", "search"), combinations(PROGRAMS, ["search", "random", "timed"]))
 def test_a_daemon_works_on_the_last_request_of_a_run(how, search) -> None:
     by = {"search": bfs(), "random": uniform(runs=3), "timed": None}[search]
@@ -113,6 +114,7 @@ def test_a_daemon_works_on_the_last_request_of_a_run(how, search) -> None:
     assert check(idle, by=by, max_worlds=500).broken
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("others", [[], [Node("node")]], ids=["alone", "beside a node"])
 def test_a_run_is_not_quiescent_in_the_middle_of_a_request(others) -> None:
     done = quiescent(lambda: World.of(*PROGRAMS["tcp"](), *others))(has_worked)
@@ -125,6 +127,7 @@ def test_a_single_run_delivers_the_last_request(kind) -> None:
         run_programs(*over(kind, work_fails))
 
 
+@pytest.mark.slow
 def test_heartbeats_after_an_unanswered_request_come_to_an_end() -> None:
     assert run_programs(*PROGRAMS["rpc"]())["client"] is None
     assert check(quiescent(lambda: World.of(*PROGRAMS["rpc"]()))(has_worked), by=bfs()).holds
@@ -150,12 +153,14 @@ def late(then=work, others=()):
     return World.of(daemon(works_late, then), program("client", lambda: None), *others)
 
 
+@pytest.mark.slow_except("beside a node")
 @pytest.mark.parametrize("others", [(), (Node("node"),)], ids=["alone", "beside a node"])
 def test_liveness_assumes_that_a_daemon_goes_on(others) -> None:
     assert check(eventually(lambda: late(work, others))(has_worked)).holds
     assert check(eventually(lambda: late(int, others))(has_worked)).cycle == 1
 
 
+@pytest.mark.slow
 def test_liveness_and_safety_each_get_their_own_end_in_one_search() -> None:
     idle = quiescent(late)(lambda world: not has_worked(world))
     goal = leads_to(late, when=lambda world: world["client"].is_done)(has_worked)
@@ -183,6 +188,7 @@ def queue(loses):
     return World.of(redis_server("db"), daemon(takes_jobs, loses), client)
 
 
+@pytest.mark.slow_except("True")
 @needs_redis
 @pytest.mark.parametrize("kind", [eventually, pytest.param(quiescent, marks=pytest.mark.slow)])
 @pytest.mark.parametrize("loses", [False, True])
@@ -209,6 +215,7 @@ def waits_for_an_idle_entry():
     store.set("done", 1)
 
 
+@pytest.mark.slow
 @needs_redis
 @pytest.mark.parametrize("waits", [looks_at_the_clock, waits_for_an_idle_entry])
 def test_a_daemon_that_waits_for_a_time_is_not_taken_for_idle(waits) -> None:
@@ -249,6 +256,7 @@ def test_a_trace_in_which_a_daemon_goes_on_fails_until_the_fix(bug, tmp_path) ->
         assert run(tmp_path, ["replay", str(trace)])[0] == 0
 
 
+@pytest.mark.slow
 def test_a_job_that_is_too_long_to_wait_for_is_named_in_the_verdict() -> None:
     class Worker:
         is_done = False

@@ -59,6 +59,7 @@ def asking(**world) -> World:
     return World.of(program("store", Store()), *clients, **world)
 
 
+@pytest.mark.slow_except("Pause(node='ann')")
 @pytest.mark.parametrize(
     "fault",
     [
@@ -82,6 +83,7 @@ def test_a_fault_of_all_programs_keeps_its_name() -> None:
     assert [each.is_up for each in run.world.nodes()] == [False] * 3
 
 
+@pytest.mark.slow
 def test_a_link_between_two_programs_is_their_own() -> None:
     network = Network()
     network.add_bidirectional_link("ann", "store", Link(constant(1)))
@@ -106,6 +108,7 @@ async def counts():
             await asyncio.sleep(0.1)
 
 
+@pytest.mark.slow_except("0")
 @pytest.mark.parametrize("seed", range(3))
 def test_bytes_arrive_once_and_in_order_over_a_bad_link(seed) -> None:
     bad = Network(default=Link(uniform_latency(0, 0.5), loss=0.3, duplicate=0.3))
@@ -114,6 +117,7 @@ def test_bytes_arrive_once_and_in_order_over_a_bad_link(seed) -> None:
     assert run.world["sink"].result == b"0,1,2,3,4,5,6,7,8,9,"
 
 
+@pytest.mark.slow
 def test_a_restart_resets_connections_and_takes_those_that_are_being_opened() -> None:
     world = World.of(program("sink", collects), program("source", counts))
     with pytest.raises(HandlerRaised, match="source raised ConnectionResetError"):
@@ -154,6 +158,7 @@ def test_a_recorded_run_happens_again() -> None:
     assert replay_in_time(forgetful, run.schedule).schedule == run.schedule
 
 
+@pytest.mark.slow
 def test_waiting_forever_is_a_deadlock() -> None:
     with pytest.raises(HandlerRaised, match=r"is blocked: hold awaits Lock.acquire"):
         simulate(World.of(program("main", both_wait, False)))
@@ -175,6 +180,7 @@ async def keeps(syncs):
     return "new"
 
 
+@pytest.mark.slow
 def test_disk_faults_apply_to_files() -> None:
     def found(syncs, fault, when=1):
         faults = Faults(crashes=1, unsynced_loss=True, fills=1)
@@ -194,6 +200,7 @@ async def draws():
     return random.random()
 
 
+@pytest.mark.slow
 def test_randomness_follows_the_seed() -> None:
     world = World.of(program("main", draws))
     drawn = [simulate(world, seed=n % 10).world["main"].result for n in range(20)]
@@ -201,6 +208,7 @@ def test_randomness_follows_the_seed() -> None:
     assert len({*drawn}) == 10
 
 
+@pytest.mark.slow
 def test_tasks_are_cancelled_by_budget_and_may_poll() -> None:
     by = simulated(runs=20, workers=1)
     assert until_raised(lambda: World.of(program("main", borrows, False, cancels=1)), by=by)[

@@ -108,6 +108,7 @@ def test_a_simulation_takes_no_fingerprint(no_fingerprints) -> None:
     assert (run.world["a"].read(lambda: beats), beats) == (5, 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("by", [simulated, swarm])
 def test_series_of_runs_take_no_fingerprint(by, no_fingerprints) -> None:
     assert not check(one_leader, by=by(seed=1, runs=2, until=1, workers=1)).broken
@@ -139,6 +140,7 @@ def with_a_thread():
     return "woke"
 
 
+@pytest.mark.slow
 def test_old_simulations_give_up_their_threads_and_can_still_go_on() -> None:
     world, runs, counts = World.of(program("main", with_a_thread)), [], []
     for seed in range(8):
@@ -157,6 +159,7 @@ async def orders_a_set_of_locks():
     return [locks.index(each) for each in held]
 
 
+@pytest.mark.slow
 def test_a_set_of_library_objects_has_one_order(no_fingerprints) -> None:
     world = World.of(program("main", orders_a_set_of_locks))
     assert len({(*simulate(world).world["main"].result,) for _ in range(6)}) == 1
@@ -232,6 +235,7 @@ def never_ends(world):
     return not world["main"].is_done
 
 
+@pytest.mark.slow
 def test_a_trace_that_ordered_equal_timers_by_hash_replays_exactly() -> None:
     older = replace(never_ends, scenario=replace(never_ends.scenario, form=BY_HASH))
     for seed in range(sized(1, 3)):

@@ -55,6 +55,7 @@ def served():
     return World.of(redis_server("cache"), postgres_server("db"), program("idle", lambda: None))
 
 
+@pytest.mark.slow_except("redis")
 @pytest.mark.parametrize("driver", [*DRIVERS][:: sized(2, 1)])
 def test_in_a_property(decoy, driver):
     prop = quiescent(served)(lambda world: bool(DRIVERS[driver](decoy.getsockname()[1])))
@@ -63,6 +64,7 @@ def test_in_a_property(decoy, driver):
     assert not was_reached(decoy)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("driver", [*DRIVERS][sized(1, 0) :: sized(2, 1)])
 def test_in_a_scenario_before_and_after_its_servers(decoy, driver):
     def before():
@@ -170,6 +172,7 @@ def test_the_sandbox_knows_every_driver():
     assert {name for kind in ENGINES.values() for name in kind.drivers} == scenario_sandbox.DRIVERS
 
 
+@pytest.mark.slow
 def test_other_code_keeps_its_servers(decoy):
     world = served()
     assert check(quiescent(lambda: world)(lambda world: True)).holds

@@ -53,6 +53,7 @@ def reads_all_clocks():
     return True
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("real_clocks", [False, True][:: sized(2, 1)])
 def test_readings_of_any_clocks_increase(real_clocks):
     def parts():
@@ -74,6 +75,7 @@ def stamps_in_python():
     ask(JOBS, f"insert into job values ('{python_now()}')")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "setup", [f"{JOBS}; insert into job default values", stamps_in_python][: sized(1, None)]
 )
@@ -86,6 +88,7 @@ def test_the_setup_is_in_the_past(setup):
     assert outcomes(compares, setup=setup, sql=sql) == {(True, (True,))}
 
 
+@pytest.mark.slow
 def test_a_property_is_later_than_the_last_request():
     def adds():
         ask("insert into job default values")
@@ -123,6 +126,7 @@ def test_timestamps_are_distinct_members_of_a_sorted_set():
     assert verdict_on(lambda world: world["db"].query("ZCARD hits") == 4, hits, hits).holds
 
 
+@pytest.mark.slow
 def test_rounding_puts_no_float_ahead_of_a_later_reading():
     def reads():
         return [time.time() for _ in range(200)][-1] < redis_now().timestamp()
@@ -130,6 +134,7 @@ def test_rounding_puts_no_float_ahead_of_a_later_reading():
     assert verdict_on(lambda world: world["w0"].result, reads).holds
 
 
+@pytest.mark.slow
 def test_workers_that_sleep_until_one_time_still_race():
     def adds_each_minute():
         now = max(time.time_ns() for _ in range(5))
@@ -183,6 +188,7 @@ def is_entry_idle():
     return bool(connect().xautoclaim("jobs", "all", "ann", 30_000)[1])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("setup", "worker"), [(beats, is_beat_stale), (delivers, is_entry_idle)])
 def test_time_counts_from_a_setup_that_has_read_a_clock(setup, worker):
     def parts():
@@ -217,6 +223,7 @@ def stamps_its_write():
     return time.time()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("reader", [stamps_its_read, stamps_its_read_in_a_task][:: sized(2, 1)])
 def test_others_can_run_between_a_reply_and_a_reading(reader):
     found = results_of(lambda read, at: (read[0], read[1] > at), reader, stamps_its_write)
@@ -227,6 +234,7 @@ def stamps():
     return time.time()
 
 
+@pytest.mark.slow
 def test_the_first_readings_of_programs_come_in_any_order():
     def order(*times):
         return tuple(sorted(range(3), key=times.__getitem__))
@@ -234,6 +242,7 @@ def test_the_first_readings_of_programs_come_in_any_order():
     assert len(results_of(order, stamps, stamps, stamps_its_write)) == 6
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("faults", [Faults(crashes=1, crashable=("w0",)), Faults(duplicates=1)])
 def test_no_fault_repeats_the_start_of_a_program(faults):
     def counts():
@@ -275,6 +284,7 @@ def test_a_pause_is_also_as_short_as_one_step_of_a_coarse_clock():
     assert "after a pause or a crash, clocks were read at only" in str(verdict)
 
 
+@pytest.mark.slow
 def test_a_frameworks_readings_do_not_show_the_readings_of_others():
     anyio = pytest.importorskip("anyio")
 

@@ -108,6 +108,7 @@ def outside():
     return sys.stdout, sys.stderr, *sys.path, *warnings.filters, *log.handlers, levels
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "way", [each for name, each in globals().items() if name[:3] == "by_"][:: sized(12, 1)]
 )

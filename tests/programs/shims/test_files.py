@@ -30,6 +30,7 @@ async def saves(folder, syncs):
     await asyncio.sleep(1)
 
 
+@pytest.mark.slow
 def test_a_file_that_is_renamed_before_it_is_synced_may_be_empty(tmp_path) -> None:
     (tmp_path / "kept").write_text("old")
 
@@ -53,6 +54,7 @@ async def logs():
             await asyncio.sleep(1)
 
 
+@pytest.mark.slow_except("faults1", "faults2")
 @pytest.mark.parametrize(
     ("faults", "more"),
     [

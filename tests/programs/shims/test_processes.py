@@ -60,6 +60,7 @@ STARTS = {
 }
 
 
+@pytest.mark.slow_except("Popen")
 @pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
 @pytest.mark.parametrize("how", STARTS)
 def test_a_child_ends_with_its_run(how) -> None:
@@ -124,6 +125,7 @@ def test_a_fork_is_rejected_even_if_processes_are_allowed(how) -> None:
     assert children() == before
 
 
+@pytest.mark.slow
 def test_finalizers_of_multiprocessing_stay_in_their_run() -> None:
     def main():
         finalizer = multiprocessing.util.Finalize(None, int, exitpriority=1)
@@ -200,6 +202,7 @@ def test_a_stream_that_was_bound_early_is_muted(capfd) -> None:
     assert not capfd.readouterr().out
 
 
+@pytest.mark.slow_except("True")
 @needs_redis
 @pytest.mark.parametrize("is_interrupted", [False, True])
 def test_a_private_server_ends_with_its_check(is_interrupted) -> None:
@@ -215,6 +218,7 @@ def test_a_private_server_ends_with_its_check(is_interrupted) -> None:
     assert children() == before
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_async", [False, True])
 def test_an_object_of_an_earlier_run_is_an_error(is_async) -> None:
     def polls():
@@ -233,6 +237,7 @@ def test_the_load_of_the_machine_is_not_an_input() -> None:
     assert outcomes_of(lambda: tuple(os.getloadavg())) == {(0, 0, 0)}
 
 
+@pytest.mark.slow
 def test_runs_that_differ_are_shown_from_the_first_different_byte() -> None:
     def sends():
         named().kept.append(0)
@@ -260,6 +265,7 @@ def test_a_signal_to_a_programs_id_does_not_reach_the_real_process_with_that_id(
     assert other.returncode == 0
 
 
+@pytest.mark.slow
 def test_a_program_cannot_end_the_checker(tmp_path):
     source = "import os, happysim as h\nh.run_programs(h.program('app', lambda: os._exit(0)))"
     command = [sys.executable, "-c", source]

@@ -64,6 +64,7 @@ async def sleeps():
     await asyncio.gather(asyncio.sleep(1), asyncio.sleep(1))
 
 
+@pytest.mark.slow_except("in_a_task")
 @pytest.mark.parametrize("main", [in_a_task, in_a_task_that_catches_all, in_a_thread])
 def test_while_the_program_runs(seen, main) -> None:
     with pytest.raises(pytest.fail.Exception, match="Timeout"):

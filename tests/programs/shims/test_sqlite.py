@@ -159,6 +159,7 @@ async def uses_what_was_open(kept):
     return tuple(db.execute(asked).fetchone())
 
 
+@pytest.mark.slow_except("memory", "wal")
 @pytest.mark.parametrize("journal", ["memory", "delete", "wal"])
 def test_each_run_gets_a_copy_of_a_connection_that_was_open(tmp_path, monkeypatch, journal) -> None:
     monkeypatch.setitem(sqlite3.converters, "LOUD", bytes.upper)
@@ -172,6 +173,7 @@ def test_each_run_gets_a_copy_of_a_connection_that_was_open(tmp_path, monkeypatc
         assert db.execute("select n from t").fetchall() == [(10,)]
 
 
+@pytest.mark.slow
 def test_a_copy_keeps_the_check_of_its_thread(tmp_path) -> None:
     with closing(made(tmp_path / "a.db")) as db:
         assert "same thread" in str(

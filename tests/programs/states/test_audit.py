@@ -62,6 +62,7 @@ async def hides_an_order(forbidden):
     return order.text * (not forbidden)
 
 
+@pytest.mark.slow_except("ab")
 @pytest.mark.parametrize("forbidden", ["ab", "ba"])
 def test_a_bug_behind_a_wrong_merge_is_found(forbidden):
     verdict = verdict_on(program("p", hides_an_order, forbidden))
@@ -133,6 +134,7 @@ async def may_fail_early():
     await late
 
 
+@pytest.mark.slow
 def test_a_search_ends_when_a_program_raises():
     prop = fine(program("p", may_fail_early))
     report = explore(prop.scenario, prop, max_worlds=300)

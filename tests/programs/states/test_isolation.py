@@ -104,6 +104,7 @@ async def counts(counter, most):
     assert counter() <= most, "too many"
 
 
+@pytest.mark.slow_except("global")
 @pytest.mark.parametrize(
     "counter", [*COUNTERS.values()][:: sized(7, 1)], ids=[*COUNTERS][:: sized(7, 1)]
 )
@@ -181,6 +182,7 @@ class Computed(property):
         self.label = "computed"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "wrap",
     [property, Computed, classmethod, staticmethod, "method", "partial", "default", "dunder"][

@@ -93,6 +93,7 @@ LOOKUPS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", [*LOOKUPS][:: sized(5, 1)])
 def test_a_loaded_module_that_is_found_by_name_is_isolated(shop, how) -> None:
     importlib.import_module("late_shop.late")
@@ -106,6 +107,7 @@ def test_a_loaded_module_that_is_found_by_name_is_isolated(shop, how) -> None:
     assert (__import__, type(sys)) == (real_import, type(pickle))
 
 
+@pytest.mark.slow
 def test_sys_modules_can_be_changed_in_a_run() -> None:
     async def main(name):
         with pytest.MonkeyPatch.context() as patch:
@@ -133,6 +135,7 @@ def test_a_single_run_starts_again(shop) -> None:
     assert found == dict.fromkeys("ab", (0, 1, "late"))
 
 
+@pytest.mark.slow
 def test_an_import_that_fails_raises_in_every_run(shop) -> None:
     async def main(name):
         await asyncio.sleep(1)
@@ -158,6 +161,7 @@ def test_a_module_that_a_loader_imports_is_isolated(shop, name) -> None:
     assert (type(shop.late), shop.late.taken) == (type(pickle), [])
 
 
+@pytest.mark.slow
 def test_a_late_module_gets_the_shims_and_the_real_module_class(shop) -> None:
     def main(name):
         host = by_name_and_modules(name)
@@ -167,6 +171,7 @@ def test_a_late_module_gets_the_shims_and_the_real_module_class(shop) -> None:
     assert outcomes_of(main, "late_shop.host") == {("main", True)}
 
 
+@pytest.mark.slow
 def test_what_a_late_module_changes_in_python_is_undone(shop) -> None:
     async def main(name):
         before = sys.stdout, sys.excepthook, pickle.DEFAULT_PROTOCOL
@@ -180,6 +185,7 @@ def test_what_a_late_module_changes_in_python_is_undone(shop) -> None:
     assert (sys.stdout, sys.excepthook, pickle.DEFAULT_PROTOCOL) == before
 
 
+@pytest.mark.slow_except("False")
 @pytest.mark.parametrize("is_computed", [False, True])
 def test_a_stream_that_a_late_import_replaces_is_put_back(shop, is_computed) -> None:
     def by_statement(name):
@@ -213,6 +219,7 @@ def test_the_target_of_a_lazy_proxy_is_not_created_outside_a_run() -> None:
     assert (created, proxy.uses) == ([], 0)
 
 
+@pytest.mark.slow_except("None")
 @pytest.mark.parametrize("real_clocks", [None, True])
 def test_a_first_step_keeps_its_choices_if_it_imports_a_clock_reading(shop, real_clocks) -> None:
     def main(package="late_shop"):
@@ -225,6 +232,7 @@ def test_a_first_step_keeps_its_choices_if_it_imports_a_clock_reading(shop, real
     assert check(no_deadlock(world)).holds
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not hasattr(select, "epoll"), reason="needs epoll")
 def test_an_epoll_that_was_bound_at_import_is_emulated(shop) -> None:
     polls = importlib.import_module("late_shop.polls")

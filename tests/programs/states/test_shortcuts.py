@@ -154,6 +154,7 @@ async def compares_addresses(asks_early):
     assert peers[b"a"] != peers[b"b"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("asks_early", [False, True][:: sized(2, 1)])
 def test_both_ends_agree_on_a_port_of_their_own_whenever_they_ask(asks_early):
     assert_holds(verdict_on(program("p", compares_addresses, asks_early, overlaps=0)))
@@ -172,6 +173,7 @@ async def loops_over_tasks():
     return drawn, [(each.result(), each.get_name()) for each in tasks]
 
 
+@pytest.mark.slow
 def test_a_run_whose_sets_have_another_order_is_not_used_for_the_first(monkeypatch):
     monkeypatch.setattr(transition_cache, "_CHECKED_EVERY", 1)
     assert_holds(verdict_on(program("p", loops_over_tasks, overlaps=0)))
@@ -202,6 +204,7 @@ def working(rounds=3, is_wrong=True):
     return World.of(program("p", jobs, rounds, is_wrong))
 
 
+@pytest.mark.slow
 def test_a_counterexample_is_made_shortest_at_once_if_that_is_cheap():
     found, report = until_raised(working)
     assert found.shortest
@@ -230,6 +233,7 @@ def test_a_bug_that_needs_an_overlap_is_found_after_the_rounds():
     assert verdict_on(program("p", takes_the_first)).shortest
 
 
+@pytest.mark.slow
 def test_a_counterexample_from_a_round_survives_the_end_of_the_budget():
     def right():
         return working(is_wrong=False)

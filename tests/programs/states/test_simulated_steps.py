@@ -35,6 +35,7 @@ def simulated(prop, second=60):
     return Simulation(workers(second), properties=[prop]).run(0.85)
 
 
+@pytest.mark.slow
 def test_idle_steps_evaluate_no_invariant():
     exclusive = mutual_exclusion(workers, holds="app.holds")
     run = simulated(exclusive)
@@ -43,6 +44,7 @@ def test_idle_steps_evaluate_no_invariant():
     assert run.judged[exclusive] < 15
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("second", [48, 52][: sized(1, None)])
 def test_a_brief_violation_ends_the_run_at_the_same_step_as_without_accessors(second):
     @always(workers)
@@ -56,6 +58,7 @@ def test_a_brief_violation_ends_the_run_at_the_same_step_as_without_accessors(se
     assert (run.now, run.handled) == (by_hand.now, by_hand.handled)
 
 
+@pytest.mark.slow
 def test_a_change_inside_a_list_is_seen():
     run = simulated(monotonic(workers, "app.log"))
     assert run.broken is None

@@ -127,6 +127,7 @@ def maps_a_growing_list():
         return len(list(pool.map(lambda job: job == "a" and jobs.append("b"), jobs)))
 
 
+@pytest.mark.slow
 def test_map_switches_after_its_last_job_if_that_can_be_noticed() -> None:
     assert outcomes_of(looks_before_the_results) == {(0, None), (1, None)}
     assert outcomes_of(maps_a_growing_list) == {1, 2}
@@ -139,6 +140,7 @@ def counts_its_workers():
     return len(begun)
 
 
+@pytest.mark.slow
 def test_a_worker_may_end_its_job_before_map_submits_the_next() -> None:
     assert outcomes_of(counts_its_workers) == {1, 2}
 
@@ -183,6 +185,7 @@ def names_its_worker():
     return first.result()
 
 
+@pytest.mark.slow
 def test_a_program_that_names_its_workers_gets_each_of_them() -> None:
     assert outcomes_of(names_its_worker) == {"0", "1"}
 
@@ -194,12 +197,14 @@ def names_it_by_an_alias():
     assert first.result() == "0"
 
 
+@pytest.mark.slow
 def test_workers_that_were_wrongly_taken_to_be_alike_rule_out_holds() -> None:
     verdict = check(no_deadlock(lambda: World.of(program("main", names_it_by_an_alias))), by=bfs())
     assert not verdict.holds
     assert "not every worker was tried" in str(verdict)
 
 
+@pytest.mark.slow_except("kombu.utils")
 @pytest.mark.parametrize(("module", "is_switch"), [("kombu.utils", False), ("shop", True)])
 def test_the_lock_of_a_declared_cache_is_not_a_switch_point(module, is_switch) -> None:
     space = {"__name__": module}

@@ -83,6 +83,7 @@ def _threads_end(count: int) -> bool:
     return False
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("loop", [bare, *sized([], [measures, nested, collects, spins_at_the_end])])
 def test_a_thread_ends_with_its_run_whatever_it_catches(loop) -> None:
     verdict_on(program("main", beside, time.time))  # closes the runs of earlier tests
@@ -108,6 +109,7 @@ async def catches_in_a_task(blocks):
     return task.done()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("blocks", [False, True])
 def test_a_task_ends_with_its_run_whatever_it_catches(blocks) -> None:
     trace = sys.gettrace()
@@ -150,6 +152,7 @@ async def sleeps_and_sets_timers():
         await asyncio.wait_for(asyncio.sleep(1), 5)
 
 
+@pytest.mark.slow
 def test_reading_the_clock_from_outside_leaves_a_run_unchanged() -> None:
     world = World.of(program("main", sleeps_and_sets_timers))
     run = Simulation(world)
@@ -197,6 +200,7 @@ def retries(ask):
     assert answer == 42
 
 
+@pytest.mark.slow_except("threaded")
 @pytest.mark.parametrize(
     "kind", ["plain", "threaded", pytest.param("flask", marks=pytest.mark.slow)]
 )

@@ -71,6 +71,7 @@ def world_of(*bodies):
     return World.of(program("n1", Server(*bodies), preemptions=1))
 
 
+@pytest.mark.slow_except("bodies0", "bodies2")
 @pytest.mark.parametrize(
     ("bodies", "steps"),
     [([on_field], 30), ([on_function], 30), ([on_event], 200), ([on_field, on_event], 600)],

@@ -60,6 +60,7 @@ def test_a_lost_update_between_two_critical_sections_is_found() -> None:
     assert outcomes_of(count, True) == {2}
 
 
+@pytest.mark.slow
 def test_the_verdict_names_the_switch_points() -> None:
     verdict = verdict_on(program("main", count, True))
     assert_holds(verdict)
@@ -284,6 +285,7 @@ def leave_a_thread(is_daemon):
     threading.Thread(target=lambda: queue.SimpleQueue().get(), daemon=is_daemon).start()
 
 
+@pytest.mark.slow
 def test_a_plain_function_waits_for_its_threads_unless_they_are_daemons() -> None:
     assert verdict_on(program("main", leave_a_thread, False)).broken
     assert_holds(verdict_on(program("main", leave_a_thread, True)))
@@ -306,6 +308,7 @@ async def signal_from_a_thread(is_safe):
     await event.wait()
 
 
+@pytest.mark.slow
 def test_a_thread_wakes_the_loop_only_by_call_soon_threadsafe() -> None:
     assert_holds(verdict_on(program("main", signal_from_a_thread, True)))
     text = " ".join(show(verdict_on(program("main", signal_from_a_thread, False))).split())
@@ -552,6 +555,7 @@ async def job_of_a_cancelled_task():
     return tuple(order)
 
 
+@pytest.mark.slow
 def test_a_job_may_run_before_a_pending_cancellation_reaches_its_await() -> None:
     assert outcomes_of(job_of_a_cancelled_task, overlaps=unlimited) == {(), ("job",)}
 
@@ -581,6 +585,7 @@ async def job_with_a_timeout(seconds):
     return "result", len(done)
 
 
+@pytest.mark.slow
 def test_a_job_takes_up_to_the_latency_and_may_be_cancelled_before_it_starts() -> None:
     assert outcomes_of(job_with_a_timeout, 0.11) == {("result", 1)}
     assert outcomes_of(job_with_a_timeout, 0.01) == {("result", 1), ("timeout", 0), ("timeout", 1)}
@@ -602,6 +607,7 @@ def forget_a_future():
     futures.ThreadPoolExecutor().submit(fail)
 
 
+@pytest.mark.slow_except("forget_a_thread", "forget_a_future")
 @pytest.mark.parametrize(
     "function", [forget_a_job, forget_a_thread, forget_a_future, lambda: together(fail)]
 )

@@ -85,6 +85,7 @@ def answers(nodes: list[Node], *requests: Any) -> list[Any]:
     return [each.result for each in run.world.history.of("c")]
 
 
+@pytest.mark.slow_except("RaftNode", "PrimaryBackupServer")
 @pytest.mark.parametrize("kind", KINDS)
 def test_all_replicas_keep_their_state_and_the_same_error(kind: Any) -> None:
     script = Script("c", asking, Put("a", 1), *BAD, Get("a"), BAD[0])

@@ -390,6 +390,7 @@ class Holder(ClientNode):
             self.ask(host, AcquireLock("mutex"))
 
 
+@pytest.mark.slow_except("Raft")
 @pytest.mark.parametrize("kind", [*KINDS][:: sized(2, 1)])
 def test_nodes_share_a_lock_through_restarts(kind: Kind) -> None:
     names = ("n1", "n2", "n3")

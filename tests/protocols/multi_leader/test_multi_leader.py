@@ -74,6 +74,7 @@ def test_a_write_with_two_leaders_contexts_overwrites_both(read: Context) -> Non
     assert written(had, new, read) == Record((("a", 3), ("b", 4)), (new,))
 
 
+@pytest.mark.slow_except("resolver0")
 @pytest.mark.parametrize("resolver", [Siblings(), LastWriterWins()])
 @settings(max_examples=sized(50, 150), deadline=None, derandomize=True)
 @given(steps=STEPS, order=st.permutations(range(3)))

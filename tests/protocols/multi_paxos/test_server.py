@@ -427,6 +427,7 @@ def test_any_server_shares_chosen_entries_even_after_a_restart() -> None:
 # -- building a cluster ---------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_a_record_lost_on_disk_is_fetched_from_a_peer() -> None:
     """Regression: a server that had lost it sent an empty `Chosen`, which crashed the receiver."""
     names = ("n1", "n2", "n3")
@@ -493,6 +494,7 @@ def keeps_asking(*servers: str) -> Iterator[Any]:
         yield sleep(0.01)
 
 
+@pytest.mark.slow_except("1.0")
 @pytest.mark.parametrize("progress_seconds", [1.0, None])
 def test_a_leader_that_can_send_but_not_receive_steps_down(progress_seconds: float | None) -> None:
     """Otherwise its heartbeats would prevent elections forever."""

@@ -28,6 +28,7 @@ def servers(size: int = 3, **options: Any) -> list[RaftNode]:
     return [RaftNode(f"n{number}", **options) for number in range(1, size + 1)]
 
 
+@pytest.mark.slow_except("3")
 @pytest.mark.parametrize("size", [1, 3, 5])
 @pytest.mark.parametrize(
     "options",

@@ -40,6 +40,7 @@ def refutations(simulation: Simulation) -> int:
     return sum(each.incarnation for each in simulation.world.nodes(MembershipProtocol))
 
 
+@pytest.mark.slow_except("2", "5")
 @pytest.mark.parametrize(
     "size", [2, 5, 10, *sized([], [20]), pytest.param(40, marks=pytest.mark.slow)]
 )
@@ -53,6 +54,7 @@ def test_no_member_is_suspected_without_faults(size: int) -> None:
     )
 
 
+@pytest.mark.slow_except("2", "3", "5")
 @pytest.mark.parametrize("seed", sized([1], [1, 2, 3]))
 @pytest.mark.parametrize(
     "size", [2, 3, 5, 10, *sized([], [20]), pytest.param(40, marks=pytest.mark.slow)]
@@ -68,6 +70,7 @@ def test_a_crash_is_known_to_all_within_the_bound(size: int, seed: int) -> None:
     assert refutations(simulation) == 0
 
 
+@pytest.mark.slow
 def test_a_crash_is_usually_found_within_a_few_periods() -> None:
     """Section 3: the expected time to the first detection is e / (e - 1) periods, whatever n."""
     waits = []
@@ -83,6 +86,7 @@ def test_a_crash_is_usually_found_within_a_few_periods() -> None:
     assert sum(waits) / len(waits) < 3
 
 
+@pytest.mark.slow
 def test_a_cut_link_causes_no_suspicion() -> None:
     simulation = group(5)
     simulation.cut(sorted(both_ways(("m1",), ("m2",))), "m1 | m2")
@@ -91,6 +95,7 @@ def test_a_cut_link_causes_no_suspicion() -> None:
     assert refutations(simulation) == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", sized([1], [1, 2, 3]))
 def test_all_members_return_after_a_one_minute_partition(seed: int) -> None:
     across = sorted(both_ways(("m1", "m2"), ("m3", "m4", "m5")))
@@ -104,6 +109,7 @@ def test_all_members_return_after_a_one_minute_partition(seed: int) -> None:
     assert wrong_views(simulation.world) == ""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", sized([1], [1, 2, 3]))
 def test_message_loss_causes_no_false_deaths(seed: int) -> None:
     """With 10% loss there are suspicions, and each is refuted before its timeout."""
@@ -115,6 +121,7 @@ def test_message_loss_causes_no_false_deaths(seed: int) -> None:
     assert refutations(simulation) > 0
 
 
+@pytest.mark.slow
 def test_a_restart_is_soon_known() -> None:
     simulation = group(5).run(10)
     simulation.crash("m1")
@@ -129,16 +136,19 @@ def test_a_restart_is_soon_known() -> None:
 # -- the same runs with buggy members, to show that the tests can fail -----------------------------
 
 
+@pytest.mark.slow
 def test_members_that_miss_their_acks_suspect_each_other() -> None:
     assert refutations(group(5, kind=MissesItsAcks).run(60)) > 0
 
 
+@pytest.mark.slow
 def test_pinging_the_delegate_instead_causes_suspicion_on_a_cut_link() -> None:
     simulation = group(5, kind=PingsTheDelegate)
     simulation.cut(sorted(both_ways(("m1",), ("m2",))), "m1 | m2")
     assert refutations(simulation.run(60)) > 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [NeverRaises, LeavesTheDeadAlone])
 def test_buggy_members_stay_apart_after_a_one_minute_partition(
     kind: type[MembershipProtocol],
@@ -171,6 +181,7 @@ def test_with_local_health_a_slow_member_suspects_fewer_others() -> None:
     assert slow_member(health_max=8) * 2 < slow_member(health_max=0)
 
 
+@pytest.mark.slow
 def test_the_invariants_hold_in_a_simulation_too() -> None:
     """The run has a crash, a restart and a partition."""
     network = Network(default=datacenter_network())

@@ -41,6 +41,7 @@ def shown(state: tuple[int, ...], result: Any) -> Any:
     return [*result[0]], [dict(enumerate(state)) | each for each in writes]
 
 
+@pytest.mark.slow
 def test_each_answer_of_the_cache_is_that_of_an_uncached_run(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -94,6 +95,7 @@ USES = {
 }
 
 
+@pytest.mark.slow_except("list", "nested", "dict", "set")
 @pytest.mark.parametrize("use", USES)
 def test_code_runs_once_for_each_value_of_the_element_that_it_reads(
     use: str, monkeypatch: pytest.MonkeyPatch

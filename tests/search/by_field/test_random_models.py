@@ -17,6 +17,7 @@ from tests.support.kernels import one_kernel
 pytestmark = one_kernel
 
 
+@pytest.mark.slow_except("elements")
 @pytest.mark.parametrize(
     ("models", "count"),
     [(random_models, sized(5, 300)), (element_models, sized(2, 200))],

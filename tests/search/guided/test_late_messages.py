@@ -161,6 +161,7 @@ def test_guided_finds_them_and_they_shrink(prop):
     assert len(shrink(verdict, prove_worlds=0).schedule) <= 30
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("can_fork", sized([True], [True, False]))
 def test_a_worker_takes_over_the_second_episode_where_it_was(monkeypatch, can_fork):
     monkeypatch.setattr("happysim.cluster.forked_workers.can_fork", lambda: can_fork)

@@ -60,6 +60,7 @@ def schedules(made, count):
         yield made.model.schedule(made.runs.steps())
 
 
+@pytest.mark.slow_except("unordered")
 @pytest.mark.parametrize("network", NETWORKS)
 @pytest.mark.parametrize("faults", [*FAULTS][:: sized(6, 1)])
 @one_kernel
@@ -174,6 +175,7 @@ QUICK = ["odd values", "responses"]
 QUICK += ["unordered messages, redeliveries", "monitor, flooding"]
 
 
+@pytest.mark.slow_except("odd values", "unordered messages, redeliveries")
 @needs_native
 @pytest.mark.parametrize("case", sized(QUICK, [*CASES]))
 @one_kernel
@@ -207,6 +209,7 @@ def test_rejected_requests_do_not_exhaust_the_search():
     assert check(stale_read, by=guided(runs=500_000, workers=1)).broken
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(1, sized(2, 6)))
 def test_a_call_follows_a_response_before_the_work_behind_it(seed):
     assert check(responding_early(), by=guided(seed, runs=2000, workers=1)).broken

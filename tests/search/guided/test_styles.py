@@ -109,6 +109,7 @@ class Ticking(Node):
         self.idle, self.alarms = 0, self.alarms + 1
 
 
+@pytest.mark.slow_except("2")
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_timeout_of_many_ticks_is_one_trigger(seed):
     @always(lambda: World.of(*map(Ticking, "abc")))

@@ -79,6 +79,7 @@ def suspicions(verdict):
     return [each for each in verdict.notes if "may be stuck" in each]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "by",
     [
@@ -95,6 +96,7 @@ def test_a_count_that_cannot_be_moved_gets_a_warning(by):
     assert "waiter.misses" in warning
 
 
+@pytest.mark.slow
 def test_recovers_has_the_same_rule():
     prop = recovers(lambda: MODELS["in_for_loop"](False), calm_worlds=20)(m.is_done)
     verdict = check(prop, by=replay([]))

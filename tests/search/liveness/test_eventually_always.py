@@ -68,6 +68,7 @@ def test_it_must_hold_again_after_the_last_fault(crashes: float, holds: bool) ->
     assert check(prop).holds == holds
 
 
+@pytest.mark.slow
 def test_a_view_makes_the_graph_finite() -> None:
     def view(world: World) -> Any:
         return world["lamp"].blinks, world["lamp"].is_on
@@ -86,11 +87,13 @@ def test_random_runs_report_only_a_condition_that_keeps_becoming_false(wraps: bo
     assert (verdict.broken, bool(verdict.hot)) == (True, not wraps)
 
 
+@pytest.mark.slow
 def test_an_invariant_is_a_vacuous_case() -> None:
     verdict = check(eventually_always(lamp, blinks=1)(lambda world: True))
     assert [note.kind for note in verdict.notes] == [NoteKind.VACUOUS]
 
 
+@pytest.mark.slow
 def test_a_bound_that_no_run_converges_in_gives_unknown() -> None:
     prop = eventually_always(lamp, blinks=1)(is_on)
     assert check(prop, by=bfs(), within=lambda world: not world["lamp"].is_on).unknown

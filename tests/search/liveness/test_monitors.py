@@ -61,6 +61,7 @@ class Waits:
         return self.waits and "w1 waits"
 
 
+@pytest.mark.slow_except("None")
 @pytest.mark.parametrize("by", [None, bfs(), uniform(1), pct(1)][:: sized(2, 1)])
 def test_a_monitor_can_be_broken_by_its_own_state(by: Any) -> None:
     verdict = shrink(check(monitor(workers, queues=False)(TakeTurns), by=by))
@@ -69,6 +70,7 @@ def test_a_monitor_can_be_broken_by_its_own_state(by: Any) -> None:
     assert len(verdict.schedule) == 2 * 4 + 2
 
 
+@pytest.mark.slow_except("None")
 @pytest.mark.parametrize("by", [None, uniform(1, runs=16, steps=30)])
 def test_no_fair_run_may_stay_hot(by: Any) -> None:
     verdict = shrink(check(monitor(workers, queues=False)(Waits), by=by))
@@ -118,6 +120,7 @@ HOLDERS = {
 }
 
 
+@pytest.mark.slow_except("Decimal", "history")
 @pytest.mark.parametrize("by", [bfs(), uniform(1)][: sized(1, 2)], ids=lambda by: type(by).__name__)
 @pytest.mark.parametrize("holder", [*HOLDERS][:: sized(2, 1)])
 def test_a_monitor_holds_whatever_an_adopted_object_can(holder: str, by: Any) -> None:
@@ -136,6 +139,7 @@ def test_a_monitor_holds_whatever_an_adopted_object_can(holder: str, by: Any) ->
     assert len(shrink(check(monitor(workers, queues=False)(Streak), by=by)).schedule) == 10
 
 
+@pytest.mark.slow_except("UUID", "history")
 @pytest.mark.parametrize("holder", [*HOLDERS][:: sized(2, 1)])
 def test_monitors_that_hold_equal_values_are_one_state(holder: str) -> None:
     store, load = HOLDERS[holder]
@@ -206,6 +210,7 @@ def test_monitor_state_in_a_class_attribute_is_rejected() -> None:
         check(monitor(workers)(Shared))
 
 
+@pytest.mark.slow
 def test_a_simulation_says_that_it_does_not_check_hot_states() -> None:
     class Hot(Moves):
         def is_hot(self) -> bool:

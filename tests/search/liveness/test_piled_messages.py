@@ -96,6 +96,7 @@ def test_steps_that_consume_piled_up_messages_are_not_a_cycle() -> None:
     assert lasso_of(run, prop).cycle == 4
 
 
+@pytest.mark.slow
 def test_known_limit_a_tight_bound_on_messages_hides_a_pile() -> None:
     assert check(answered, within=lambda world: len(world.in_flight) <= 1).holds
 

@@ -111,6 +111,7 @@ def test_a_lost_grant_is_found_although_no_cycle_closes(kind):
     assert not check(KINDS[kind](forgets=False), **FEW).broken
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("network", [unordered, ordered, duplicating][: sized(1, None)])
 def test_the_counterexample_obeys_patience_and_the_budget(network):
     prop = eventually(lambda: m.retries(network=network()), fair=patient())(m.is_granted)
@@ -121,11 +122,13 @@ def test_the_counterexample_obeys_patience_and_the_budget(network):
     assert sum(each.is_fault for each in verdict.schedule) == 1
 
 
+@pytest.mark.slow
 def test_no_message_is_lost_without_a_budget():
     prop = eventually(lambda: m.retries(faults=Faults(duplicates=1)), fair=TIMELY)(m.is_granted)
     assert not check(prop, **FEW).broken
 
 
+@pytest.mark.slow
 def test_a_run_that_leaves_the_constraint_is_not_evidence():
     verdict = check(
         KINDS["eventually"](), within=lambda world: world["client"].attempt < 4, by=guided(runs=20)
@@ -133,6 +136,7 @@ def test_a_run_that_leaves_the_constraint_is_not_evidence():
     assert verdict.unknown
 
 
+@pytest.mark.slow_except("Guided")
 @pytest.mark.parametrize(
     "by",
     [portfolio(), guided(runs=50), uniform(runs=200)][sized(1, 0) :],
@@ -142,6 +146,7 @@ def test_each_sampling_strategy_finds_it(by):
     assert check(KINDS["eventually"](), by=by, max_worlds=20_000).stall is not None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["eventually", "leads_to"][: sized(1, None)])
 def test_the_replay_strategy_asks_whether_the_last_state_is_dead(kind):
     steps = ["deliver client -> server Ask(attempt=1)", "drop server -> client Grant()"]
@@ -164,6 +169,7 @@ def test_timed_runs_that_decide_little_get_a_warning():
     assert any("too long to decide" in each for each in verdict.notes)
 
 
+@pytest.mark.slow
 def test_a_delay_that_doubles_for_ever_is_no_excuse():
     assert check(KINDS["eventually"](growth=2), **FEW).stall is not None
 
@@ -171,6 +177,7 @@ def test_a_delay_that_doubles_for_ever_is_no_excuse():
 SLOW = [m.LongLease, m.BackOff, m.Lucky, m.CountsUp, m.CountsDown, m.CountsPeriods, m.CountsMinutes]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", SLOW[: sized(1, None)])
 def test_slow_recovery_is_not_a_violation(kind):
     prop = eventually(m.waits, fair=TIMELY, kind=kind)(m.is_done)
@@ -186,6 +193,7 @@ def test_no_search_reports_slow_recovery(kind, seed):
     assert not check(prop, by=portfolio(seed=seed), max_worlds=10_000).broken
 
 
+@pytest.mark.slow_except("None", "0.1")
 @pytest.mark.parametrize(
     ("beat", "timeout", "is_dead"), [(None, None, False), (0.1, 0.3, False), (1.0, 0.3, True)]
 )
@@ -194,6 +202,7 @@ def test_only_declared_delays_can_make_a_timeout_too_short(beat, timeout, is_dea
     assert is_dead_at_first(prop) == is_dead
 
 
+@pytest.mark.slow
 def test_a_lasso_with_an_early_timer_names_the_rule():
     prop = eventually_always(m.detection, fair=patient(), beat=0.1, timeout=0.3)(m.trusts)
     verdict = shrink(check(prop))
@@ -202,6 +211,7 @@ def test_a_lasso_with_an_early_timer_names_the_rule():
     assert check(prop.over(m.detection, beat=1.0, timeout=0.3)).notes == ()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "by", [portfolio(), bfs()][: sized(1, None)], ids=lambda by: type(by).__name__
 )
@@ -247,6 +257,7 @@ class Resigning(m.Client):
         self.is_done = True
 
 
+@pytest.mark.slow
 def test_an_unfair_action_is_no_way_out():
     def world():
         return World.of(
@@ -257,6 +268,7 @@ def test_an_unfair_action_is_no_way_out():
     assert is_dead_at_first(eventually(world, fair=[TIMELY, unfair("give_up")])(m.is_granted))
 
 
+@pytest.mark.slow
 def test_a_run_that_starves_a_strongly_fair_timer_is_not_evidence():
     suspects = eventually(m.detection, beat=0.1, timeout=0.3)(lambda world: not m.trusts(world))
     assert is_dead_at_first(suspects)
@@ -309,6 +321,7 @@ class Overflowing(m.Client):
         super().ask(host)
 
 
+@pytest.mark.slow
 def test_an_exception_in_a_timed_run_is_reported_with_its_steps():
     def world():
         server = m.Server("server", forgets_retries=True, has_granted=True)
@@ -319,6 +332,7 @@ def test_an_exception_in_a_timed_run_is_reported_with_its_steps():
     assert texts(verdict).count("fire client retry") == 40
 
 
+@pytest.mark.slow
 def test_recovers_reports_a_dead_state_and_no_other():
     prop = recovers(m.retries, calm_worlds=20)(m.is_granted)
     verdict = check(prop, **FEW)
@@ -327,6 +341,7 @@ def test_recovers_reports_a_dead_state_and_no_other():
     assert not check(prop.over(m.retries, forgets=False), **FEW).broken
 
 
+@pytest.mark.slow
 def test_recovers_is_unknown_if_it_gives_up():
     prop = recovers(m.waits, calm_worlds=20, kind=m.CountsUp)(m.is_done)
     verdict = check(prop, max_depth=1)
@@ -349,6 +364,7 @@ def test_a_checkpoint_survives_the_timed_runs_of_recovers(tmp_path):
     assert check(prop, by=bfs(resume=file), max_depth=5).holds
 
 
+@pytest.mark.slow
 @needs_native
 @pytest.mark.parametrize("fair", [TIMELY, patient()][: sized(1, None)], ids=str)
 @pytest.mark.parametrize("network", [unordered, ordered, duplicating][:: sized(4, 1)])
@@ -408,6 +424,7 @@ class Participant(Node):
         host.cancel_timer("retry")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(sized(1, 8)))
 def test_a_broadcast_that_a_crash_cuts_short_is_found(seed):
     nodes = Coordinator("coordinator"), Participant("a"), Participant("b")

@@ -92,6 +92,7 @@ def test_a_fairness_rule_that_names_the_timer_still_makes_it_fire() -> None:
     assert check(stands.assuming(patient("beat"), strongly_fair("election"))).holds
 
 
+@pytest.mark.slow_except("None")
 @pytest.mark.parametrize("view", [None, lambda world: len(world.in_flight)])
 @pytest.mark.parametrize("by", [bfs(), uniform(1)], ids=["bfs", "uniform"])
 def test_of_two_steps_to_one_state_a_lasso_takes_the_one_that_sets_the_timer(
@@ -121,6 +122,7 @@ class Holder(Node):
         self.is_done |= lease == 0
 
 
+@pytest.mark.slow
 def test_a_timer_with_other_data_is_not_postponed() -> None:
     assert check(is_done(World.of(Holder("b", 0)), fair=patient())).broken
     assert check(is_done(World.of(Holder("b", 1)), fair=patient())).holds

@@ -88,6 +88,7 @@ def runs_of(scenario, *properties, **places):
     return CompleteRuns(CheckedSearch(scenario_of(scenario), properties, Bounds()), 1, **places)
 
 
+@pytest.mark.slow
 def test_later_runs_take_no_fingerprints(monkeypatch):
     runs = runs_of(lambda: racing(2, is_wrong=False))
     next(runs.advance(1))
@@ -107,6 +108,7 @@ def test_a_program_with_one_schedule_gets_one_run_at_most(count, runs):
     assert (verdict.holds, report.runs) == (True, runs)
 
 
+@pytest.mark.slow
 def test_a_state_budget_is_followed_by_a_run_to_the_end_of_a_long_program():
     verdict, _ = until_raised(lambda: World.of(program("p", sleeps, 150, True)), max_worlds=16)
     assert len(verdict.schedule) == 151
@@ -247,6 +249,7 @@ def assert_repeats(scenario, names, read, count):
     assert len(set(ends)) > 1
 
 
+@pytest.mark.slow_except("network faults")
 @pytest.mark.parametrize("count", [sized(3, 60)])
 @pytest.mark.parametrize("name", [*WORLDS][:: sized(2, 1)])
 def test_the_search_repeats_every_live_run(name, count):
@@ -272,6 +275,7 @@ def test_the_search_repeats_live_runs_even_if_only_it_makes_a_reply_a_step(fault
     assert_repeats(scenario, "ab", lambda: log, count)
 
 
+@pytest.mark.slow
 def test_a_failure_that_does_not_repeat_is_a_warning_and_not_a_violation(monkeypatch):
     def fails_if_live(running, happened, scheduler):
         return real(running, happened, scheduler) or with_location(running.loop, ValueError())
@@ -283,6 +287,7 @@ def test_a_failure_that_does_not_repeat_is_a_warning_and_not_a_violation(monkeyp
     assert [each.kind for each in report.warnings] == [NoteKind.WARNING]
 
 
+@pytest.mark.slow
 def test_a_property_of_steps_sees_the_state_before_and_the_one_after():
     @step_always(WORLDS["twins"])
     def never_the_last_entry(before, after):
@@ -348,6 +353,7 @@ def needs_a_head_start():
     thread.join()
 
 
+@pytest.mark.slow_except("pct")
 @pytest.mark.parametrize("strategy", [pct, delays])
 def test_a_thread_can_be_held_back(strategy):
     def scenario():
@@ -356,6 +362,7 @@ def test_a_thread_can_be_held_back(strategy):
     assert until_raised(scenario, by=strategy(runs=30, steps=60))[0].broken
 
 
+@pytest.mark.slow
 def test_uniform_draws_do_not_hold_it_back():
     world = World.of(program("p", needs_a_head_start))
     assert until_raised(lambda: world, by=uniform(runs=10))[0].unknown
@@ -369,6 +376,7 @@ def test_pct_keeps_to_a_state_budget():
 # -- shrinking -------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_a_run_loses_its_needless_faults():
     @always(pair, drops=2, duplicates=2, partitions=1)
     def never_ends(world):

@@ -138,6 +138,7 @@ def test_a_run_of_programs_computes_one_outcome_of_a_step():
     assert len(world.tables.programs.known) <= 5
 
 
+@pytest.mark.slow
 def test_a_search_does_not_compute_the_steps_of_its_last_level():
     world = World.of(program("p", draws))
     assert explore(world, by=bfs(), max_depth=2).worlds == 1 + 50

@@ -53,6 +53,7 @@ def test_each_local_step_counts_once_even_if_it_is_cached():
     assert [measured(prop, [15])[0][0] for _ in range(2)] == [4 * 3, 4 * 3]
 
 
+@pytest.mark.slow_except("faults", "by field", "one node")
 @needs_native
 @pytest.mark.parametrize(
     "prop",

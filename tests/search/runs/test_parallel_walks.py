@@ -28,6 +28,7 @@ def below(limit):
     return always(dials, most=9)(lambda world: world["d0"].at < limit)
 
 
+@pytest.mark.slow_except("findings")
 @pytest.mark.parametrize(
     ("strategy", "properties", "bounds"),
     [
@@ -58,6 +59,7 @@ def test_the_runs_are_made_in_other_processes(eager, monkeypatch, tmp_path):
     assert len({each.name for each in tmp_path.iterdir()} - {str(os.getpid())}) == 2
 
 
+@pytest.mark.slow
 def test_a_property_may_begin_to_read_the_history_in_a_worker(eager):
     prop = always(gossip)(lambda world: world["a"].seen < 4 or not world.history.completed)
     plain = outcome([prop], uniform(steps=12, workers=1))

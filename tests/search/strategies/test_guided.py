@@ -134,6 +134,7 @@ def test_a_monitor_guides_the_runs():
     assert check(turns_in_a_row(25), by=guided()).broken
 
 
+@pytest.mark.slow
 def test_the_default_gives_a_monitor_guided_runs_before_its_graph_is_large():
     prop = turns_in_a_row(25)
     report = explore(prop.scenario, prop, by=Portfolio(workers=1))
@@ -141,6 +142,7 @@ def test_the_default_gives_a_monitor_guided_runs_before_its_graph_is_large():
     assert report.worlds < graph_search.HEAD_START // 4
 
 
+@pytest.mark.slow
 def test_a_young_graph_search_goes_on_to_a_shortest_violation_of_a_monitor():
     # The runs start at about depth 8, and find it at once.
     verdict = check(turns_in_a_row(10), by=Portfolio(workers=1))
@@ -166,6 +168,7 @@ class Safe(Node):
         self.is_open = self.entered == 12
 
 
+@pytest.mark.slow
 def test_the_users_novelty_leads_where_the_default_sees_nothing():
     prop = always(World.of(Safe("safe")))(lambda world: not world["safe"].is_open)
     assert check(prop, by=guided(runs=3000)).unknown
@@ -288,6 +291,7 @@ def test_coverage_counts_what_the_runs_did():
     assert all(report.handlers.values())
 
 
+@pytest.mark.slow
 def test_external_nodes_are_searched():
     assert check(one_wins.over(election, order="hasty"), by=guided(runs=20_000)).broken
 
@@ -308,6 +312,7 @@ def test_the_time_limit_holds_before_workers_start():
     assert (report.stopped, report.runs) == ("seconds", 0)
 
 
+@pytest.mark.slow
 def test_the_portfolios_workers_apply_to_monitors_too(monkeypatch):
     asked = []
 

@@ -102,6 +102,7 @@ def test_a_shortest_schedule_replaces_that_of_a_run_if_the_search_continues() ->
     assert told(wrong, right, by=EAGER)[:-1] == told(wrong, right, by=bfs())[:-1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("tick", [7, 10**9][: sized(1, None)])
 @pytest.mark.parametrize(
     "limits",
@@ -120,6 +121,7 @@ def test_no_result_depends_on_the_kernel_or_on_when_it_reports_progress(
     assert wanted[-1] > 0
 
 
+@pytest.mark.slow_except("linearizable")
 @pytest.mark.parametrize(
     "prop", [raft.vote_lost_in_a_crash, craq.a_read_goes_back_behind_two_writes]
 )
@@ -155,6 +157,7 @@ def test_large_states_get_their_runs_after_few_states() -> None:
     assert max(counts) < 1000
 
 
+@pytest.mark.slow
 def test_an_early_finding_of_a_run_is_replaced_by_a_shortest_one() -> None:
     # C(21, 4) = 5,985 states lie within 17 steps, and each is evaluated.
     prop = always(dials, count=4)(lambda world: turns(world) < 17)
@@ -163,11 +166,13 @@ def test_an_early_finding_of_a_run_is_replaced_by_a_shortest_one() -> None:
     assert told(prop)[:-1] == told(prop, by=bfs())[:-1]
 
 
+@pytest.mark.slow
 def test_a_search_that_max_worlds_keeps_small_makes_no_run() -> None:
     prop = always(diary, size=4000)(lambda world: True)
     assert told(prop, max_worlds=200) == told(prop, by=bfs(), max_worlds=200)
 
 
+@pytest.mark.slow
 def test_no_result_depends_on_the_steps_that_an_earlier_search_cached() -> None:
     prop = always(World.of(*(Dial(name) for name in "abcdef")))(lambda world: turns(world) >= 0)
     cold = told(prop, by=Portfolio(head_start=1000), max_worlds=1500)
@@ -175,6 +180,7 @@ def test_no_result_depends_on_the_steps_that_an_earlier_search_cached() -> None:
     assert cold[-1] > 0
 
 
+@pytest.mark.slow
 def test_a_symmetric_search_stays_symmetric() -> None:
     world = World.of(*(Dial(name, 7) for name in "abcd"), symmetric=list("abcd"))
     right, wrong = (always(world)(lambda w, most=most: turns(w) <= most) for most in (28, 23))
@@ -274,6 +280,7 @@ def after_runs(prop: Property, work: int) -> MixedRuns:
     return mixed
 
 
+@pytest.mark.slow
 def test_a_simulated_run_goes_deeper_than_others_and_replays_untimed() -> None:
     verdict = after_runs(is_young_or_never_fell, 2_000_000).found[is_young_or_never_fell]
     assert isinstance(verdict, Broken)
@@ -295,6 +302,7 @@ def test_a_violation_that_needs_an_undeclared_fault_is_discarded(
     assert asked
 
 
+@pytest.mark.slow
 def test_a_scenario_that_cannot_be_simulated_is_still_searched() -> None:
     class Hasty(Ticker):
         def happysim_too_slow(self, peers: Any, round_trip: Any) -> str:

@@ -79,6 +79,7 @@ def test_a_lease_that_ends_late_is_not_stuck(reads_clock, term):
     ).unknown
 
 
+@pytest.mark.slow_except("False0", "True0", "True1")
 @pytest.mark.parametrize(
     ("prop", "is_broken"),
     [
@@ -123,6 +124,7 @@ def test_an_answer_that_comes_too_late_by_the_clock_is_found(stated):
     assert checked(stated(asking, patience=0.25)(models.is_done), max_worlds=100).unknown
 
 
+@pytest.mark.slow
 def test_a_recovery_that_ignores_time_proves_nothing():
     assert (
         "time may rule out"
@@ -132,6 +134,7 @@ def test_a_recovery_that_ignores_time_proves_nothing():
     assert checked(recovers(asking, latency=None)(models.is_done)).holds
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "latency", [(0.6, 0.7), None][: sized(1, None)], ids=["timed", "untimed"][: sized(1, None)]
 )

@@ -94,6 +94,7 @@ def test_a_reading_must_be_that_of_the_clock():
     assert "the clock of lender shows 1 s" in forbidden_by_timing(clock_lease(), schedule).why
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "others"),
     [
@@ -121,6 +122,7 @@ def test_a_schedule_that_does_not_violate_cannot_be_shrunk():
         shrink(replace(found, schedule=found.schedule[:2]))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", sized([1], [1, 2, 3]))
 def test_a_shrunk_run_has_only_the_latency_that_it_needs(seed):
     def slowest(**arguments):
@@ -148,6 +150,7 @@ class Watched(Node):
     def time_out(self, host): ...
 
 
+@pytest.mark.slow
 def test_a_plan_that_waits_for_a_timer_that_is_always_reset_ends():
     prop = always(lambda: World.of(Watched("a"), timing=Timing()))(lambda world: True)
     follower = Follower(prop.scenario.worlds[""], prop)

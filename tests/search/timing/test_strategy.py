@@ -57,6 +57,7 @@ UNSOUND = [
 ]
 
 
+@pytest.mark.slow_except("arguments0", "arguments2")
 @pytest.mark.parametrize(("arguments", "by"), combinations(SOUND, [bfs(), portfolio(), dfs()]))
 def test_a_sound_lease_is_proved_under_its_timing(arguments, by):
     verdict = check(one_holder.over(lease, **arguments), by=by)
@@ -65,6 +66,7 @@ def test_a_sound_lease_is_proved_under_its_timing(arguments, by):
     assert "under Timing(" in str(verdict)
 
 
+@pytest.mark.slow_except("arguments0", "arguments1", "arguments2", "arguments3")
 @pytest.mark.parametrize(("arguments", "by"), combinations(UNSOUND, [portfolio(), guided(), bfs()]))
 def test_an_unsound_lease_is_broken_by_a_possible_run(arguments, by):
     verdict = check(one_holder.over(lease, **arguments), by=by)
@@ -101,6 +103,7 @@ def test_nothing_is_proved_once_another_search_has_seen_a_handler_raise():
     assert "a handler raised" in report.verdicts[prop].reason
 
 
+@pytest.mark.slow
 def test_a_model_that_reads_its_clock_is_only_sampled():
     assert check(one_holder.over(clock_lease, skew=3)).broken
     sampled = check(one_holder.over(clock_lease, skew=0.9), max_worlds=300)
@@ -142,6 +145,7 @@ def test_a_property_may_read_the_time():
     assert "only sampled" in check(by(9), max_worlds=300).reason
 
 
+@pytest.mark.slow
 def test_a_goal_that_time_rules_out_is_not_reached():
     def is_early(world):
         return world["a"].phase == "holding" and not world["lender"].is_lent
@@ -213,6 +217,7 @@ class Watcher(Node):
         self.suspects = True
 
 
+@pytest.mark.slow_except("options0", "options1")
 @pytest.mark.parametrize(
     ("options", "holds"),
     [
@@ -314,6 +319,7 @@ def test_a_replayed_schedule_counts_only_at_possible_times():
         assert check(one_holder, by=replay(schedule)).unknown
 
 
+@pytest.mark.slow
 def test_a_seed_gives_the_same_run():
     prop = one_holder.over(clock_lease, skew=3)
     one, other = ([(str(e), e.at) for e in check(prop).schedule] for _ in range(2))
@@ -421,6 +427,7 @@ class Forgetful(Node):
         self.is_forgotten = host.now_seconds > self.since + 864_000
 
 
+@pytest.mark.slow
 def test_an_action_waits_for_a_long_constant_of_the_code():
     prop = always(lambda: World.of(Forgetful("a"), timing=Timing(offset=(0, 1))))
     assert check(prop(lambda world: not world["a"].is_forgotten), by=guided(runs=200)).broken

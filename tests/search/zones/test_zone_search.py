@@ -57,6 +57,7 @@ def result(prop: Property, **bounds: Any) -> str:
     return "found" if prop in search.found else "holds" if search.is_complete else "open"
 
 
+@pytest.mark.slow_except("safe0", "safe1", "safe3")
 @pytest.mark.parametrize(
     ("safe", "unsafe", "options"),
     [

@@ -80,6 +80,7 @@ def test_the_styles_come_on_top_of_the_other_runs():
     assert steps == pytest.approx(plain.scenario.bounds.max_worlds, rel=0.05)
 
 
+@pytest.mark.slow
 def test_the_seed_of_a_run_repeats_its_style():
     member = election(True)["single_leader_per_term[3_nodes]"]
     for knobs in knobs_of(member, 8):
@@ -87,6 +88,7 @@ def test_the_seed_of_a_run_repeats_its_style():
         assert (again.seed, style_of(again)) == (knobs.seed, style_of(knobs))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("style", [Chase, pytest.param(Scatter, marks=pytest.mark.slow)])
 def test_no_message_is_lost_unless_the_timing_allows_it(style):
     timing = Timing(latency=(0, 0.1), loses=False)

@@ -83,6 +83,7 @@ def schedules(scenario: Scenario, runs: int) -> list[Any]:
     return [each.schedule for each in made]
 
 
+@pytest.mark.slow
 def test_connections_overtake_each_other() -> None:
     verdict = verdict_on(
         partial(stream, 2, timing=Timing()), is_in_order, 2000, by=guided(workers=1)
@@ -94,6 +95,7 @@ def test_connections_overtake_each_other() -> None:
     assert "Streamed" not in shown
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "by", [portfolio(workers=1), swarm(1, sized(2, 30), until=3, workers=1)][: sized(1, None)]
 )
@@ -119,6 +121,7 @@ def test_runs_keep_to_the_budgets() -> None:
     assert all(0 < most[kind] <= limit for kind, limit in limits.items()), most
 
 
+@pytest.mark.slow
 def test_without_a_timing_a_crash_is_brief_and_nothing_is_lost() -> None:
     scenario = Scenario(partial(asking, 50, faults=Faults(crashes=1), calls=12), form=ON_LINKS)
     runs = schedules(scenario, sized(4, 100))

@@ -143,17 +143,20 @@ COMBINATIONS = [
 ]
 
 
+@pytest.mark.slow_except("ordered")
 @pytest.mark.parametrize(("network", "timing", "faults"), [*COMBINATIONS][:: sized(4, 1)])
 def test_every_run_obeys_the_timing(network: str, timing: str, faults: str) -> None:
     goal = reachable(chat)(has_talked).over(chat, network=network, timing=timing, faults=faults)
     assert [*hits_of(goal, sized(4, 100))]
 
 
+@pytest.mark.slow
 def test_a_run_from_mid_run_repairs_the_faults_in_force() -> None:
     kinds = {step.kind for run in hits_of(reachable(in_mid_run)(has_talked), 12) for step in run}
     assert {Kind.HEAL, Kind.RESTART} <= kinds
 
 
+@pytest.mark.slow
 def test_a_seed_determines_the_series() -> None:
     goal = reachable(chat)(has_talked).over(chat, network="ordered", timing="free", faults="all")
     one, same, other = (
@@ -217,6 +220,7 @@ def one_holder(world: World) -> bool:
     return not all(each.holds for each in world.nodes(Holder))
 
 
+@pytest.mark.slow_except("safe0")
 @pytest.mark.parametrize(
     ("safe", "unsafe"),
     [
@@ -257,6 +261,7 @@ def pollers() -> World:
     return World.of(Poller("a"), Poller("b"), timing=Timing())
 
 
+@pytest.mark.slow
 def test_runs_outlast_a_deadline_that_no_timer_shows() -> None:
     assert next(hits_of(always(pollers)(lambda world: True), 50))[-1].at >= 20 * 10**9
 
@@ -285,6 +290,7 @@ class Tenant(Node):
         self.heard = host.now_seconds
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, 1, 2])
 def test_a_probe_learns_a_deadline_that_an_action_keeps_putting_off(seed: int) -> None:
     prop = always(lambda: World.of(Tenant("a"), Tenant("b"), timing=Timing()))(lambda world: True)
@@ -327,6 +333,7 @@ def chooses_often():
     raise AssertionError("thirty in a row")
 
 
+@pytest.mark.slow
 def test_some_runs_switch_off_an_option_of_a_client() -> None:
     def world() -> World:
         return World.of(Tenant("a"), Script("c", chooses_often), timing=Timing())

@@ -73,6 +73,7 @@ def test_a_swarm_finds_a_crash_inside_a_handler_and_its_trace_replays(
     assert replay(read(save(trace_of(verdict), tmp_path)), Path.cwd()).broken
 
 
+@pytest.mark.slow
 def test_only_crashes_with_a_new_outcome_fall_inside_a_handler() -> None:
     assert crashes_inside(bank()) == {"at sync 1"}
     assert crashes_inside(bank(AtomicBank)) == set()
@@ -85,6 +86,7 @@ def test_a_broadcast_is_partial_if_the_world_allows_it() -> None:
     assert crashes_inside(news(Announcer, partial_sends=1), fault) == left_out
 
 
+@pytest.mark.slow
 def test_a_crash_at_a_given_time_does_not_come_early() -> None:
     assert crashes_inside(bank(), at(2.0, Crash("bank"))) == set()
 
@@ -93,6 +95,7 @@ class BetweenHandlers(Crash):
     interrupts = False
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("network", [*NETWORKS][:: sized(3, 1)])
 def test_a_run_without_new_outcomes_is_not_changed_by_looking_for_them(network: str) -> None:
     for seed in range(20):

@@ -88,6 +88,7 @@ FAULTS: dict[str, list[Any]] = {
 }
 
 
+@pytest.mark.slow_except("crash", "pause", "two cuts", "clocks")
 @pytest.mark.parametrize("name", FAULTS)
 def test_guided_replay_repeats_an_unchanged_run(name: str) -> None:
     world = initial_world(scenario_of(talk).loosened(), "")
@@ -159,6 +160,7 @@ class Worker(Node):
         self.done += 1
 
 
+@pytest.mark.slow_except("pause")
 @pytest.mark.parametrize(
     ("opens", "faults"),
     [

@@ -318,6 +318,7 @@ def test_a_disk_fault_can_be_injected_manually() -> None:
         bare.restart("n", "wiped")
 
 
+@pytest.mark.slow
 def test_an_atlas_keeps_a_quorum_of_copies_of_each_record_whole() -> None:
     world = World.of(*(Store(f"n{at}") for at in (1, 2, 3)), faults=EVERYTHING)
     rots = [randomly(Rot(atlas=Atlas(2)), every=1, lasting=0.5)]
@@ -366,6 +367,7 @@ def test_a_run_under_disk_faults_replays_without_time_to_the_same_fields(
             assert freeze(getattr(view, name)) == freeze(live.values[name]), name
 
 
+@pytest.mark.slow
 def test_the_random_runs_include_every_kind_of_disk_fault() -> None:
     world = World.of(Store("n1"), Store("n2", catches=False), faults=EVERYTHING)
     said = " ".join(
@@ -419,6 +421,7 @@ def breaks(scenario: Any, faults: Any, prop: Any = None, seeds: int = 40) -> boo
     return any(run.broken is not None for run in runs)
 
 
+@pytest.mark.slow
 def test_a_vote_that_is_not_synced_is_cast_twice_and_one_that_is_synced_is_not() -> None:
     crashes = [at(t / 10_000, Crash(f"v{1 + t % 3}"), lasting=0.0001) for t in range(1, 30)]
     lossy = [at(0, LoseUnsynced(name)) for name in protocols.VOTERS]
@@ -427,6 +430,7 @@ def test_a_vote_that_is_not_synced_is_cast_twice_and_one_that_is_synced_is_not()
     assert not breaks(protocols.writes_may_be_lost(), [*lossy, *crashes])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("scenario", [protocols.syncs_may_lie, protocols.a_disk_may_be_wiped])
 def test_a_majority_does_not_survive_a_voter_that_forgets_and_all_voters_do(
     scenario: Any,
@@ -504,6 +508,7 @@ def what_is_confirmed_is_in_the_book(world: World) -> bool:
     return set(world["buyer"].done) <= set(world["clerk"].book)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "survives"), [(Clerk, True), (ConfirmsAnyway, False)])
 def test_ignoring_a_full_disk_loses_confirmed_orders(kind: type[Clerk], survives: bool) -> None:
     faults = [

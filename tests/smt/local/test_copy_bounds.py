@@ -23,6 +23,7 @@ def no_plain_closure(*_: Any, rounds: float = 0.0, **__: Any) -> Any:
     raise TooLargeError("not here")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("network", ["unordered", "ordered"][:: sized(2, 1)])
 def test_verdicts_on_random_protocols_match_exhaustive_search(
     network: str, monkeypatch: pytest.MonkeyPatch
@@ -47,6 +48,7 @@ def test_verdicts_on_random_protocols_match_exhaustive_search(
     assert decided >= sized(14, 35)
 
 
+@pytest.mark.slow_except("unordered")
 @pytest.mark.parametrize("network", ["unordered", "ordered"])
 def test_every_local_state_of_an_exhaustive_search_is_in_the_closure(network: str) -> None:
     """Checks the first few hundred reachable states."""
@@ -76,6 +78,7 @@ def test_a_lock_without_a_bound_on_its_tokens_is_decided() -> None:
     assert len(solved.schedule) == len(searched.schedule)
 
 
+@pytest.mark.slow
 def test_copy_bounds_make_an_infinite_closure_finite() -> None:
     world = lock.two_workers()
     with pytest.raises(TooLargeError):

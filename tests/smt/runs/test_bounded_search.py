@@ -54,6 +54,7 @@ def test_a_shallow_violation_is_found_by_the_search_and_noted() -> None:
     assert [str(choice) for choice in gentle.schedule or ()] == ["act n go"] * 5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("network", [*NETWORKS][:: sized(3, 1)])
 def test_excluded_lengths_have_no_counterexample(network: str) -> None:
     """This holds for every state budget."""

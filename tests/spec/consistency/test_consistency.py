@@ -104,6 +104,7 @@ def test_keys_that_are_sequentially_consistent_each_need_not_be_together() -> No
     assert len(checked(f"c z=1, {STORE_BUFFER}, c z?1").calls) == 4
 
 
+@pytest.mark.slow
 def test_a_write_that_comes_too_early_is_taken_back_at_once() -> None:
     history = History.timed(lagging_reads(clients=20, keys=8, count=1_000))
     assert consistency(history, KeyValue(0), budget=60_000).holds
@@ -119,6 +120,7 @@ def test_known_limit_a_long_history_of_few_values_may_stay_unknown() -> None:
         assert consistency(History.timed(recorded), KeyValue(0), contract, budget=20_000).unknown
 
 
+@pytest.mark.slow
 def test_a_few_wrong_calls_are_found_among_many() -> None:
     recorded = lagging_reads(clients=4, keys=3, count=600)
     assert linearize(History.timed(recorded), KeyValue(0)).broken
@@ -216,6 +218,7 @@ def replicated(reads_at: str = "primary") -> World:
     return World.of(Replica("primary"), Replica("backup"), *clients)
 
 
+@pytest.mark.slow_except("sequential")
 @pytest.mark.parametrize("contract", ["sequential", "session"])
 def test_a_backup_that_lags_will_do_for_clients_that_stay_with_one_replica(contract: str) -> None:
     assert check(linearizable(replicated, Register(0))).broken

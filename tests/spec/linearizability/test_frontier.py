@@ -32,6 +32,7 @@ def is_linearizable(history: History, object: Any) -> bool:
     return linearize(history, object).outcome is Outcome.LINEARIZABLE
 
 
+@pytest.mark.slow_except("Register")
 @pytest.mark.parametrize(("object", "operations"), [*OBJECTS][:: sized(2, 1)])
 @settings(max_examples=sized(20, 60))
 @given(data=st.data())

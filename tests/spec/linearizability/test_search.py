@@ -48,6 +48,7 @@ def everything(found: Linearization) -> Any:
     return found.outcome, found.configurations, found.order, found.explanation
 
 
+@pytest.mark.slow_except("of short searches")
 @needs_native
 def test_both_searches_find_the_same_order_and_the_same_dead_end(monkeypatch, rules) -> None:
     random = Random(3, "searches")
@@ -77,6 +78,7 @@ def unique(random: Random) -> list[Any]:
     ]
 
 
+@pytest.mark.slow
 def test_the_check_for_unique_values_agrees_with_the_search(kernel: str) -> None:
     random, found = Random(5, "unique"), {True: 0, False: 0}
     for _ in range(800):
@@ -105,6 +107,7 @@ def crowd(clients: int, read: int) -> list[Any]:
     return [*writes, ("r", Read(), 10, 11, 1), ("r", Read(), 12, 13, read)]
 
 
+@pytest.mark.slow_except("30")
 @pytest.mark.parametrize("clients", [30, 300])
 def test_many_overlapping_writes_are_cheap_if_their_values_are_unique(
     kernel: str, clients: int
@@ -136,6 +139,7 @@ def test_the_next_read_rules_out_orders_before_it_may_come(kernel: str) -> None:
         )
 
 
+@pytest.mark.slow
 def test_more_calls_may_be_open_than_a_word_has_bits(kernel: str) -> None:
     opened = [(f"o{at:03}", Write(at), 0, None, None) for at in range(200)]
     reads = [

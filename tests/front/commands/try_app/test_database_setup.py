@@ -90,6 +90,7 @@ def load():
 """
 
 
+@pytest.mark.slow
 def test_a_migration_that_loads_code_leaves_the_apps_objects_alone(project) -> None:
     source = HEAD.replace("    [(left,)]", "    assert not CALLS\n    [(left,)]")
     project.write("shop.py", source + SQLITE + LOADED)
@@ -97,6 +98,7 @@ def test_a_migration_that_loads_code_leaves_the_apps_objects_alone(project) -> N
     assert (said.code, RACE in said.out) == (1, True), said
 
 
+@pytest.mark.slow
 def test_a_real_file_keeps_its_content_and_what_was_committed_survives_a_crash(project) -> None:
     project.write("shop.py", (HEAD + SQLITE).replace("await asyncio.sleep(0.01)", ""))
     with closing(sqlite3.connect(project.root / "shop.db")) as db:
@@ -107,6 +109,9 @@ def test_a_real_file_keeps_its_content_and_what_was_committed_survives_a_crash(p
     assert (project.root / "shop.db").read_bytes() == before
 
 
+@pytest.mark.slow_except(
+    "setup schema.sql", "there is no such file", "name a function without parameters"
+)
 @pytest.mark.parametrize(
     ("options", "message"),
     [
@@ -153,6 +158,7 @@ def test_a_failure_replays_until_it_is_fixed(project) -> None:
     assert project.run(*command).code == 0
 
 
+@pytest.mark.slow
 def test_a_trace_holds_no_header_and_runs_no_setup(project) -> None:
     project.write("shop.py", HEAD + SQLITE)
     options = "--setup", "shop:migrate", "--header", "X-Key: secret"

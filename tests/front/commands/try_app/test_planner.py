@@ -207,6 +207,7 @@ def tried(tmp_path, monkeypatch, capsys):
     sys.modules.pop("scene_app", None)
 
 
+@pytest.mark.slow_except("earlier write")
 @pytest.mark.parametrize(
     ("routes", "said"),
     [
@@ -238,6 +239,7 @@ def test_a_race_is_found_on_an_item_that_the_app_has_created(tried, tmp_path, ro
     assert not (tmp_path / "people.db").exists()
 
 
+@pytest.mark.slow
 def test_tokens_times_and_durations_are_no_failure(tried) -> None:
     code, text = tried(VOLATILE)
     assert code == 0, text
@@ -252,6 +254,7 @@ def test_a_random_run_finds_an_answer_that_a_crash_takes_back(tried, monkeypatch
     assert "the request was acknowledged, but its effect was lost" in text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("token", ["uuid.uuid4()", "secrets.token_urlsafe()"][:: sized(2, 1)])
 def test_two_tokens_instead_of_one_are_a_failure(tried, token) -> None:
     code, text = tried(SESSION.format(token))

@@ -69,6 +69,7 @@ def test_tests_are_exhaustive_sampled_unsupported_or_fail(pytester) -> None:
     assert "happysim: 1 passed, 2 failed, 0 inconclusive, 2 skipped; 2 sampled, no" in shown
 
 
+@pytest.mark.slow
 def test_a_strict_run_fails_sampled_and_unsupported_tests(pytester) -> None:
     pytester.makepyfile(KINDS)
     found, _ = outcomes(pytester, *SMALL, "--happysim-strict", "-k", "jitter or process or relies")
@@ -408,6 +409,7 @@ def test_one_deadline_ends_the_search_and_the_random_runs(pytester) -> None:
     assert "no run of test_skipped reached its end" in shown
 
 
+@pytest.mark.slow
 def test_a_discarded_run_sets_no_context_variable_for_later_tests(pytester) -> None:
     pytester.makepyfile("""
         import asyncio, contextlib, contextvars

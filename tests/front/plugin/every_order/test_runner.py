@@ -53,6 +53,7 @@ def test_a_test_fails_with_the_run_that_breaks_it(pytester) -> None:
     )
 
 
+@pytest.mark.slow
 def test_a_test_that_cannot_be_checked_fails_and_says_why(pytester) -> None:
     pytester.makepyfile(TESTS)
     result = pytester.runpytest("-p", "no:cacheprovider", "-k", "not in_order")
@@ -81,6 +82,7 @@ async def test_beside_a_heartbeat(outcomes):
 """
 
 
+@pytest.mark.slow
 def test_a_test_that_may_hang_beside_a_heartbeat_fails(pytester) -> None:
     pytester.makepyfile(HANGS)
     result = pytester.runpytest("-p", "no:cacheprovider")

@@ -22,6 +22,7 @@ def overtakes(naps):
     return order == ["main", "slow"]
 
 
+@pytest.mark.slow_except("naps0")
 @pytest.mark.parametrize(
     ("naps", "faults", "is_found"),
     [

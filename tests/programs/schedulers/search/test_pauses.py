@@ -25,6 +25,7 @@ def verdict_on(*programs, **faults):
     return check(always(lambda: World.of(*programs, faults=Faults(**faults)))(lambda world: True))
 
 
+@pytest.mark.slow_except("faults0", "faults1")
 @pytest.mark.parametrize(
     ("faults", "holds"),
     [({}, True), ({"pauses": 1}, False), ({"pauses": 1, "pause_max": 2}, True)],

@@ -50,6 +50,7 @@ async def fails_for_some_seeds():
     assert random.Random().random() > 0.1
 
 
+@pytest.mark.slow_except("fails_for_some_seeds")
 @pytest.mark.parametrize("others", [(), (Bystander("n"),)])
 @pytest.mark.parametrize(
     "main",
@@ -85,6 +86,7 @@ def test_the_verdict_says_that_draws_were_sampled():
     assert not check(never_raises(jitters), max_worlds=2).is_sampled
 
 
+@pytest.mark.slow
 def test_sampling_goes_on_while_the_budget_lasts():
     prop = never_raises(jitters)
     assert 58 <= explore(prop.scenario, prop, max_worlds=60).worlds <= 60

@@ -82,6 +82,7 @@ def both_count(world):
     return not (world["ann"].is_done and world["bob"].is_done) or world["cell"].value == 2
 
 
+@pytest.mark.slow_except("NoneType")
 @pytest.mark.parametrize(
     "by",
     [
@@ -115,6 +116,7 @@ async def as_a_program(value):
     return await call("cell", Read())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "network", [unordered(), ordered(), duplicating()][:: sized(3, 1)], ids=lambda n: n.kind
 )
@@ -224,6 +226,7 @@ def test_a_node_and_a_program_send_each_other_messages() -> None:
     assert simulate(world).world["cell"].value == 3
 
 
+@pytest.mark.slow
 def test_programs_and_nodes_draw_on_one_budget() -> None:
     def most_down(**budgets):
         programs = [program(name, Store()) for name in "ab"]
@@ -240,6 +243,7 @@ def test_programs_and_nodes_draw_on_one_budget() -> None:
     assert most_down(crashes=3, down_max=2) == 2
 
 
+@pytest.mark.slow
 def test_one_partition_lies_between_programs_and_nodes() -> None:
     world = World.of(
         Cell("cell"), program("ann", adds), program("bob", adds), faults=Faults(partitions=1)

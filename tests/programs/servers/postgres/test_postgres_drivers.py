@@ -162,6 +162,7 @@ def by_every_setting(connect, port):
             db.cancel()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("driver", ["psycopg", "psycopg2"])
 def test_no_setting_of_libpq_and_no_cancel_request_leads_outside(
     decoy, driver, tmp_path, monkeypatch
@@ -179,6 +180,7 @@ def test_without_a_server_in_the_world_libpq_is_rejected(decoy, deposit):
         check(no_deadlock(lambda: World.of(program("ann", deposit, url, ""))))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("package", "deposit"),
     [(psycopg, by_psycopg), (psycopg2, by_psycopg2), (asyncpg, by_asyncpg)][:: sized(2, 1)],
@@ -252,6 +254,7 @@ async def asyncpg_protocol():
     return "".join(parts).replace("\n", ""), fetched, fetched, large == [LARGE, LARGE]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "worker", [psycopg_protocol, psycopg2_protocol, asyncpg_protocol][:: sized(2, 1)]
 )
@@ -289,6 +292,7 @@ async def asyncpg_listens():
     return None if heard.empty() else heard.get_nowait()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "listen", [psycopg_listens, psycopg2_listens, asyncpg_listens][:: sized(2, 1)]
 )
@@ -312,6 +316,7 @@ async def psycopg_gives_up():
         return (await (await db.execute("select 1")).fetchone())[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("worker", [asyncpg_gives_up, psycopg_gives_up][:: sized(2, 1)])
 def test_a_cancel_request_interrupts_the_statement(worker):
     async def timed():
@@ -330,6 +335,7 @@ def share_a_connection():
         other.join()
 
 
+@pytest.mark.slow
 def test_two_threads_can_share_a_connection_of_psycopg2():
     found = outcomes(share_a_connection, sql="select string_agg(who, '' order by id) from log")
     assert found == {(None, ("ab",)), (None, ("ba",))}
@@ -374,6 +380,7 @@ def log_once():
         db.execute("insert into log default values")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("driver", ["psycopg", "psycopg2"][:: sized(2, 1)])
 def test_rows_that_were_not_fetched_yet_keep_states_apart(driver):
     found = outcomes((holds_unread_rows, sys.modules[driver].connect), log_once)

@@ -41,11 +41,13 @@ async def prepared(sql):
         await db.close()
 
 
+@pytest.mark.slow_except("simply")
 @pytest.mark.parametrize("send", [simply, extended, pytest.param(prepared, marks=pytest.mark.slow)])
 def test_two_statements_can_compute_the_same_next_number(send):
     assert outcomes((send, NEXT), (send, NEXT)) == {(1, 2), (2, 1), (1, 1)}
 
 
+@pytest.mark.slow
 def test_a_claim_needs_a_row_lock():
     racy, fixed = ((simply, CLAIM.format(each)) for each in ("", "for update skip locked"))
     assert outcomes(racy, racy) == {(1, 2), (2, 1), (1, 1)}
@@ -61,6 +63,7 @@ def test_a_later_serial_number_can_become_visible_first():
     assert {each[1] for each in found} == {"{1}", "{2}", "{1,2}"}
 
 
+@pytest.mark.slow
 def test_the_counterexample_shows_the_late_commit():
     @quiescent(lambda: world_of((simply, SIGN_UP), (simply, SIGN_UP)))
     def one_user(world):
@@ -89,6 +92,7 @@ async def polls(writes):
     await db.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("writes", [False, pytest.param(True, marks=pytest.mark.slow)])
 def test_a_busy_loop_does_not_put_a_commit_off_forever(writes):
     server = postgres_server("db", setup=WALLETS)
@@ -101,6 +105,7 @@ def states_of(*workers):
     return explore(scenario, quiescent(scenario)(lambda world: True), by=bfs()).worlds
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "workers",
     [

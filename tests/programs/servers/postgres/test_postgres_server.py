@@ -54,6 +54,7 @@ def logs(who):
 # -- locks and time ------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_either_waiter_may_get_a_released_lock():
     holds = run, "begin", "insert into wallet values (3, 0)", 3, "rollback"
     first, second = ((run, delay, "insert into wallet values (3, 0)") for delay in (1, 2))
@@ -78,6 +79,7 @@ def test_a_deadlock_is_detected_one_second_after_a_wait_begins(delay, expected):
     assert outcomes(ann, bob) == {expected}
 
 
+@pytest.mark.slow_except("statements1")
 @pytest.mark.parametrize(
     ("statements", "expected"),
     [
@@ -132,6 +134,7 @@ def test_time_counts_from_the_setup_that_has_stored_it():
 # -- faults --------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_a_crash_rolls_back_and_releases_advisory_locks():
     crashes = run, "select pg_advisory_lock(1)", "begin", logs("a"), logs("b"), "commit"
     waits = run, 1, "select pg_advisory_lock(1)::text"
@@ -146,6 +149,7 @@ def test_a_commit_whose_reply_is_lost_has_taken_effect():
     assert found == {(None, ("a",)), ("lost", (None,)), ("lost", ("a",))}
 
 
+@pytest.mark.slow
 def test_droppable_spares_the_requests_of_other_functions():
     def pay():
         return run(logs("paid"))
@@ -196,6 +200,7 @@ def test_a_pause_outlasts_a_heartbeat_whose_timeout_only_the_query_knows():
     assert found == {(True,), (False,)}
 
 
+@pytest.mark.slow
 def test_no_pause_is_longer_than_an_hour():
     found = outcomes((timed, IS_STALE), setup=BEAT, faults=Faults(pauses=1))
     assert max(took for ((_, took),) in found) == 3600
@@ -216,6 +221,7 @@ def test_a_pause_can_delay_the_start_of_a_program():
 # -- randomness ----------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_uuids_are_unique_and_the_same_in_every_run():
     draw = "insert into log (who) select gen_random_uuid() from generate_series(1, 2)"
     keys = "select array_agg(distinct who)::text from log"
@@ -241,6 +247,7 @@ def test_random_is_repeatable_and_rules_out_holds():
     assert len(found) == 1
 
 
+@pytest.mark.slow
 def test_process_and_transaction_ids_are_repeatable():
     def ids():
         with psycopg.connect(URL) as db:
@@ -253,6 +260,7 @@ def test_process_and_transaction_ids_are_repeatable():
     assert outcomes(ids, ids) == {((True, 1001), (True, 1002)), ((True, 1002), (True, 1001))}
 
 
+@pytest.mark.slow_except("select xmin from wallet", "copy log to program 'true'")
 @pytest.mark.parametrize(
     ("sql", "name"),
     [
@@ -296,6 +304,7 @@ HIDDEN = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [*HIDDEN][:: sized(4, 1)])
 def test_state_that_no_reply_has_shown_keeps_states_apart(kind):
     keeps, shows = HIDDEN[kind]
@@ -303,6 +312,7 @@ def test_state_that_no_reply_has_shown_keeps_states_apart(kind):
     assert {each[0] for each in found} == {0, 1}
 
 
+@pytest.mark.slow
 def test_the_rows_of_a_system_table_do_not_depend_on_earlier_runs():
     def names(sql):
         with psycopg.connect(URL) as db:

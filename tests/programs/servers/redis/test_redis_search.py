@@ -88,6 +88,7 @@ def test_a_health_check_is_part_of_the_handshake() -> None:
     assert len(verdict_on(program("ann", pings)).schedule) == 2
 
 
+@pytest.mark.slow
 def test_a_long_command_is_wrapped_and_keeps_its_reply() -> None:
     def sets():
         assert not connect().mset({f"key{each}": "x" * 9 for each in range(4)})
@@ -96,6 +97,7 @@ def test_a_long_command_is_wrapped_and_keeps_its_reply() -> None:
     assert {"key3", "=>", "OK", "sets"} <= set(words[: words.index("broken:")])
 
 
+@pytest.mark.slow
 def test_a_step_does_not_name_the_address_of_the_main_thread() -> None:
     def sets():
         assert not connect().set(f"s{threading.get_ident()}", 1)
@@ -104,6 +106,7 @@ def test_a_step_does_not_name_the_address_of_the_main_thread() -> None:
     assert "SET s1000 1" in show(verdict)
 
 
+@pytest.mark.slow
 def test_watch_fixes_it() -> None:
     assert verdict_on(*pair(adds_watching), holds=is_count(2)).holds
 
@@ -114,6 +117,7 @@ async def reads_twice(is_transaction):
         assert first == second
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_transaction", [False, True])
 def test_a_pipeline_is_atomic_only_as_a_transaction(is_transaction: bool) -> None:
     verdict = verdict_on(program("ann", reads_twice, is_transaction), program("bob", adds))
@@ -125,6 +129,7 @@ def adds_later():
     adds()
 
 
+@pytest.mark.slow_except("0")
 @pytest.mark.parametrize(("latency", "holds"), [(0, True), ((0, 0.01), False)])
 def test_latency_decides_which_commands_can_overlap(latency, holds: bool) -> None:
     programs = program("ann", adds), program("bob", adds_later)
@@ -192,6 +197,7 @@ def pushes():
     connect().rpush("jobs", "a")
 
 
+@pytest.mark.slow
 def test_either_waiter_can_get_the_job() -> None:
     seen = set()
     holds = lambda world: seen.add((world["ann"].result, world["bob"].result)) or True  # noqa: E731
@@ -206,6 +212,7 @@ def checks_then_acts():
         assert store.get("lease")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("pauses", "holds"), [(0, True), (1, False)])
 def test_a_pause_falls_between_a_check_of_the_clock_and_the_request(pauses, holds) -> None:
     verdict = verdict_on(program("ann", checks_then_acts), faults=Faults(pauses=pauses))
@@ -245,6 +252,7 @@ def fills_and_takes():
     connect().blpop("jobs", 1)
 
 
+@pytest.mark.slow
 def test_the_blocked_connection_of_a_crashed_client_can_take_a_job() -> None:
     verdict = verdict_on(program("ann", fills_and_takes), faults=Faults(crashes=1))
     assert verdict.broken
@@ -272,6 +280,7 @@ async def caches():
         await store.set("n", 1, ex=60)
 
 
+@pytest.mark.slow
 def test_a_property_sees_the_keys_of_a_setup_before_they_expire() -> None:
     def holds(world: World) -> bool:
         db = world["db"]
@@ -357,6 +366,7 @@ def leaves_garbage():
     return store.incr("n")
 
 
+@pytest.mark.slow
 def test_it_does_not_matter_when_the_collector_frees_a_client(monkeypatch) -> None:
     def keep(*arguments):
         gc.collect(1)  # Only paused runs are exposed to it, and replays are not.
@@ -380,6 +390,7 @@ def asks():
         peer.recv(1)
 
 
+@pytest.mark.slow
 def test_no_time_passes_before_a_crash_while_a_request_is_due() -> None:
     faults = Faults(crashes=1, restarts=0, crashable=("ann",))
     assert verdict_on(program("ann", serves), program("bob", asks), faults=faults).holds

@@ -37,6 +37,7 @@ def test_a_listing_comes_in_two_orders_and_a_run_keeps_its_order():
     assert approximations == {"two orders of KEYS", "two orders of HVALS"}
 
 
+@pytest.mark.slow
 def test_a_property_sees_sorted_replies_whatever_the_run_has_seen():
     def keys():
         return connect().keys("w*")
@@ -53,6 +54,7 @@ def test_a_property_sees_sorted_replies_whatever_the_run_has_seen():
 SCANS = {"SCAN": (), "SSCAN": ("set",), "HSCAN": ("hash",), "ZSCAN": ("zset",)}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [*SCANS][:: sized(2, 1)])
 def test_a_scan_may_need_a_second_page_and_returns_each_member(name):
     def pages():
@@ -68,11 +70,13 @@ def test_a_scan_may_need_a_second_page_and_returns_each_member(name):
     assert f"{name} in two pages" in approximations
 
 
+@pytest.mark.slow
 def test_the_first_page_may_have_no_match_unless_count_covers_all_keys():
     assert outcomes(lambda: connect().scan(0, "w01")[1], setup=fill)[0] == [[b"w01"], []]
     assert outcomes(lambda: connect().scan(0, "w01", 99), setup=fill) == ([(0, [b"w01"])], set())
 
 
+@pytest.mark.slow
 def test_deleting_the_first_page_hides_no_other_key():
     def deletes():
         store, cursor = connect(), None
@@ -84,6 +88,7 @@ def test_deleting_the_first_page_hides_no_other_key():
     assert outcomes(deletes, setup=fill)[0] == [0]
 
 
+@pytest.mark.slow
 def test_each_connection_has_an_id_of_its_own_even_after_another_has_closed():
     def ids():
         one, two = connect(), connect()
@@ -95,6 +100,7 @@ def test_each_connection_has_an_id_of_its_own_even_after_another_has_closed():
     assert outcomes(ids) == ([(True, 3)], {"made-up client IDs"})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", [2, 3][:: sized(2, 1)])
 def test_the_clients_of_all_programs_are_listed_and_counted(protocol):
     def idles():

@@ -94,6 +94,7 @@ def test_a_proxy_keeps_showing_its_state():
     assert kept.beats == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("held", [None, opaque][:: sized(2, 1)])
 def test_a_watched_simulation_does_not_replay_its_run_at_each_step(monkeypatch, held):
     steps, happen = [], Instance.happen
