@@ -102,6 +102,7 @@ def test_a_stuck_run_goes_on_to_the_damage_and_folds_the_polls_before_it() -> No
     assert show(verdict, fold=False).count("fire poll") == 20
 
 
+@pytest.mark.slow
 def test_the_aftermath_of_recovers_begins_with_the_repairs() -> None:
     can = recovers(club, calm_worlds=10)(lambda w: not w["warden"].has_sent)
     text = flat(show(check(can, by=replay(["crash member", "act warden expel"])), ascii=True))

@@ -65,6 +65,7 @@ def test_a_violation_without_a_schedule_cannot_be_saved(tmp_path: Path) -> None:
     assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.slow
 def test_what_a_trace_cannot_hold_is_reported_and_not_saved(tmp_path: Path) -> None:
     class Inner(Counter): ...
 

@@ -39,6 +39,7 @@ WAY = """
 """
 
 
+@pytest.mark.slow_except("bfs")
 @pytest.mark.parametrize(
     ("handler", "said"),
     [
@@ -97,6 +98,7 @@ def test_a_property_error_is_a_counterexample(project: Project, judged: str, sai
     assert f"happysim: p.py, counting(): property p {said}" in checked.err
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("by", "steps"),
     [("bfs", 0), ("bfs", 2), ("uniform", 2), ("simulated", 2), ("swarm", 2)][:: sized(6, 1)],
@@ -184,6 +186,7 @@ RAISES = "lambda *worlds: 1 // (3 - worlds[-1]['a'].n) < 9"
 NEVER = RAISES.replace("<", ">")
 
 
+@pytest.mark.slow_except("host.choose([1, 2]); host.respond(1)")
 @pytest.mark.parametrize("by", sized(["swarm"], ["simulated", "swarm"]))
 @pytest.mark.parametrize(
     ("handler", "judged", "said"),
@@ -222,6 +225,7 @@ def test_a_timed_error_is_a_counterexample_without_needless_faults(
     assert said in replayed.out + replayed.err
 
 
+@pytest.mark.slow_except("7-bfs", "post('nobody', Add())-simulated")
 @pytest.mark.parametrize("by", ["bfs", "simulated"])
 @pytest.mark.parametrize(
     "wrong", ["7", "call('nobody', Add())", "post('nobody', Add())"][:: sized(2, 1)]
@@ -243,6 +247,7 @@ def test_an_error_in_one_of_several_properties_is_not_an_expected_violation(
     assert project.run("check", "p.py").code == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("handler", "code"), [("host.choose([])", 2), ("raise KeyError(7)", 1)][:: sized(2, 1)]
 )

@@ -2,6 +2,8 @@
 
 import re
 
+import pytest
+
 MODEL = """
 from happysim import Node, World, action, always
 from happysim.suites import Case, Suite
@@ -63,6 +65,7 @@ def test_the_report_has_the_frames_of_the_users_code(project):
     assert all("translate" not in each.read_text() for each in project.root.rglob("*.trace"))
 
 
+@pytest.mark.slow
 def test_a_short_run_to_an_exception_is_drawn_before_the_suite_goes_on(project):
     project.write("dials.py", MODEL + SECOND)
     out = project.run("check", "dials.py::both").out

@@ -60,6 +60,7 @@ def test_a_suite_shrinks_and_draws_only_its_shortest_counterexample(project, mon
     assert said.out.endswith("0 passed, 6 failed, 0 inconclusive\n")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("second", "diagrams"), [(6, 1), (2, 2)])
 def test_a_slow_suite_draws_its_first_failure_at_once_and_later_only_a_much_shorter_one(
     project, monkeypatch, second, diagrams
@@ -132,6 +133,7 @@ second = eventually(idle, {fair})(lambda world: world["a"].ticks == 3)
 """
 
 
+@pytest.mark.slow_except("lasso")
 @pytest.mark.parametrize(
     ("by", "fair"),
     [
@@ -162,11 +164,13 @@ def test_pytest_draws_the_shortest_counterexample_of_a_suite_in_its_own_test(pyt
     assert f"{APART} draw it: happysim shrink" in said
 
 
+@pytest.mark.slow
 def test_pytest_draws_the_failure_at_which_it_stops(pytester):
     pytester.makepyfile(test_dials=SUITE)
     assert "broken: up has reached 7" in pytester.runpytest("-x", "-rN").stdout.str()
 
 
+@pytest.mark.slow
 def test_pytest_draws_an_exception_once_for_all_the_tests_that_it_fails(pytester):
     pytester.makepyfile(test_dials=SUITE.replace("self.up += 1", "self.up += 1 // 0"))
     result = pytester.runpytest("-q", "-rN", "-k", "low")
@@ -214,6 +218,7 @@ CHECKS = dict(
 """
 
 
+@pytest.mark.slow_except("grows")
 @pytest.mark.parametrize(
     ("name", "fact", "advice"),
     [

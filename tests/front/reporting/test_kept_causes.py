@@ -73,6 +73,7 @@ def test_a_short_run_is_not_folded(timing):
     assert " steps\n" not in report_of(4, timing).partition("\n")[2]
 
 
+@pytest.mark.slow_except("untimed")
 @pytest.mark.parametrize("timing", [None, Timing(latency=(0.01, 0.1))], ids=["untimed", "timed"])
 def test_a_long_run_keeps_the_action_and_ten_changes(timing):
     text = report_of(12, timing)

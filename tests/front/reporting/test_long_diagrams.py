@@ -190,6 +190,7 @@ class Wide(Node):
         self.values = {letter * 60: self.count for letter in "abcdefgh"}
 
 
+@pytest.mark.slow
 def test_the_texts_of_a_shortest_run_are_cut_before_its_steps_are() -> None:
     verdict = check(always(lambda: World.of(Wide("a")))(lambda world: world["a"].count < 25))
     drawn = show(verdict, ascii=True, width=100)
@@ -305,6 +306,7 @@ class GivesUp(Node):
         self.is_served = True
 
 
+@pytest.mark.slow
 def test_a_simulated_run_that_misses_its_goal_goes_on_to_the_damage() -> None:
     served = eventually(lambda: World.of(GivesUp("a"), Server("b")))(lambda w: w["a"].is_served)
     by = simulated(until=40, faults=[at(0.5, Crash("b"), lasting=6.7)])

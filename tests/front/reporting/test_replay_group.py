@@ -66,12 +66,14 @@ def test_a_run_is_drawn_once(project):
     assert "on the same run as traces/a.trace" in said.flat
 
 
+@pytest.mark.slow
 def test_another_scenario_has_its_own_report(project):
     paths = [*different_runs(project), saved(project, "z", [3] * 20, "other", "elsewhere")]
     report = project.run("replay", *paths).out
     assert diagrams(report.partition("traces/z.trace")[2]) == 1
 
 
+@pytest.mark.slow
 def test_the_diagrams_of_a_scenario_have_a_limit(project):
     paths = different_runs(project)
     said = project.run("replay", *paths)
@@ -81,6 +83,7 @@ def test_the_diagrams_of_a_scenario_have_a_limit(project):
     assert diagrams(project.run("replay", *paths, "--watch", "a.n").out) == len(paths)
 
 
+@pytest.mark.slow
 def test_a_much_shorter_run_is_drawn_although_the_report_is_full(project):
     long = [saved(project, f"{at}", [1] * at + [2] + [1] * (58 - at)) for at in range(4)]
     report = project.run("replay", *long, saved(project, "z", [3] * 20)).out
@@ -130,6 +133,7 @@ def test_json_lists_the_traces_of_a_suite_in_the_given_order(project):
     assert sorted(paths, key=out.index) == [*paths]
 
 
+@pytest.mark.slow
 def test_pytest_draws_only_the_shortest_trace_of_a_suite(project, pytester):
     traces_of_a_suite(project)
     result = Runner(pytester)("traces", "-r", "N")
@@ -138,6 +142,7 @@ def test_pytest_draws_only_the_shortest_trace_of_a_suite(project, pytester):
     assert result.stdout.str().count("alone draws: too large") == 2
 
 
+@pytest.mark.slow
 def test_a_folder_stands_for_the_traces_below_it(project):
     saved(project, "a", [3] * 20)
     saved(project, "__main__/b", [3] * 4, "tiny")

@@ -65,6 +65,7 @@ class Cluster(Node):
             self.wins[name] += 1
 
 
+@pytest.mark.slow
 def test_a_model_in_one_node_loses_an_election_that_changes_later_arguments():
     prop = always(World.of(Cluster("n")))(lambda world: world["n"].wins["a"] < 3)
     steps = ["campaign('c')", "receive('ask', 'c', 'a', 1)"]
@@ -119,6 +120,7 @@ class Primary(Node):
         self.answers += sender == self.backup
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("asks_all", [False, True][:: sized(2, 1)])
 def test_a_needless_reconfiguration_goes_although_another_node_then_answers(asks_all):
     world = World.of(Primary("a", asks_all), Voter("b"), Voter("c"))

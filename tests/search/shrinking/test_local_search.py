@@ -137,6 +137,7 @@ def test_shrinking_removes_an_election_that_deletion_by_text_cannot() -> None:
     assert reported[-1] == run_of(small.of, small.schedule).schedule
 
 
+@pytest.mark.slow
 def test_a_verdict_that_is_marked_shortest_is_not_searched() -> None:
     broken = replace(verdict_of(always(voters)(a_wins_at_most_four), NEEDLESS), shortest=True)
     assert len(shrink(broken).schedule) == len(NEEDLESS)
@@ -159,12 +160,14 @@ def test_a_short_counterexample_is_searched_too() -> None:
     assert len(shrink(verdict_of(prop, ["act a add_one"] * 6), prove_worlds=1).schedule) == 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("network", [unordered, ordered, duplicating][: sized(1, None)])
 def test_an_election_is_removed_on_every_network(network: Any) -> None:
     prop = always(voters, network=network())(a_wins_at_most_four)
     assert len(searched(prop, NEEDLESS)[-1].schedule) == SHORTEST
 
 
+@pytest.mark.slow
 def test_faults_are_removed_with_the_election_that_they_spoil() -> None:
     prop = always(voters, faults=Faults(crashes=1, partitions=1, drops=1))(a_wins_at_most_four)
     spoiled = ["act a campaign", "drop a -> b Ask(term=1)", "partition b c | a", "crash a"]
@@ -198,6 +201,7 @@ class at_most_four_wins_are_seen:
 nothing_raises = no_handler_raises(always(voters, kind=RaisesAtFive)(bool).scenario)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "prop",
     [no_fifth_win, at_most_four_wins_are_seen, nothing_raises][: sized(1, None)],
@@ -207,6 +211,7 @@ def test_an_election_is_removed_for_other_kinds_of_property(prop: Property) -> N
     assert len(searched(prop, NEEDLESS)[-1].schedule) == SHORTEST
 
 
+@pytest.mark.slow
 def test_the_search_respects_the_state_constraint() -> None:
     @bounded(within=lambda world: world["c"].term > 0 or world["a"].term == 0)
     def c_goes_first() -> World:
@@ -226,6 +231,7 @@ class Misbehaves(Voter):
         raise RuntimeError
 
 
+@pytest.mark.slow
 def test_other_bugs_near_the_counterexample_are_ignored() -> None:
     prop = always(voters, kind=Misbehaves)(a_wins_at_most_four)
     assert len(searched(prop, NEEDLESS)[-1].schedule) == SHORTEST
@@ -283,6 +289,7 @@ def test_a_repair_repeats_the_campaign_that_got_no_vote() -> None:
     assert ["act b campaign", "act a campaign", *election("a", "b", 2)] in repaired
 
 
+@pytest.mark.slow
 def test_a_delivery_that_only_clears_a_fifo_link_is_put_back() -> None:
     prop = always(voters, network=ordered())(lambda world: world["a"].wins == 0)
     schedule = ["act b campaign", *["act a campaign"] * 2, "deliver a -> b Ask(term=1)"]

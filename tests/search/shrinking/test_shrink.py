@@ -220,6 +220,7 @@ def assert_is_minimal(broken: Broken) -> None:
 # -- the result ------------------------------------------------------------------------------
 
 
+@pytest.mark.slow_except("start")
 @pytest.mark.parametrize("prop", [*EVERY][:: sized(8, 1)])
 @one_kernel
 def test_the_result_breaks_the_property_and_no_choice_can_be_left_out(prop: Property) -> None:
@@ -271,6 +272,7 @@ def test_a_choice_is_moved_only_to_reduce_context_switches() -> None:
     assert found > 200
 
 
+@pytest.mark.slow
 def test_faults_are_left_out_first() -> None:
     @always(busy)
     def two_pings_and_work(world: World) -> bool:
@@ -312,6 +314,7 @@ class Fails(Busy):
             raise RuntimeError("three")
 
 
+@pytest.mark.slow
 def test_an_exception_stays_in_the_same_handler() -> None:
     scenario = always(lambda: World.of(Fails("a"), Fails("b")))(bool).scenario
     schedule = ["start b choosing 'fast'", "fire b tick", "act b work", *["fire b tick"] * 2]
@@ -442,6 +445,7 @@ def checked(prop: Property) -> Broken:
     return verdict
 
 
+@pytest.mark.slow_except("is_small", "is_small_and_up", "lambda1")
 @pytest.mark.parametrize("prop", [is_small, is_small_and_up, never(Kind.FIRE), never(Kind.HEAL)])
 def test_a_schedule_of_bfs_stays_shortest_without_another_search(prop: Property) -> None:
     verdict = checked(prop)
@@ -545,6 +549,7 @@ def two_ways() -> World:
     return World.of(TwoWays("n"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("prove_by", "length", "shortest"),
     [(None, 3, False), (smt(), 1, True), (smt(seconds=1e-9), 3, False)],
@@ -642,6 +647,7 @@ class never_ten_turns_of_an_iterator:
         return self.count < 10
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("every", [1, 7][:: sized(2, 1)])
 def test_a_copyable_monitor_gives_the_same_result_with_less_effort(
     monkeypatch: pytest.MonkeyPatch, every: int

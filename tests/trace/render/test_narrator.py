@@ -122,6 +122,7 @@ class Proxy:
         raise RuntimeError("outside of a request")
 
 
+@pytest.mark.slow
 def test_a_proxy_is_not_asked_and_a_crowded_step_keeps_its_end():
     async def count(number):
         shop.sold.append(number)
@@ -223,6 +224,7 @@ def test_opening_a_connection_is_one_row():
     assert "accepts" not in text
 
 
+@pytest.mark.slow
 @needs_redis
 def test_a_server_s_data_is_compared_by_structure():
     def main():
@@ -257,6 +259,7 @@ def test_long_sql_is_shown_whole_with_the_column_that_it_changes():
     assert "jobs[7]['state']: 'pending' → 'running'" in text
 
 
+@pytest.mark.slow
 @needs_redis
 def test_a_long_command_that_recurs_shows_only_its_difference():
     def main():

@@ -67,6 +67,7 @@ def mine():
     return names["mine"]
 
 
+@pytest.mark.slow
 def test_a_client_is_silenced_only_if_its_scenario_allows_that(mine):
     busy, fixed = (shrink_and_prove(check(mine[f"zero[{each}]"])) for each in ("busy", "fixed"))
     assert idle_in(busy.of.scenario) == ("noise",)

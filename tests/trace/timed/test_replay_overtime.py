@@ -98,6 +98,7 @@ def saved(prop, is_old, **options):
     return re.sub(r"overtime: .*\n", "", text) if is_old else text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_old", [False, True][:: sized(2, 1)])
 @pytest.mark.parametrize(
     "prop", [node_ends, declared_ends, pytest.param(program_ends, marks=pytest.mark.slow)]
@@ -117,6 +118,7 @@ def test_a_deadline_of_the_user_stays_hard(calm, is_old, monkeypatch):
     assert fails(text)
 
 
+@pytest.mark.slow
 def test_a_shrunk_run_says_how_long_it_waited():
     assert "the run waited" in shrink_in_time(check(node_ends, by=by())).reason
 

@@ -127,6 +127,7 @@ def used_within_the_lease(world: World) -> bool:
     return not world["lessor"].was_misused
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_ordered", [False, True][:: sized(2, 1)])
 def test_needless_operations_go_and_the_delays_stay_in_range(is_ordered: bool) -> None:
     prop = used_within_the_lease.over(leased, is_ordered=is_ordered)
@@ -180,6 +181,7 @@ def renewed() -> World:
     return World.of(Watchdog("lessor"), Script("c", renewer), network=network)
 
 
+@pytest.mark.slow
 def test_a_client_makes_every_call_of_its_script() -> None:
     prop = used_within_the_lease.over(renewed)
     short = shrunk(prop, simulated(1, runs=20, until=200, workers=1))
@@ -330,6 +332,7 @@ def never_greeted() -> World:
     return World.of(Forgetful("m"), Registry("registry"), network=Network("r", default=LINK))
 
 
+@pytest.mark.slow
 def test_a_run_that_is_stuck_from_the_start_ends_at_its_last_step_of_a_new_sort() -> None:
     short = shrunk(is_known.over(never_greeted), simulated(1, runs=1, until=20, workers=1))
     assert [str(each) for each in short.schedule] == [

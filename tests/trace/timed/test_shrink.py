@@ -104,6 +104,7 @@ def test_random_losses_are_kept_only_if_they_matter() -> None:
     assert losses(small) <= losses(broken)
 
 
+@pytest.mark.slow
 def test_progress_is_called_with_each_better_run() -> None:
     faults = [*bad_nodes.MENU["crash"], at(0.1, Jump("n1", 5, wall=True))]
     broken = found(
@@ -147,6 +148,7 @@ class Metronome(Node):
         self.on_start(host)
 
 
+@pytest.mark.slow
 def test_the_work_on_a_long_run_is_a_multiple_of_its_length(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -39,6 +39,14 @@ def timed() -> list[Path]:
 IMPOSSIBLE = {"a_message_crosses_a_partition", "one_end_heals_another_partition"}
 
 
+@pytest.mark.slow_except(
+    "a_message_crosses_a_partition",
+    "nothing_arrives",
+    "the_chain_stalls",
+    "the_dead_are_alive",
+    "a_dead_bully_is_never_replaced",
+    "a_lease_without_margin_is_trusted",
+)
 @pytest.mark.parametrize("path", [*timed()][:: sized(2, 1)], ids=lambda path: path.stem)
 def test_a_saved_trace_replays_in_virtual_time(path: Path) -> None:
     trace = read(path)

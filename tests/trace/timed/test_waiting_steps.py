@@ -1,5 +1,7 @@
 """The timed shrinker repeats runs whose steps had to wait, for a guard or for a paused node."""
 
+import pytest
+
 from happysim import (
     Node,
     World,
@@ -43,6 +45,7 @@ def shrunk(prop, **options):
         yield [str(each) for each in shrink_in_time(found).schedule]
 
 
+@pytest.mark.slow
 def test_a_run_whose_actions_are_disabled_and_enabled_again_is_shrunk():
     prop = always(lambda: World.of(Caller("a")))(lambda world: world["a"].heads < 5)
     assert {len(each) for each in shrunk(prop, until=300)} == {9}
