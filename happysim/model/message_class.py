@@ -24,7 +24,10 @@ _TYPE_FIELD = re.compile(r"Foreign\(\w+\(\w*(?:type|kind)='?([\w.]+)")
 _RAW = re.compile(r"""b?["']|[-\d]""")
 # A trace saves no type for a message, so only this text shows that it wraps a library's object.
 _FOREIGN = "Foreign("
-_WRAPPED = re.compile(r"^((?:\w+ \S+ -> \S+ )?)Foreign\((.*)\)", re.DOTALL)
+_WRAPPED = re.compile(r"^((?:\w+ \S+ -> \S+ )?(?:answer )?)Foreign\((.*)\)", re.DOTALL)
+
+# A request of a suite's client. The diagram shows its sender and its number already.
+_OPERATION = re.compile(r"Submit\(\w+=ClientOperation\(kind='(\w+)'.*?key=(.*?)(, value=None)?\)\)")
 
 
 @lru_cache(4096)
@@ -43,8 +46,11 @@ def message_class(text: str) -> str:
 
 
 def unwrapped(text: str) -> str:
-    """Return the `text` of a message, or of a step that delivers it, without `Foreign(...)`."""
-    return _WRAPPED.sub(r"\1\2", text)
+    """Return the `text` of a message, or of a step that delivers it, without our wrappers.
+
+    `Foreign(...)` is dropped, and a suite's `Submit` becomes a call such as `read('x')`.
+    """
+    return _OPERATION.sub(r"\1(\2)", _WRAPPED.sub(r"\1\2", text))
 
 
 def declared_class(text: str) -> str:

@@ -57,7 +57,8 @@ class ProgramStep(NamedTuple):
         reply: What a server answered in this step.
         line: The line of the user's code that sent the request.
         picks: The random draws and other decisions in it, except those with the default outcome.
-        arrivals: In a simulation, a step for each packet that the program receives in this one.
+        arrivals: In a simulation, a step for each packet that the program receives in this one,
+            and for each further timer that fires.
     """
 
     kind: StepKind
@@ -131,11 +132,15 @@ class Called(NamedTuple):
 
 
 class Sent(NamedTuple):
-    """A packet that was sent at `site`. `commands` are those of a request to a server."""
+    """A packet that was sent at `site`. `commands` are those of a request to a server.
+
+    `clock_us` is the last time that the sender has read since its previous packet, if any.
+    """
 
     packet: Hashable
     site: Site
     commands: tuple[str, ...] = ()
+    clock_us: int | None = None
 
 
 class Executed(NamedTuple):
@@ -149,6 +154,17 @@ class Written(NamedTuple):
 
     stream: str
     text: str
+
+
+class Returned(NamedTuple):
+    """A function of the user's that ended at `line`, after running from the line number `entered`.
+
+    `values` has the texts of its variables and their attributes then, such as `self.term`.
+    """
+
+    line: Line
+    entered: int
+    values: dict[str, str]
 
 
 class Ending(enum.Enum):
@@ -168,7 +184,8 @@ class Slice(NamedTuple):
 
     `outcome` is the value that it returned, or the class of its exception. `holder` holds the lock
     that it waits for. `edits` are of the user's data, and `library_edits` of the library's objects
-    that this data refers to, each with the path of its attribute.
+    that this data refers to, each with the path of its attribute. `returned` is the last function
+    that ended in it.
     """
 
     actor: Actor
@@ -179,6 +196,7 @@ class Slice(NamedTuple):
     outcome: str = ""
     holder: Actor | None = None
     library_edits: tuple[tuple[str, Edit], ...] = ()
+    returned: Returned | None = None
 
 
 class Cause(NamedTuple):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Callable, Container, Iterator, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cache, partial
 from importlib import import_module
@@ -23,10 +23,11 @@ from happysim.spec.verdict import Broken, Holds, Verdict
 from happysim.trace.message_origins import never_taken
 from happysim.trace.minimize import has_times
 from happysim.trace.render.cluster_steps import cluster_of
-from happysim.trace.render.dependencies import fields_read
+from happysim.trace.render.dependencies import fields_read, last_inputs
 from happysim.trace.render.diagram import diagram
 from happysim.trace.render.outline import Outline, outline_of
 from happysim.trace.render.timed_facts import readable
+from happysim.trace.render.values_read import last_values
 
 # The most lines of a diagram with its conclusion. With all else that a command prints about a
 # failure, they are at most 100.
@@ -101,13 +102,16 @@ def drawing(
     has_programs, given = run.world.tables.has_programs, look.pop("below", None)
     is_open = is_stuck and not has_programs and (run.stall is not None or has_times(verdict))
     is_long = has_times(verdict) or dead > _STEPS_MAX
-    if verdict.broken and not has_programs and (is_open or (is_long and run.wrong == "")):
+    if verdict.broken and (is_open or ((is_long or has_programs) and run.wrong == "")):
         run = _with_values(run, verdict)
     # The reason is printed in full below the run.
     heading = replace(verdict, reason="") if isinstance(verdict, Broken) else verdict
     start = f", from the initial state {verdict.start!r}" if verdict.start else ""
     if given is None:  # A search has muted adopted objects, so their output is shown here.
         given = import_module("happysim.front.debugging.step_notes").output_of_adopted(run)
+    is_decided = verdict.broken and is_long and dead and not (is_stuck or has_programs)
+    if is_decided and (inputs := _listed(last_inputs(run))):
+        given = {**given, dead: [*given.get(dead, ()), f"with {inputs}"]}
     undelivered = never_taken(run) if is_open else {}
     fate = "not delivered" if run.stall is None else "still in flight"
     outline = cache(partial(outline_of, run, verdict.of, dead))
@@ -130,7 +134,7 @@ def drawing(
     needed = range(0 if has_times(verdict) else dead, 0, -1)
     is_minimal = needed and (verdict.holds or verdict.minimal or verdict.shortest)
     room = lines
-    most = lines if is_minimal or (has_programs and not cluster_of(run)) else _STEPS_MAX
+    most = lines if is_minimal or has_programs else _STEPS_MAX
     is_short = len(run.schedule) <= min(len(needed) + _ROUTINE_MAX, most) and not cluster_of(run)
     if dead == len(run.schedule) <= _SHORT_MAX:
         is_short, most, room = True, _SHORT_MAX, lines + spare
@@ -141,10 +145,14 @@ def drawing(
 
 def _with_values(run: Run, verdict: Verdict) -> Run:
     """Add to the reason of `run` the last values of the fields that its property reads."""
-    values = (clip(readable(each), _VALUE_MAX, "...") for each in fields_read(run, verdict.of))
-    text = clip(", ".join(values), _READ_MAX, "...")
+    read = last_values(run, of_servers=False)
+    text = _listed(read if run.world.tables.has_programs else fields_read(run, verdict.of))
     label = "\nThe goal reads " if run.wrong and text else ""
     return replace(run, wrong=f"{run.wrong}{label}{text}")
+
+
+def _listed(values: Iterable[str]) -> str:
+    return clip(", ".join(clip(readable(e), _VALUE_MAX, "...") for e in values), _READ_MAX, "...")
 
 
 def _folded(
@@ -164,12 +172,14 @@ def _folded(
     ranked = ranked if run.world.tables.has_programs else ranked[:most]
     whole = {*every} - {*outline.routine} if is_cluster else {*ranked}
     note = _ABRIDGED if len(whole) < len(every) and not is_cluster else ""
-    if (len(whole) <= most or not is_cluster) and _height(text := draw(whole, note)) <= lines:
+    if (len(whole) <= _STEPS_MAX or not is_cluster) and _height(text := draw(whole, note)) <= lines:
         return text
 
     def abridged(size: int) -> str:
         """Draw `size` steps briefly. The first are in detail, and one more for each beyond all."""
-        detailed = ranked[: max(size - len(ranked), min(size, len(ranked)) // _DETAILED_SHARE)]
+        # A short run shows all its steps before it shows details.
+        least = 1 if len(every) <= _SHORT_MAX else min(size, len(ranked)) // _DETAILED_SHARE
+        detailed = ranked[: max(size - len(ranked), least)]
         return draw({*ranked[:size]}, _ABRIDGED, brief=outline.fields, detailed=detailed)
 
     sizes = range(_STEPS_MIN + 1, (min(len(ranked), most) if is_cluster else 2 * len(ranked)) + 1)

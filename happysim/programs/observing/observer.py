@@ -13,7 +13,7 @@ import traceback
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dis import opmap
-from types import FrameType, ModuleType
+from types import CodeType, FrameType, ModuleType
 from typing import Any
 
 from happysim.content.value_diff import Edit
@@ -23,6 +23,7 @@ from happysim.model.program_step import (
     Cause,
     Ending,
     Executed,
+    Returned,
     Role,
     Sent,
     Site,
@@ -30,6 +31,7 @@ from happysim.model.program_step import (
     Written,
 )
 from happysim.programs import packets
+from happysim.programs.clock import Clock
 from happysim.programs.config import seconds
 from happysim.programs.loop import Loop
 from happysim.programs.net.network import Network
@@ -72,6 +74,11 @@ class Observer:
         # The `id` of each running frame whose return is reported.
         self._calls: set[int] = set()
         self._has_run_code = False
+        # The line at which each function of the user's began or resumed in this slice. It is 0 once
+        # that has returned, so that a loop of calls stays cheap.
+        self._entered: dict[CodeType, int] = {}
+        self._returned: Returned | None = None
+        self._readings: dict[Actor, int] = {}
         # The exception of each thread that is about to end, by its number.
         self._errors: dict[int, _Raised | None] = {}
         self._timers: dict[int, Cause] = {}
@@ -129,8 +136,7 @@ class Observer:
                 hook(self, frame, argument)
             elif event == "call":
                 self._call(frame)
-            elif id(frame) in self._calls:
-                self._calls.remove(id(frame))
+            else:
                 self._return(frame)
         except Exception as error:
             self.failure = error
@@ -143,6 +149,7 @@ class Observer:
         if owner is Owner.USER:
             self.actors.enters(self._actor(), frame)
             self._add_module(frame.f_globals)
+            self._entered.setdefault(frame.f_code, frame.f_lineno)
         code, at = frame.f_code, frame.f_lasti
         caller = self._ownership.of_frame(frame.f_back)
         if owner is Owner.LIBRARY and caller is Owner.USER:
@@ -159,10 +166,22 @@ class Observer:
         return not any(each in (Owner.USER, Owner.LIBRARY) for each in owners)
 
     def _return(self, frame: FrameType) -> None:
-        is_command = site_of([frame], self._ownership).is_command
-        if frame.f_code.co_code[frame.f_lasti] not in _YIELDS and not is_command:
-            is_own = self._ownership.of_frame(frame) is Owner.USER
+        code, is_reported = frame.f_code, id(frame) in self._calls
+        self._calls.discard(id(frame))
+        if code.co_code[frame.f_lasti] in _YIELDS:
+            return
+        is_own = self._ownership.of_frame(frame) is Owner.USER
+        if is_reported and not site_of([frame], self._ownership).is_command:
             self._effects.append(Called(line_of(frame, is_own)))
+        entered = self._entered.get(code, frame.f_lineno)
+        if is_own and entered and not code.co_name.startswith("<"):
+            self._returned = Returned(line_of(frame, is_own), entered, self._reader.texts_in(frame))
+            self._entered[code] = 0
+
+    def _read_clock(self, frame: FrameType, time_us: int | None) -> None:
+        site = site_of([variables_of(frame)["caller"]], self._ownership)
+        if time_us is not None and (site.own or site.library) and not site.is_command:
+            self._readings[self._actor()] = time_us
 
     def _begin_handle(self, frame: FrameType, _: object) -> None:
         if self._effects or self._has_run_code:
@@ -221,7 +240,9 @@ class Observer:
         machine = self.instance.config.servers.get(packet.end.server)
         is_request = machine is not None and packet.kind == packets.DATA
         commands = commands_in(packet, machine) if is_request else ()
-        self._effects.append(Sent(packet, self._site(frame), commands))
+        site = self._site(frame)
+        clock_us = None if site.is_connecting else self._readings.pop(self._actor(), None)
+        self._effects.append(Sent(packet, site, commands, clock_us))
 
     def _expect(self, frame: FrameType, key: int) -> None:
         pending = variables_of(frame)["what"]
@@ -277,10 +298,9 @@ class Observer:
         found = self._edits(frames) if may_change else []
         own = tuple(edit for entry, edit in found if entry.is_own)
         others = tuple((entry.path, edit) for entry, edit in found if not entry.is_own)
-        self.slices.append(
-            Slice(actor, (*self._effects,), own, ending, site, outcome, None, others)
-        )
-        self._effects, self._has_run_code = [], False
+        made = Slice(actor, (*self._effects,), own, ending, site, outcome, None, others)
+        self.slices.append(made._replace(returned=self._returned))
+        self._effects, self._has_run_code, self._entered, self._returned = [], False, {}, None
         self._calls.clear()
 
     # -- variables -------------------------------------------------------------------------------
@@ -340,5 +360,6 @@ _HOOKS: dict[tuple[int, str], Callable[[Observer, FrameType, Any], None]] = {
     (id(ThreadScheduler._report.__code__), "call"): Observer._report,
     (id(Network.send.__code__), "call"): Observer._send,
     (id(Loop.expect.__code__), "return"): Observer._expect,
+    (id(Clock.read_us.__code__), "return"): Observer._read_clock,
     (id(Session._run_recorded.__code__), "call"): Observer._execute,
 }

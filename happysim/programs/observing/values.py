@@ -17,6 +17,7 @@ from dataclasses import dataclass, field
 from decimal import Decimal
 from functools import lru_cache
 from types import (
+    FrameType,
     FunctionType,
     GetSetDescriptorType,
     MemberDescriptorType,
@@ -33,6 +34,7 @@ from happysim.programs.heap.isolated_modules import is_tool
 from happysim.programs.library import library_of
 from happysim.sandbox.cpython import FIELD_ATOMS, dict_of
 from happysim.sandbox.ownership import Owner, Ownership
+from happysim.sandbox.stacks import variables_of
 
 # How far a snapshot goes: in objects from a variable, in nested containers, and in all.
 _HOPS_MAX, _NESTING_MAX, _ELEMENTS_MAX, _OBJECTS_MAX = 3, 4, 200, 200
@@ -128,6 +130,15 @@ class Reader:
                         is_data = owner is Owner.USER or _is_namespace(each)
                         waiting.append((inner, hops + 1, is_data))
         return found
+
+    @staticmethod
+    def texts_in(frame: FrameType) -> dict[str, str]:
+        """Return the short, plain values of the variables and attributes that `frame` may use."""
+        names = frame.f_code.co_names
+        held = {e: frame.f_globals[e] for e in names if e in frame.f_globals} | variables_of(frame)
+        for name, value in [*held.items()]:
+            held |= {f"{name}.{key}": e for key, e in _attributes(value).items() if key in names}
+        return {path: text for path, e in held.items() if (text := text_of(e, only_plain=True))}
 
     def _owner(self, kind: type) -> Owner | None:
         """Return whose code the class `kind` is, or None if snapshots skip its instances."""

@@ -468,9 +468,9 @@ class ThreadScheduler:
                 f"threads of program {config.name} switched at locks, queues, sleeps, sockets, "
                 f"file operations, SQL statements and calls into the event loop, "
                 f"{lines}",
-                f"up to {config.preemptions} preemptions"
+                f"preemptions={config.preemptions} in {config.name}"
                 if config.preemptions
-                else "no preemption between lines",
+                else "no preemption between lines by default",
                 detail="preemptions",
             )
         )

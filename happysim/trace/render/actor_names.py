@@ -56,7 +56,7 @@ class ActorNames:
         The first mention of a task also has its function and its arguments.
         """
         name = self.peek(actor)
-        if actor.role is not Role.TASK or not self._is_first(actor):
+        if actor.role is not Role.TASK or not self.is_first(actor):
             return name
         if actor.name:
             arguments = actor.arguments and f": {actor.arguments}"
@@ -82,16 +82,17 @@ class ActorNames:
         if own is not None and is_elsewhere and not functions:
             words.append(f"in {short(own.function)}")
         line = site.library[-1] if site.library else own
-        if line and has_source and (not functions or self._is_first(line)):
+        if line and has_source and (not functions or self.is_first(line)):
             words += [f"at `{text}`" for text in filter(None, [self._source(line)])]
         if own is not None:
             place = f"{PurePath(own.file).name}:{own.number}"
-            is_new = bool(functions) and self._is_first(own)
+            is_new = bool(functions) and self.is_first(own)
             source = self._source(own) if is_new else ""
             words.append(f"({place}: `{source}`)" if source else f"({place})")
         return " ".join(words)
 
-    def _is_first(self, subject: object) -> bool:
+    def is_first(self, subject: object) -> bool:
+        """Return whether this is the first mention of `subject`."""
         is_first = subject not in self._mentioned
         self._mentioned.add(subject)
         return is_first

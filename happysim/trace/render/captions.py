@@ -190,6 +190,7 @@ class _Programs:
         self.steps = {number: each for number, each in enumerate(steps_of(run), 1) if each}
         self._cluster = None if look.brief is None else cluster_of(run)
         self._read = self._cluster.changes if self._cluster else changes_read(run, look.shown)
+        self._watched = {e[1].split(".")[-1] for some in self._read.values() for e in some}
         is_repeated = self.steps and look.detail is not Detail.STATES and not self._cluster
         activities, self._failure = activities_of(run, look.shown) if is_repeated else ({}, "")
         self._observed = with_origins(
@@ -221,14 +222,14 @@ class _Programs:
         if self._joins(number + 1):
             return
         group, self._group = self._group, []
-        first, text = group[0], self._narrator.narrate(group)
+        first, text = group[0], self._narrator.narrate(group, self._watched)
         is_whole = self._look.brief is None or any(e.number in self._look.detailed for e in group)
         if not is_whole:
             effects = [line.strip() for line, style in text.details if style in ("note", "fault")]
             text = text._replace(notes=(*text.notes[bool(first.origin) :], *effects), details=())
         # In a row that is cut short, the values that the property reads come first and stay whole.
         read = () if is_whole else (self._values_read(each.number, ()) for each in group)
-        kept = [*dict.fromkeys(chain.from_iterable(read))]
+        kept = [*dict.fromkeys(chain(*read, () if is_whole else text.causes))]
         notes = [*kept, *text.notes]
         for each in group:
             notes += self._values_read(each.number, text.paths)
@@ -297,7 +298,7 @@ class _Programs:
         before, (latest, after) = self._run.worlds[first - 1], _around(self._run, last)
         states = states_of(before, columns), states_of(after or latest, columns)
         unsynced = _unsynced(before, choice.node) if choice.is_crash else []
-        texts = time + event, "", (*notes, *unsynced)
+        texts = time + unwrapped(event), "", (*notes, *unsynced)
         return Caption(last, drawn, *texts, *states, False, is_whole=True, folded=last - first)
 
 

@@ -66,7 +66,8 @@ class Cluster:
         pairs = zip(self.steps.values(), run.schedule, strict=True)
         shapes = [(e.program, _NUMBER.sub("", e.detail)) if e else of.kind for e, of in pairs]
         self._alike, senders = [1, *map(Counter(shapes).__getitem__, shapes)], senders_of(run)
-        timers = {e.detail for e in self.steps.values() if e and e.kind is StepKind.TIMER}
+        timers = {n for n, e in self.steps.items() if e and e.kind is StepKind.TIMER}
+        sends = defaultdict[tuple[int, str], set[str]](set)  # By timer and message: the receivers.
         sent, heads, latest, stands_for, ages = (dict[Any, Any]() for _ in range(5))
         # The step that sent the message of each step, and the one that made the request of a reply.
         causes, requests = dict[int, int](), dict[int, int]()
@@ -89,14 +90,16 @@ class Cluster:
                         if asked and run.schedule[asked - 1].node == choice.node:
                             requests[number] = asked
                         self._edges[stands_for[sender]].append((_RECEIVER, number))
-                        if self.texts.get(sender, "") in timers:
-                            self.texts[sender] += f"; sends {part.detail}"
+                        if part.packet and sender in timers and sender in self.texts:
+                            sends[sender, part.detail].add(choice.node)
             if texts or self.changes.get(number) or number == len(self.steps):
                 self.texts[number] = "; ".join(texts) or step.detail
                 if choice.kind not in (Kind.DROP, Kind.DUPLICATE):
                     self._edges[number].append((_PREVIOUS, latest.get(choice.node, 0)))
                     latest[choice.node] = number
             stands_for[number] = latest.get(choice.node, 0)
+        for (number, text), names in sends.items():
+            self.texts[number] += f"; sends {text} to {', '.join(sorted(names))}"
         limit = _LATE * max(median(ages.values() or [0]), (run.schedule[-1].at or 0) / 100)
         self.late = {n: f", {age / 1e9:.3g} s in flight" for n, age in ages.items() if age > limit}
         self._run, self._stands_for = run, stands_for

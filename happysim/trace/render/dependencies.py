@@ -304,19 +304,42 @@ class _Graph:
 
     def _values_read(self, number: int, choice: Choice) -> Iterable[list[int]]:
         """Return the steps that changed each value which the handler of step `number` reads."""
-        world = self.run.worlds[number - 1]
-        slot = world.tables.slot_of.get(choice.node)
-        if slot is None or choice.kind not in (*OF_HANDLERS, Kind.INVOKE):
-            return ()
-        process = world.tables.processes[slot]
-        state = world.tables.states[slot].values[world.state_number(slot)]
-        if not isinstance(process, NodeProcess) or not isinstance(state, NodeState):
-            return self.writers[choice.node].values()
-        process = process.at(state)
-        if id(process) not in self._readers:
-            self._readers[id(process)] = HandlerReads(process)
-        fields = self._readers[id(process)].fields(state, event_in(world, choice))
-        return self._paths(choice.node, [*fields, STATUS])
+        read, name = _reads_of(self.run.worlds[number - 1], choice, self._readers), choice.node
+        return self.writers[name].values() if read is None else self._paths(name, read)
+
+
+def _reads_of(world: World, choice: Choice, known: dict[int, HandlerReads]) -> list[str] | None:
+    """Return the fields that the handler of `choice` reads in `world`; None if it is not a node's.
+
+    `known` caches a copy of each process.
+    """
+    slot = world.tables.slot_of.get(choice.node)
+    if slot is None or choice.kind not in (*OF_HANDLERS, Kind.INVOKE):
+        return []
+    process = world.tables.processes[slot]
+    state = world.tables.states[slot].values[world.state_number(slot)]
+    if not isinstance(process, NodeProcess) or not isinstance(state, NodeState):
+        return None
+    process = process.at(state)
+    if id(process) not in known:
+        known[id(process)] = HandlerReads(process)
+    return [*known[id(process)].fields(state, event_in(world, choice)), STATUS]
+
+
+def last_inputs(run: Run) -> Iterator[str]:
+    """Return `field = value` for the fields that the last handler of `run` reads, but keeps.
+
+    Of an adopted object, these are the attributes that the run has changed earlier.
+    """
+    choice, world = run.schedule[-1], run.worlds[len(run.schedule) - 1]
+    read = _reads_of(world, choice, {}) or ()
+    values = fields_of(world, world.tables.slot_of[choice.node]) if read else {}
+    texts = {field: displayed(in_python(e), e) for field, e in values.items() if field in read}
+    if any(map(is_adopted, values.values())):
+        earlier = (each for each in changes(run.worlds[0], world) if each.node == choice.node)
+        texts = {each.field: each.after_text for each in earlier if "." in each.field}
+    changed = {each.field for each in changes(world, run.world)}
+    return (f"{path} = {text}" for path, text in texts.items() if path not in changed)
 
 
 def _keys_read(run: Run, prop: Property) -> Iterable[_Key]:

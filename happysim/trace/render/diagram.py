@@ -196,6 +196,8 @@ class _Diagram:
             self._draw_cycle(rows[cycle_from:])
         if self.absent:
             rows += self._paragraph(f"  Not involved in this run: {', '.join(self.absent)}", "dim")
+        if cluster and self.shown is not None and len(cluster.texts) < self.last:
+            rows += self._paragraph("  Packets in transit and routine timers have no row.", "dim")
         rows += self._conclusion(read)
         facts = facts_of(self.run)
         if facts and self.run.wrong is not None and facts.assumptions:

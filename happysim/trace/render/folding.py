@@ -19,10 +19,11 @@ _VERBS = {Kind.FIRE: "fire", Kind.ACT: "run"}
 
 
 class Origin(NamedTuple):
-    """The task or thread that sent a packet, and the call site."""
+    """The task or thread that sent a packet, the call site, and its clock reading as in `Sent`."""
 
     actor: Actor
     site: Site
+    clock_us: int | None = None
 
 
 class Observed(NamedTuple):
@@ -61,7 +62,7 @@ def with_origins(steps: Iterable[Observed]) -> dict[int, Observed]:
             _, actor, sent = (
                 waiting[0] if each.step.kind is StepKind.DUPLICATE else waiting.popleft()
             )
-            found[each.number] = each._replace(origin=Origin(actor, sent.site))
+            found[each.number] = each._replace(origin=Origin(actor, sent.site, sent.clock_us))
         for part in each.activity.slices:
             for sent in (effect for effect in part.effects if type(effect) is Sent):
                 flying[sent.packet].append((each.number, part.actor, sent))

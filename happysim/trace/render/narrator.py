@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from itertools import dropwhile, groupby, islice
 from typing import NamedTuple
 
@@ -22,6 +22,7 @@ from happysim.model.program_step import (
     Written,
 )
 from happysim.trace.render.actor_names import ActorNames, function_of
+from happysim.trace.render.conditions import condition_of
 from happysim.trace.render.folding import Observed, Origin, is_setup, with_and
 from happysim.trace.render.slice_selection import SliceSelection, has_place
 
@@ -32,18 +33,22 @@ _LONG_COMMAND = 150
 _CONTEXT = 8
 # Where a task is cancelled is often the bug, so more of its stack is shown.
 _CANCEL_DEPTH = 3
+# A clock reading is outdated by one that is this many microseconds later.
+_OUTDATED_US, _OUTDATED = 1000, "sent after a clock reading {:.3g} s older than step {}'s"
 
 
 class Narrated(NamedTuple):
     """The text of one row of a diagram: its `event`, the `notes` beside it, the lines below.
 
-    `paths` are the variables whose changes it shows.
+    `paths` are the variables whose changes it shows. `causes` are those of the lines below that an
+    abridged row keeps.
     """
 
     event: str
     notes: tuple[str, ...]
     details: tuple[Span, ...]
     paths: tuple[str, ...]
+    causes: tuple[str, ...]
 
 
 class Narrator:
@@ -62,9 +67,10 @@ class Narrator:
         # The most recent sender of a request.
         self._request: Origin | None = None
         self._home: tuple[str, ...] = ()
+        self._readings = {e.number: e.origin.clock_us or 0 for e in steps if e.origin}
 
-    def narrate(self, group: Sequence[Observed]) -> Narrated:
-        """Describe the consecutive steps in `group`."""
+    def narrate(self, group: Sequence[Observed], watched: Container[str]) -> Narrated:
+        """Describe the consecutive steps `group`. The property reads the attributes `watched`."""
         first, cause = group[0], group[0].activity.cause
         step = first.step
         self._home = (step.program, step.peer) if step.commands else (step.program,)
@@ -83,7 +89,18 @@ class Narrator:
             else:
                 details += [(f"  {text}", style) for text, style in below]
         sender = first.origin.actor if first.origin and step.commands else None
-        return Narrated(event, tuple(notes), (*details, *self._lines(slices, sender)), paths)
+        notes += (each.detail for each in step.arrivals if each.kind is StepKind.TIMER)
+        tested = (condition_of(part, watched) for each in group for part in each.activity.slices)
+        causes = (*self._outdated(first), *(e for e in tested if e and self._names.is_first(e)))
+        details += [*self._lines(slices, sender), *((each, "") for each in causes)]
+        return Narrated(event, tuple(notes), tuple(details), paths, causes)
+
+    def _outdated(self, first: Observed) -> Iterator[str]:
+        """Say so if a packet whose sender read the clock later has overtaken that of `first`."""
+        if first.origin and (then := first.origin.clock_us) is not None:
+            latest, number = max((e, at) for at, e in self._readings.items() if at <= first.number)
+            if latest - then >= _OUTDATED_US:
+                yield _OUTDATED.format((latest - then) / 1e6, number)
 
     def _with_slice(self, event: str, first: Observed, part: Slice) -> str:
         cause = first.activity.cause
@@ -182,10 +199,13 @@ class Narrator:
         """Return notes on which task sent the packet of the step `first`, and from which line."""
         if first.origin is None:
             return [f"({first.step.line})"] if first.step.line else []
-        actor, site = first.origin
+        actor, site, _ = first.origin
         if not (site.library or (site.own and first.step.commands)):
             return []  # The sender's own step has shown the call site.
         last, self._request = self._request, first.origin if first.step.commands else None
+        is_repeated = site.library and not site.is_command and not self._names.is_first(site)
+        if is_repeated and self._folds and self._names.is_alone(actor):
+            return []
         if last and self._request and last.actor is actor and last.site.own == site.own:
             # The call that sent the previous request goes on, so the outer functions are the same.
             outer = {each.function for each in last.site.library}

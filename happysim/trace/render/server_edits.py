@@ -65,6 +65,8 @@ class ServerEdits:
 def _is_implied(edit: Edit, command: str) -> bool:
     """Return whether `edit` stores what `command` spells out, as `SET a 1` and `HSET a b 1` do."""
     words, said = _WORD.findall(edit.after), _WORD.findall(command)
+    if {"EVAL", "EVALSHA", "FCALL"} & {*said}:  # A script's arguments do not say what it stores.
+        return False
     if edit.how in (How.ASSIGNED, How.ADDED) or edit.before == UNSET:
         # Binary data is escaped in another way there.
         return sum(each in said for each in words) >= len(words) * _SAID_MIN

@@ -62,10 +62,13 @@ class SliceSelection:
             # count as lost.
             lost = unserved if part.actor in self._interrupted else []
             awaits_reply = _awaits_answer(part)
+            # A client's race is between its requests, not at the places where its library pauses.
+            is_inside = part.ending is Ending.PREEMPTED and part.actor.program in self._clients
             shown = part._replace(
                 effects=tuple(each for each in part.effects if _is_shown(each, part, lost)),
                 edits=(*part.edits, *self._library_edits(part, has_room)),
-                site=Site() if awaits_reply else part.site,
+                site=Site() if awaits_reply or (is_inside and part.site.library) else part.site,
+                returned=None,
             )
             if found and found[-1].actor is part.actor:
                 found[-1] = _joined(found[-1], shown)

@@ -7,7 +7,7 @@ from happysim.model.stack_text import stack_lines
 from happysim.search.schedule import Run
 from happysim.trace.changes import raised
 from happysim.trace.render.program_steps import logged_in
-from happysim.trace.render.values_read import last_queries
+from happysim.trace.render.values_read import last_values
 
 
 def outcome_of(run: Run, ending: str = "broken") -> tuple[str, str] | None:
@@ -25,4 +25,4 @@ def cause_lines(run: Run, reason: str) -> list[str]:
     """Return the stacks, logged errors and queries that explain `reason`, the failure of `run`."""
     stacks = stacks_of(reason)
     logged = (each for each in logged_in(run.world) if each not in stacks)
-    return [*(() if stacks else last_queries(run)), *stack_lines([*stacks, *logged])]
+    return [*(() if stacks else last_values(run)), *stack_lines([*stacks, *logged])]

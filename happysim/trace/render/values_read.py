@@ -67,8 +67,11 @@ def changes_read(run: Run, shown: Container[int] | None) -> dict[int, list[tuple
     return found
 
 
-def last_queries(run: Run) -> list[str]:
-    """Return the property's database queries in the last state of `run`, as `query = result`."""
+def last_values(run: Run, of_servers: bool = True) -> list[str]:
+    """Return what the property reads in the last state of `run`, as `expression = value`.
+
+    These are its database queries if `of_servers`, and otherwise the values of the other programs.
+    """
     prop, programs = run.judged, run.worlds[0].tables.programs
     if prop is None or programs is None or prop.sort not in _OF_ONE_STATE:
         return []
@@ -80,7 +83,7 @@ def last_queries(run: Run) -> list[str]:
         clip(f"{name}.{source} = {text}", _QUERY_MAX, "...")
         for (name, _), values in read.items()
         for source, text in values.items()
-        if name in servers_in(run.world)
+        if (name in servers_in(run.world)) == of_servers
     ][:_QUERIES_MAX]
 
 

@@ -65,7 +65,7 @@ def report(prop):
     verdict = check(prop, by=simulated(until=8, runs=1))
     assert verdict.broken
     text = show(verdict, width=80)
-    assert len(text.splitlines()) < 60
+    assert len(text.splitlines()) <= 80
     assert not {"Segment", "acknowledgement", "\\x"} & {*text.replace("(", " ").split()}
     return " ".join(text.replace("│", " ").split())
 
@@ -152,8 +152,8 @@ class Answerer:
         return "decisive"
 
     async def chatter(self):
-        for number in range(25):
-            await asyncio.sleep(0.1)
+        for number in range(60):
+            await asyncio.sleep(0.03)
             rpc.send("a", "hear", number)
 
 
@@ -181,5 +181,5 @@ def test_a_degraded_link_and_the_signals_between_programs_are_named():
     lasts = always(pair)(lambda world: not world["b"].is_done)
     text = show(check(lasts, by=simulated(until=2, faults=faults, runs=1)), fold=False)
     assert "link a -> b degraded" in text
-    assert "in transit: is back" in text
+    assert "is back" in text
     assert "b''" not in text

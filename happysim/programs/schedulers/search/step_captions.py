@@ -69,9 +69,14 @@ def step_of(
         step = ProgramStep(StepKind.OTHER, first, f"one of: {'; '.join(node.options)}")
     if isinstance(moved, TimedProgram) and choice.kind in (Kind.DELIVER, Kind.FIRE):
         arrived = [_of_simulated(search, e) for e in _arrivals(node, moved, choice.source, message)]
-        if (step.packet or step.kind is StepKind.TRANSPORT) and moved.own != node.own:
+        if (step.packet or step.kind is StepKind.TRANSPORT) and (arrived or moved.own != node.own):
             idle = ProgramStep(StepKind.CONTINUE, node.name, GOES_ON)
             step = max([*arrived, idle], key=lambda each: each.kind is StepKind.DELIVER)
+        if step.kind is StepKind.TIMER:  # Timers of the same instant fire in one step.
+            at, pending = node.event_queue[0][0], node.happysim_local().pending
+            due = [pending[e[3]] for e in node.event_queue if e[0] == at and e[2] == DUE]
+            others = dict.fromkeys(e.text for e in due if not e.is_thread and e.text != step.detail)
+            arrived += [step._replace(detail=f"also due: {each}") for each in others]
         step = step._replace(arrivals=tuple(arrived))
     return step._replace(picks=tuple(each for each in picks if not _is_usual(each)))
 

@@ -2,11 +2,23 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 from functools import lru_cache
 
+from happysim.content.styled_text import clip
 from happysim.programs.server_engine import Engine, Handshake
 from happysim.programs.servers.redis import commands, resp
+
+_SCRIPT_MAX = 200
+_LUA_CALL = re.compile(r"""redis\.p?call\(\s*["'](\w+)["'],?\s*((?:[^()]|\([^()]*\))*)\)""")
+
+
+def _argument_text(word: bytes) -> str:
+    """Return `word` as a short text. A Lua script is described by the commands that it may call."""
+    calls = _LUA_CALL.findall(" ".join(word.decode(errors="replace").split()))
+    text = "; ".join(dict.fromkeys(f"{name.upper()}({arguments})" for name, arguments in calls))
+    return f"<Lua: {clip(text, _SCRIPT_MAX, '...')}>" if calls else resp.word_text(word)
 
 
 class RedisProtocol(Engine):
@@ -65,7 +77,7 @@ class RedisProtocol(Engine):
 
     @classmethod
     def commands(cls, request: bytes) -> list[str]:
-        return [" ".join(map(resp.word_text, each)) for each in resp.commands_of(request)]
+        return [" ".join(map(_argument_text, each)) for each in resp.commands_of(request)]
 
     @classmethod
     @lru_cache(maxsize=1 << 10)
