@@ -11,7 +11,5 @@ swim = fewer_runs(suites.swim(), 6).marked(
         "transient_faults",
         "any_gossip",
         "5_nodes_crash",
-        "4_nodes_split_at_start",
-        "4_nodes_leave",
     ],
 )

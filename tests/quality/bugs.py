@@ -53,7 +53,7 @@ def listed(*modules: ModuleType) -> list[Property]:
 def cases(lengths: dict[Property, int]) -> list[Any]:
     """Return the bugs of a table as parameters. Those with a long run to shrink are marked slow.
 
-    `make test` still catches each of those, as a property in `properties/`.
+    `make test` still catches each of those, as a property in `properties/` or by its trace.
     """
     return [
         pytest.param(bug, marks=pytest.mark.slow)

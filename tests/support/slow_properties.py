@@ -98,7 +98,6 @@ BUGS = {
         "a_slow_network_has_no_leader"
     ),
     "tests.models.broken.bad_nodes": "a_slow_node_is_overloaded",
-    "tests.models.broken.byzantine": "two_values_are_delivered_by_forged_echoes",
 }
 # By the name of their property, whose bug `make test` finds by a search.
 TRACES = {

@@ -70,6 +70,7 @@ def report(prop):
     return " ".join(text.replace("│", " ").split())
 
 
+@pytest.mark.slow
 def test_a_long_run_shows_the_calls_timeouts_and_values_that_matter() -> None:
     text = report(single_leader_per_term(voters, term="app.term", leads="app.leads"))
     assert text.count("leads = True") == 2
