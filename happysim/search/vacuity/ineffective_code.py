@@ -33,6 +33,8 @@ def ineffective_checks(prop: Property) -> Iterator[str]:
                     ast.GeneratorExp() | ast.ListComp(ast.Compare(), [ast.comprehension(ifs=[])])
                 ):
                     yield f"line {node.lineno} asserts a comprehension without all() around it"
+                case ast.Assert(ast.Tuple([_, *_])):
+                    yield f"line {node.lineno} asserts a tuple; leave out its parentheses"
     if prop.sort is Sort.STEP_ALWAYS and is_users(prop.function):
         code = prop.function.__code__
         before, after, *_ = *code.co_varnames[: code.co_argcount], "_", "_"

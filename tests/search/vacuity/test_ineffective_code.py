@@ -1,5 +1,6 @@
 """Checks that can never fail because of how they are written, each beside its correct form."""
 
+import runpy
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -100,6 +101,14 @@ def both_sides(before, after):
 def test_a_check_that_cannot_fail_is_vacuous(kind, slip, right, said):
     assert said in warnings(kind(pair)(slip))
     assert not warnings(kind(pair)(right))
+
+
+def test_an_assertion_of_a_tuple_is_vacuous(tmp_path):
+    path = tmp_path / "slip.py"
+    path.write_text("def idle(world):\n    assert (world['p'].pc[0] == 'idle', 'busy')\n")
+    with pytest.warns(SyntaxWarning):
+        idle = runpy.run_path(str(path))["idle"]
+    assert "line 2 asserts a tuple" in warnings(always(pair)(idle))
 
 
 class Store(Node):
