@@ -45,15 +45,17 @@ def changes_read(run: Run, shown: Container[int] | None) -> dict[int, list[tuple
     if len(run.schedule) <= _SHORT_RUN:
         names = [each for each in names if each not in servers_in(run.worlds[0])]
     numbers = [each for each in range(1, len(run.worlds)) if shown is None or each in shown]
-    with programs.reading() as read:
-        for number in numbers:
-            _evaluate(prop, run, number)
-        # An `and` or an `all` reaches some programs only once the others are as at the end.
-        states = sorted({*numbers, *(number - 1 for number in numbers)})
-        for name, at in product(names, states) if prop.sort in _OF_ONE_STATE else ():
-            if (name, local_of(run.worlds[at], name).name) not in read:
-                with suppress(PropertyError, ScenarioError):
-                    prop.judge(_WithProgram(run.world, name, run.worlds[at]))
+    states = {*numbers, *(number - 1 for number in numbers)}
+    known, read = vars(run).get("read", (set(), {}))  # A run is drawn many times.
+    if not states <= known:
+        with programs.reading() as read:
+            _evaluate(prop, run, sorted(states))
+            # An `and` or an `all` reaches some programs only once the others are as at the end.
+            for name, at in product(names, sorted(states)) if prop.sort in _OF_ONE_STATE else ():
+                if (name, local_of(run.worlds[at], name).name) not in read:
+                    with suppress(PropertyError, ScenarioError):
+                        prop.judge(_WithProgram(run.world, name, run.worlds[at]))
+        vars(run)["read"] = states, read
     found: dict[int, list[tuple[str, str, str]]] = {}
     last: dict[tuple[str, str], str] = {}
     for number in numbers:
@@ -87,21 +89,20 @@ def last_values(run: Run, of_servers: bool = True) -> list[str]:
     ][:_QUERIES_MAX]
 
 
-def _evaluate(prop: Property, run: Run, number: int) -> None:
-    """Evaluate `prop` before and after step `number` of `run`, ignoring its result and errors.
+def _evaluate(prop: Property, run: Run, states: list[int]) -> None:
+    """Evaluate `prop` in the `states` of `run`, ignoring its results and errors.
 
     The caller records which values it reads, also through a `Past`.
     """
-    before, after = run.worlds[number - 1 : number + 1]
-    pasts = pasts_of(prop.function)
-    if prop.sort is Sort.STEP_ALWAYS:
-        with suppress(PropertyError):
-            prop.judge(before, after)
-    for world in (before, after) if prop.sort in _OF_ONE_STATE else ():
+    pasts = [each for each in pasts_of(prop.function) if each.programs]
+    for at in states:
         with suppress(PropertyError, ScenarioError):
-            prop.judge(world)
-            for past, name in [(e, n) for e in pasts for n in programs_in(world) if e.programs]:
-                past.after(past.initial, world[name])
+            if prop.sort is Sort.STEP_ALWAYS and at:
+                prop.judge(*run.worlds[at - 1 : at + 1])
+            elif prop.sort in _OF_ONE_STATE:
+                prop.judge(run.worlds[at])
+                for past, name in product(pasts, programs_in(run.worlds[at])):
+                    past.after(past.initial, run.worlds[at][name])
 
 
 def _values(read: ValuesRead, run: Run, at: int, names: list[str]) -> dict[tuple[str, str], str]:
