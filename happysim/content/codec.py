@@ -11,8 +11,9 @@ import inspect
 import os
 from collections import deque
 from collections.abc import Callable
+from functools import cache
 from types import FunctionType, MemberDescriptorType
-from typing import Any
+from typing import Any, TypeVar
 
 from happysim.content.names import Name
 from happysim.content.stable_set import StableFrozenSet, StableSet
@@ -45,15 +46,19 @@ _BACK_DOORS = frozenset({"__setattr__", "__delattr__", "__dict__", "vars"})
 # The methods in which a frozen dataclass uses them itself.
 _OWN_USES = _BACK_DOORS | {"__init__", "__post_init__", "__new__", "__setstate__"}
 
-_FIELD_NAMES: dict[type, tuple[str, ...]] = {}
+
+_T = TypeVar("_T")
 
 
+def cache_by_class(function: Callable[[type], _T]) -> Callable[[type], _T]:
+    """Apply `functools.cache`, but keep the signature: mypy does not take a class for hashable."""
+    return cache(function)
+
+
+@cache_by_class
 def field_names(kind: type) -> tuple[str, ...]:
     """Return the field names of the dataclass `kind`, in order of declaration."""
-    known = _FIELD_NAMES.get(kind)
-    if known is None:
-        known = _FIELD_NAMES[kind] = tuple(field.name for field in dataclasses.fields(kind))
-    return known
+    return tuple(field.name for field in dataclasses.fields(kind))
 
 
 def held_fields(kind: type) -> frozenset[str]:

@@ -147,7 +147,9 @@ def thaw_shared(frozen: Frozen) -> Any:
 
 def _thaw(frozen: tuple[Any, ...]) -> Any:
     known = _THAWERS.get(frozen[0])
-    return (_thawer(frozen[0]) if known is None else known)(frozen)
+    if known is None:
+        known = _THAWERS[frozen[0]] = _object_thawer(frozen[0])
+    return known(frozen)
 
 
 def _thaw_items(frozen: tuple[Any, ...]) -> list[Any]:
@@ -208,13 +210,6 @@ _THAWERS: dict[type, Callable[[tuple[Any, ...]], Any]] = {
     defaultdict: _thaw_defaultdict,
     **dict.fromkeys(_DICTS, _thaw_dict),
 }
-
-
-def _thawer(kind: type) -> Callable[[tuple[Any, ...]], Any]:
-    known = _THAWERS.get(kind)
-    if known is None:
-        known = _THAWERS[kind] = _object_thawer(kind)
-    return known
 
 
 def element_text(element: Any) -> str:

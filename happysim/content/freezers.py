@@ -54,10 +54,7 @@ def _freeze_sequence(value: Any, entered: set[int]) -> Hashable:
 
 def _freeze_list(value: list[Any], entered: set[int]) -> Hashable:
     _enter(value, entered)
-    return (
-        list,
-        *[item if type(item) in EXACT_ATOMS else freeze_in_python(item, entered) for item in value],
-    )
+    return _freeze_sequence(value, entered)
 
 
 def _freeze_deque(value: deque[Any], entered: set[int]) -> Hashable:

@@ -22,7 +22,7 @@ from collections.abc import Callable, Iterable
 from operator import attrgetter
 from typing import Any, Literal, Union, get_args, get_origin
 
-from happysim.content.codec import field_names
+from happysim.content.codec import cache_by_class, field_names
 from happysim.content.freeze import freeze, thaw
 from happysim.content.stable_set import StableFrozenSet, StableSet
 from happysim.sandbox.cpython import FIELD_ATOMS
@@ -80,19 +80,12 @@ def promise_of_class(kind: Any, within: tuple[type, ...]) -> int:
     return max(promised, default=SHARED) if frozen else PLAIN
 
 
+# Cached, because resolving compiles every annotation, and each run needs the same classes.
+
+
+@cache_by_class
 def hints_of(kind: type) -> dict[str, Any]:
     """Return the resolved annotations of `kind`, or `Any` for each if resolving fails."""
-    known = _HINTS.get(kind)
-    if known is None:
-        known = _HINTS[kind] = _resolved(kind)
-    return known
-
-
-# Cached, because resolving compiles every annotation, and each run needs the same classes.
-_HINTS: dict[type, dict[str, Any]] = {}
-
-
-def _resolved(kind: type) -> dict[str, Any]:
     try:
         return typing.get_type_hints(kind)
     except Exception:  # such as names imported only under TYPE_CHECKING
@@ -213,7 +206,8 @@ def _make_stabiliser(kind: type) -> Callable[[Any], Any]:
 def is_log(hint: Any) -> bool:
     """Return whether `hint` is a list of frozen dataclasses."""
     inner = get_args(hint)
-    return get_origin(hint) is list and len(inner) == 1 and is_frozen_class(inner[0])
+    is_list = get_origin(hint) is list and len(inner) == 1
+    return is_list and isinstance(inner[0], type) and is_frozen_class(inner[0])
 
 
 def is_record(hint: Any) -> bool:
@@ -226,19 +220,11 @@ def is_record(hint: Any) -> bool:
     )
 
 
-def is_frozen_class(kind: Any) -> bool:
+@cache_by_class
+def is_frozen_class(kind: type) -> bool:
     """Return whether `kind` is a frozen dataclass without a `__freeze__` hook."""
-    known = _FROZEN.get(kind) if isinstance(kind, type) else False
-    if known is None:
-        known = _FROZEN[kind] = (
-            dataclasses.is_dataclass(kind)
-            and getattr(kind, "__dataclass_params__").frozen  # noqa: B009 - not known to typing
-            and not hasattr(kind, "__freeze__")
-        )
-    return known
-
-
-_FROZEN: dict[type, bool] = {}
+    is_plain = dataclasses.is_dataclass(kind) and not hasattr(kind, "__freeze__")
+    return is_plain and kind.__dataclass_params__.frozen  # type: ignore[attr-defined]
 
 
 def is_set_free(value: Any) -> bool:
