@@ -155,9 +155,9 @@ def _check(options: argparse.Namespace, console: Console) -> int:
             search.report = others.applied(chosen.noted(report, search.policy))
             if any(each.report is None and not each.is_skipped for each in searches):
                 results.on_end(search, search.report)
-    for each in pending if results.is_interrupted else ():
+    for each in pending if reporter.is_interrupted else ():
         each.report = each.report or each.advance(None)  # A worker may have begun it.
-    is_stopped = results.is_interrupted or any(each.is_interrupted for each in searches)
+    is_stopped = reporter.is_interrupted or any(each.is_interrupted for each in searches)
     return results.conclude(skipped, () if long is None or is_stopped else _go_on(long, results))
 
 
@@ -189,5 +189,5 @@ def _go_on(long: LongCheck, results: CheckResults) -> list[str]:
     run_jobs(long, [*searches], results.reporter, show)
     keep_reports()
     if long.is_interrupted:
-        results.on_interrupt()
+        results.reporter.interrupt()
     return summary_lines(long, [*searches], results.reporter)

@@ -96,10 +96,6 @@ class CheckResults:
     # Looked up at each call, because a debugger's prompt replaces the function.
     began: float = field(default_factory=lambda: time.perf_counter())  # noqa: PLW0108
 
-    def progress_of(self, search: ScenarioSearch) -> ProgressLog:
-        """Return a progress display titled with the scenario of `search`."""
-        return self.reporter.screen.progress(str(search.scenario))
-
     def listener_of(
         self, search: ScenarioSearch, scenario_copy: Scenario, progress: ProgressLog
     ) -> SearchListener:
@@ -114,15 +110,6 @@ class CheckResults:
         """The seconds until the `deadline`, and a few more than 0 after it."""
         return max(1e-9, self.deadline - time.perf_counter())
 
-    @property
-    def is_interrupted(self) -> bool:
-        """True if the user has pressed Ctrl-C outside a search."""
-        return self.reporter.is_interrupted
-
-    def on_interrupt(self) -> None:
-        """Record that the user has pressed Ctrl-C, so that no more searches start."""
-        self.reporter.interrupt()
-
     def on_error(self, search: ScenarioSearch, error: Exception) -> None:
         """Record the `error` that ended `search`, to be printed after the verdicts."""
         self.errors.append(f"{search.where}: {(text := error_as_text(error))}")
@@ -131,12 +118,12 @@ class CheckResults:
     def try_first_steps(self) -> None:
         """Try the first steps of all searches. If a handler raises, skip the rest of its suite."""
         for search in self.searches:
-            if search.is_pending and not self.is_interrupted:
+            if search.is_pending and not self.reporter.is_interrupted:
                 search.try_first_steps()
             if (report := search.report) is None:
                 continue
             if search.is_interrupted:
-                self.on_interrupt()
+                self.reporter.interrupt()
             statuses = {self.result(prop, report).status for prop in search.properties}
             rest = [e for e in self.searches if e.group == search.group and e.is_pending]
             skipped = rest if search.is_of_suite and ResultStatus.FAILED in statuses else []
@@ -349,7 +336,7 @@ class CheckResults:
             add_unchecked(self.options.document, prop, home, "skipped", mark)
         summary.show(self.reporter)
         self.reporter.write([*self._skipped_lines(), *of_jobs])
-        interrupted = self.is_interrupted or any(each.is_interrupted for each in searches)
+        interrupted = self.reporter.is_interrupted or any(each.is_interrupted for each in searches)
         self._report_rest(summary.rows, reports, interrupted)
         if self.errors or self.traced_errors:
             codes.add(BAD_INPUT)
@@ -422,12 +409,12 @@ class _Turn:
         self.search.keep(prop, verdict)
         self.results.note(self.search, prop, verdict)
         self.results.show_or_announce(self.search, goes_on=True)
-        if self.results.is_interrupted:
+        if self.results.reporter.is_interrupted:
             raise KeyboardInterrupt
 
     def growth(self) -> str:
         self.results.show_first_failures()
-        if self.results.is_interrupted:
+        if self.results.reporter.is_interrupted:
             raise KeyboardInterrupt
         return self.results.growth(self.search, self.scenario_copy)
 

@@ -12,6 +12,7 @@ from happysim.front.discovery.property_files import import_file
 from happysim.front.policy_options import loses_faults, policy_text
 from happysim.front.reporting.failure_group import group_key
 from happysim.front.reporting.progress import ProgressLog
+from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.search_listener import SearchListener
 from happysim.front.time_slicing import explore_for, turn_as_job
 from happysim.search.check import preflight
@@ -35,17 +36,11 @@ class Observer(Protocol):
 
     searches: Sequence[ScenarioSearch]
     ahead: SearchesAhead
+    reporter: Reporter
 
     @property
     def seconds_left(self) -> float:
         """The seconds that are left of the time for the whole command, or infinity."""
-
-    @property
-    def is_interrupted(self) -> bool:
-        """True if the user has pressed Ctrl-C outside a search."""
-
-    def progress_of(self, search: ScenarioSearch) -> ProgressLog:
-        """Return the progress display for one time slice of `search`."""
 
     def listener_of(
         self, search: ScenarioSearch, scenario_copy: Scenario, progress: ProgressLog
@@ -57,9 +52,6 @@ class Observer(Protocol):
 
     def on_report(self, search: ScenarioSearch, report: Report, scenario_copy: Scenario) -> None:
         """Handle the `report` with which one time slice of `search` has ended."""
-
-    def on_interrupt(self) -> None:
-        """Record that the user has pressed Ctrl-C, so that no more searches start."""
 
     def on_error(self, search: ScenarioSearch, error: Exception) -> None:
         """Record the `error` that has ended `search`."""
@@ -159,7 +151,7 @@ class ScenarioSearch:
                 replace(self.scenario, errors={}), self.properties, self.budgets
             )
         except KeyboardInterrupt:
-            self.observer.on_interrupt()
+            self.observer.reporter.interrupt()
         except Exception as error:
             self.has_failed = True
             self.observer.on_error(self, error)
@@ -171,18 +163,18 @@ class ScenarioSearch:
         """
         if self.is_skipped:
             return None
-        if self.observer.is_interrupted:
+        if self.observer.reporter.is_interrupted:
             return self._known_at_interrupt()
         scenario_copy = replace(self.scenario, errors={})
         try:
-            with self.observer.progress_of(self) as progress:
+            with self.observer.reporter.screen.progress(str(self.scenario)) as progress:
                 listener = self.observer.listener_of(self, scenario_copy, progress)
                 report = self._of_worker(seconds, progress)
                 report = report or self._explore(seconds, listener, scenario_copy)
                 report = self._last_report = self._with_violations(report)
             self.observer.on_report(self, report, scenario_copy)
         except KeyboardInterrupt:  # Outside the search itself, as while the scenario is built.
-            self.observer.on_interrupt()
+            self.observer.reporter.interrupt()
             return self._known_at_interrupt()
         except Exception as error:  # The other scenarios are still checked.
             self.has_failed = True
