@@ -138,15 +138,15 @@ def declare(name: str, method: Any, when: Any, over: Any) -> Action:
         raise ProtocolError(
             f"{where}: over= needs a parameter for the value: `def {name}(self, host, value)`"
         )
-    takes_values = when is not None and _accepts(when, 1 + arity)
-    if when is not None and not takes_values and not _accepts(when, 1):
+    takes_values = when is not None and accepts(when, 1 + arity, unknown=not arity)
+    if when is not None and not takes_values and not accepts(when, 1):
         raise ProtocolError(
             f"{where}: its guard must take the node and {count_of(arity, 'value')}, as the "
             "method does, or only the node"
         )
     # An enum class is both callable and iterable.
     if callable(over) and not isinstance(over, Iterable):
-        if not _accepts(over, 1):
+        if not accepts(over, 1):
             raise ProtocolError(f"{where}: a function for over= must take only the node")
         return Action(name, when, over, (), arity, takes_values)
     try:
@@ -176,13 +176,17 @@ def _arity(method: Any) -> int:
     return sum(each.default is each.empty for each in parameters) or min(1, len(parameters))
 
 
-def _accepts(function: Callable[..., object], count: int) -> bool:
+def accepts(function: Callable[..., object], count: int, unknown: bool = True) -> bool:
+    """Return whether `function` can be called with `count` arguments.
+
+    Some built-in callables, such as an `attrgetter`, have no signature. They give `unknown`.
+    """
     try:
         inspect.signature(function).bind(*range(count))
     except TypeError:
         return False
-    except ValueError:  # Some built-in callables, such as an `attrgetter`, have no signature.
-        return count == 1
+    except ValueError:
+        return unknown
     return True
 
 

@@ -14,7 +14,7 @@ from happysim.model.note import info
 from happysim.sandbox.signals import sigterm_as_ctrl_c
 from happysim.search.check import explore
 from happysim.search.long_check import LongCheck, Series
-from happysim.search.runs.random_runs import check_counts, check_seed
+from happysim.search.runs.random_runs import check_arguments
 from happysim.search.worker_searches import Search, SearchesAhead, with_arguments
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property
@@ -35,8 +35,7 @@ def reports_of(
     `Search`.
     """
     by, workers, executor = options.get("by"), given.get("workers"), given.get("executor")
-    check_counts("check", **{name: given[name] for name in given.keys() & {"workers", "job"}})
-    check_seed("check", given.get("seed", 1))
+    check_arguments("check", given.get("seed", 1), workers, job=given.get("job", 1))
     check_executor(executor, workers)
     changes = {name: given[name] for name in given.keys() & {"seed"}}
     if workers or executor:

@@ -194,20 +194,15 @@ def _make_runs(
     return found, runs
 
 
-def check_seed(policy: str, seed: object) -> None:
-    """Raise `ScenarioError` if `seed` is not an integer."""
+def check_arguments(policy: str, seed: object, workers: object, **counts: object) -> None:
+    """Raise `ScenarioError` for the strategy named `policy` if an argument is not valid.
+
+    `seed` must be an integer. `counts`, and `workers` unless it is None, must be at least 1.
+    """
     if not isinstance(seed, int):
         raise ScenarioError(f"{policy}(seed={seed!r}): give a whole number")
-
-
-def check_workers(policy: str, workers: object) -> None:
-    """Raise `ScenarioError` unless `workers` is None or an int >= 1."""
     if workers is not None:
-        check_counts(policy, workers=workers)
-
-
-def check_counts(policy: str, **counts: object) -> None:
-    """Raise `ScenarioError` for the strategy named `policy` unless all `counts` are ints >= 1."""
+        counts["workers"] = workers
     for name, count in counts.items():
         if not isinstance(count, int) or count < 1:
             raise ScenarioError(f"{policy}({name}={count}): give a whole number of at least 1")

@@ -16,7 +16,10 @@ from dataclasses import dataclass, field
 from happysim.content.prng import Random
 from happysim.model.program_runs import Guide
 from happysim.search.programs.strand_schedulers import StrandDelays
-from happysim.search.runs.random_runs import RandomRuns, check_counts, check_seed, check_workers
+from happysim.search.runs.random_runs import (
+    RandomRuns,
+    check_arguments,
+)
 from happysim.search.runs.walk import Enabled, Picker
 from happysim.spec.policy import register_policy
 from happysim.worlds.tables.rows import Move
@@ -129,7 +132,5 @@ def delays(
     Raises:
         ScenarioError: If a count is below 1, or the seed is not an integer.
     """
-    check_seed("delays", seed)
-    check_counts("delays", runs=runs, depth=depth, steps=steps)
-    check_workers("delays", workers)
+    check_arguments("delays", seed, workers, runs=runs, depth=depth, steps=steps)
     return Delays(seed, runs, depth, steps, workers)

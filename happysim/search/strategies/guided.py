@@ -16,7 +16,7 @@ from happysim.search.checked_search import CheckedSearch, Progress
 from happysim.search.guided.episode import Limits, Tally
 from happysim.search.guided.guided_search import GuidedSearch, Options, explored_by
 from happysim.search.liveness.dispatch import explore_in_jobs, has_liveness
-from happysim.search.runs.random_runs import check_counts, check_seed
+from happysim.search.runs.random_runs import check_arguments
 from happysim.search.strategies.uniform import uniform
 from happysim.spec.policy import LivenessSearch, announcer_of, capabilities, register_policy
 from happysim.spec.property import Property, Sort
@@ -194,9 +194,7 @@ def guided(
     Raises:
         ScenarioError: If an argument is invalid.
     """
-    check_seed("guided", seed)
-    counts = {"runs": runs, "workers": workers}
-    check_counts("guided", **{name: each for name, each in counts.items() if each is not None})
+    check_arguments("guided", seed, workers, runs=1 if runs is None else runs)
     if novelty is not None and not callable(novelty):
         raise ScenarioError(f"guided(novelty={novelty!r:.60}): give a function of the world")
     check_executor(executor, workers)

@@ -14,7 +14,10 @@ from dataclasses import dataclass, field
 from happysim.content.prng import Random
 from happysim.model.program_runs import Guide
 from happysim.search.programs.strand_schedulers import StrandPriorities
-from happysim.search.runs.random_runs import RandomRuns, check_counts, check_seed, check_workers
+from happysim.search.runs.random_runs import (
+    RandomRuns,
+    check_arguments,
+)
 from happysim.search.runs.walk import Enabled, Picker
 from happysim.spec.policy import register_policy
 from happysim.worlds.tables.rows import Move
@@ -117,7 +120,5 @@ def pct(
     Raises:
         ScenarioError: If a count is below 1, or the seed is not an integer.
     """
-    check_seed("pct", seed)
-    check_counts("pct", runs=runs, depth=depth, steps=steps)
-    check_workers("pct", workers)
+    check_arguments("pct", seed, workers, runs=runs, depth=depth, steps=steps)
     return Pct(seed, runs, depth, steps, workers)

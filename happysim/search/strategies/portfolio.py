@@ -18,7 +18,7 @@ from happysim.search.interleaved.interleaving import Interleaving
 from happysim.search.interleaved.unknown import with_coverage_text
 from happysim.search.liveness.dispatch import explore_in_jobs, has_liveness
 from happysim.search.programs.rounds import ProgramRounds, has_programs
-from happysim.search.runs.random_runs import check_seed, check_workers
+from happysim.search.runs.random_runs import check_arguments
 from happysim.search.runs.sampler import HEAD_START
 from happysim.search.strategies.bfs import TOO_COARSE, Bfs, report_of
 from happysim.search.strategies.guided import Guided
@@ -201,7 +201,6 @@ def portfolio(
     is_number = isinstance(seconds, int | float) and not isinstance(seconds, bool)
     if seconds is not None and not (is_number and seconds > 0):
         raise ScenarioError(f"portfolio(seconds={seconds!r}): give a number above 0, or None")
-    check_seed("portfolio", seed)
-    check_workers("portfolio", workers)
+    check_arguments("portfolio", seed, workers)
     check_executor(executor, workers)
     return Portfolio(seconds=seconds, seed=seed, workers=workers, executor=executor)

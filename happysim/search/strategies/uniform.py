@@ -6,7 +6,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from happysim.content.prng import Random
-from happysim.search.runs.random_runs import RandomRuns, check_counts, check_seed, check_workers
+from happysim.search.runs.random_runs import (
+    RandomRuns,
+    check_arguments,
+)
 from happysim.search.runs.walk import Enabled, Picker
 from happysim.spec.policy import register_policy
 
@@ -61,7 +64,5 @@ def uniform(
     Raises:
         ScenarioError: If a count is below 1, or the seed is not an integer.
     """
-    check_seed("uniform", seed)
-    check_counts("uniform", runs=runs, steps=steps)
-    check_workers("uniform", workers)
+    check_arguments("uniform", seed, workers, runs=runs, steps=steps)
     return Uniform(seed, runs, steps, workers)

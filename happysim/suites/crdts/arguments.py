@@ -9,6 +9,7 @@ from string import ascii_lowercase
 from typing import Any
 
 from happysim.errors import ScenarioError
+from happysim.model.actions import accepts
 from happysim.suites.crdts.data_type import Update
 
 # A function, a property, or the name of a method or an attribute.
@@ -23,9 +24,9 @@ def constructor(where: str, kind: Any) -> Callable[[Any], Any]:
     """
     if not callable(kind):
         raise ScenarioError(f"{where}: pass the class, not an instance of {type(kind).__name__}")
-    if not _accepts(kind, 1):
+    if not accepts(kind, 1):
         name = getattr(kind, "__name__", "Class")
-        given = "" if _accepts(kind, 0) else "name, ..."
+        given = "" if accepts(kind, 0) else "name, ..."
         raise ScenarioError(
             f"{where}: {name} is called with one argument, the replica's name, which it does not "
             f"accept; pass a function instead: lambda name: {name}({given})"
@@ -68,9 +69,9 @@ def updates_of(where: str, updates: Updates) -> tuple[Update, ...]:
     callback. `where` is the name of the public function, for error messages.
     """
     if callable(updates):
-        if not (_accepts(updates, 1) or _accepts(updates, 2)):
+        if not (accepts(updates, 1) or accepts(updates, 2)):
             raise ScenarioError(f"{where}: updates= must take (replica) or (replica, choose)")
-        return (Update(updates, "the update", not _accepts(updates, 1)),)
+        return (Update(updates, "the update", not accepts(updates, 1)),)
     listed = list(updates) if isinstance(updates, list | tuple) else []
     if not listed:
         raise ScenarioError(
@@ -78,7 +79,7 @@ def updates_of(where: str, updates: Updates) -> tuple[Update, ...]:
             '[lambda s: s.add("x")], or one function of (replica, choose)'
         )
     for index, each in enumerate(listed):
-        if not callable(each) or not _accepts(each, 1):
+        if not callable(each) or not accepts(each, 1):
             raise ScenarioError(
                 f"{where}: updates[{index}] must be a function of the replica alone, such as "
                 'lambda s: s.add("x")'
@@ -95,7 +96,7 @@ def reader(where: str, argument: str, accessor: Accessor) -> Callable[[Any], Any
         return partial(_read, accessor)
     if hasattr(accessor, "__get__") and not callable(accessor):
         return accessor.__get__
-    if not callable(accessor) or not _accepts(accessor, 1):
+    if not callable(accessor) or not accepts(accessor, 1):
         raise ScenarioError(
             f"{where}: {argument}= must be a function of the replica alone, a property, or the "
             "name of a method or an attribute"
@@ -110,7 +111,7 @@ def receiver(where: str, argument: str, accessor: Accessor) -> Callable[[Any, An
     """
     if isinstance(accessor, str):
         return partial(_call_method, accessor)
-    if not callable(accessor) or not _accepts(accessor, 2):
+    if not callable(accessor) or not accepts(accessor, 2):
         other = "other" if argument == "merge" else "operation"
         raise ScenarioError(
             f"{where}: {argument}= must be a function of (replica, {other}), or a method's name"
@@ -125,14 +126,3 @@ def _read(name: str, replica: Any) -> Any:
 
 def _call_method(name: str, replica: Any, payload: Any) -> Any:
     return getattr(replica, name)(payload)
-
-
-def _accepts(function: Callable[..., Any], count: int) -> bool:
-    """Return whether `function` can be called with `count` arguments, or has no signature."""
-    try:
-        inspect.signature(function).bind(*range(count))
-    except TypeError:
-        return False
-    except ValueError:
-        return True
-    return True
