@@ -64,17 +64,6 @@ class ClusterKernel:
         progress: _Progress,
     ) -> Search:
         """Run the whole search and return it finished: a distributed search cannot be paused."""
-        return _Ended(self.explore(model, starts, judge, plan, progress))
-
-    def explore(
-        self,
-        model: Model,
-        starts: Sequence[Numbers],
-        judge: Checker,
-        plan: Plan,
-        progress: _Progress,
-    ) -> Exploration:
-        """Run the search; see `happysim.kernel.reference.explore`."""
         search = _Search(self, model, len(starts[0]) - 2, judge, plan, progress)
         found = self.found = search.found
         try:
@@ -89,7 +78,7 @@ class ClusterKernel:
         finally:
             self.workers.close()
             self.workers.everywhere(tasks.forget, search.job.folder)
-        return found
+        return _Ended(found)
 
 
 @dataclass(frozen=True)

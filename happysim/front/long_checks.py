@@ -6,7 +6,7 @@ import argparse
 import math
 from collections.abc import Callable, Sequence
 from contextlib import closing
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from happysim.errors import ScenarioError
 from happysim.front.discovery.property_files import cases_in, scenario_name_of
@@ -35,15 +35,6 @@ def duration(text: str) -> float:
         return seconds_of(text)
     except ScenarioError as error:
         raise argparse.ArgumentTypeError(str(error)) from None
-
-
-def long_check(
-    seconds: float | None, job: int | None, seed: int | None, workers: int | None, executor: Any
-) -> LongCheck:
-    """Return the check for these options, which begins now. Without a `seed`, one is drawn."""
-    from happysim.search.long_check import LongCheck  # noqa: PLC0415 - as above
-
-    return LongCheck.of(seconds, job, seed, workers, executor)
 
 
 def run_jobs(

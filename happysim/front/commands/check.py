@@ -21,7 +21,6 @@ from happysim.front.long_checks import (
     HELP_JOB,
     common_name,
     duration,
-    long_check,
     repeat_line,
     run_jobs,
     summary_lines,
@@ -116,7 +115,9 @@ def _check(options: argparse.Namespace, console: Console) -> int:
     if options.job and (options.executor or (options.workers or 1) > 1):
         raise UsageError("--job runs in this process; remove --workers and --executor")
     if options.duration or options.job:
-        long = long_check(
+        from happysim.search.long_check import LongCheck  # noqa: PLC0415 - for a quick start
+
+        long = LongCheck.of(
             options.duration, options.job, options.seed, options.workers, options.executor
         )
         options.seed = long.seed

@@ -14,7 +14,6 @@ import pytest
 
 from happysim.front.long_checks import (
     common_name,
-    long_check,
     repeat_line,
     run_jobs,
     shrinking_seconds,
@@ -39,7 +38,7 @@ def share_of(
     `given` has the session's search options.
     """
     seconds, job = config.getoption("happysim_for"), config.getoption("happysim_job")
-    check = long_check(seconds, job, given.get("seed"), given.get("workers"), given.get("executor"))
+    check = LongCheck.of(seconds, job, *map(given.get, ("seed", "workers", "executor")))
     check.deadline -= time.perf_counter() - config.stash[BEGAN]
     share = check.seconds_left * now / max(now, left)
     # A worker of xdist does not know which searches the others have made.
