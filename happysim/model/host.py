@@ -231,13 +231,16 @@ class Host:
         """Record in the history that this node, acting as a client, has invoked `operation`."""
         where = self._use("invoke")
         check_immutable(operation, f"{where}: the operation")
-        self._events += (("invoke", self._site.name, freeze(operation, where)),)
+        self._record_own("invoke", operation, where)
 
     def complete(self, result: Any = None) -> None:
         """Record in the history that this node's pending operation has returned `result`."""
         where = self._use("complete")
         check_immutable(result, f"{where}: the result")
-        self._events += (("complete", self._site.name, freeze(result, where)),)
+        self._record_own("complete", result, where)
+
+    def _record_own(self, what: str, value: Any, where: str) -> None:
+        self._events += ((what, self._site.name, freeze(value, where)),)
 
     def _record_for(self, what: str, client: str, value: Any) -> None:
         """For programs: add an event of `client` to the history, with its operation or result.

@@ -210,6 +210,7 @@ class GuidedRoute(Route):
     """A route on which messages have their recorded latency, or are lost as recorded."""
 
     __slots__ = ("guide", "window")
+    has_fast_path = False
 
     guide: Guide
     window: Window
@@ -219,10 +220,6 @@ class GuidedRoute(Route):
         if link is not None:
             link = link.with_(loss=0.0, duplicate=0.0, corrupt=0.0, reorder=0.0)
         super().use(link)
-
-    def _choose_path(self) -> None:
-        super()._choose_path()
-        self.fast_path = None
 
     def send(self, message: Any, operation: Operation | None, now: int) -> None:
         """Send `message` with its recorded latency, loss and duplication."""

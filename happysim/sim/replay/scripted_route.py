@@ -33,6 +33,7 @@ class ScriptedRoute(Route):
     """
 
     __slots__ = ("arrived", "copies", "in_flight")
+    has_fast_path = False
 
     pending_class: ClassVar[type[PendingMessage]] = PendingMessage
 
@@ -43,11 +44,6 @@ class ScriptedRoute(Route):
         # Whether the network is duplicating, so that any sent message can arrive again.
         self.copies = False
         super().__init__(*args, **kind)
-
-    def _choose_path(self) -> None:
-        super()._choose_path()
-        # Every message must go through `send`.
-        self.fast_path = None
 
     def send(self, message: Any, operation: Operation | None, now: int) -> None:
         """Keep `message` until the schedule delivers or drops it."""

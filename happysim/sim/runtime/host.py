@@ -290,17 +290,8 @@ class LiveHost(Host):
         client = process_of(target)
         self._post(client, self._routes[client], answer)
 
-    def invoke(self, operation: Any) -> None:
-        """Record in the History that this node, as a client, has asked for `operation`."""
-        where = self._use("invoke")
-        check_immutable(operation, f"{where}: the operation")
-        self._effect(VISIBLE, self._record, "invoke", self._site.name, operation)
-
-    def complete(self, result: Any = None) -> None:
-        """Record in the History that this node's open operation has returned `result`."""
-        where = self._use("complete")
-        check_immutable(result, f"{where}: the result")
-        self._effect(VISIBLE, self._record, "complete", self._site.name, result)
+    def _record_own(self, what: str, value: Any, where: str) -> None:
+        self._effect(VISIBLE, self._record, what, self._site.name, value)
 
     def _record_for(self, what: str, client: str, value: Any) -> None:
         self._record(what, client, value)

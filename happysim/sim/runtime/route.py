@@ -102,6 +102,8 @@ class Route:
         "target",
         "traffic",
     )
+    # Whether a host may queue a message itself. If not, every message goes through `send`.
+    has_fast_path = True
 
     def __init__(
         self,
@@ -179,7 +181,7 @@ class Route:
             or link.corrupt
         )
         is_even = self._is_plain and not (self._loss or self._occupied_ns or self._sample_jitter)
-        line = link.latency.line if link is not None and is_even else None
+        line = link.latency.line if link is not None and is_even and self.has_fast_path else None
         self.fast_path = None if line is None else (*line, self.draw, self.arrive, self.epoch)
 
     # -- sending ---------------------------------------------------------------------------------
