@@ -24,6 +24,7 @@ from contextlib import contextmanager, suppress
 from functools import cache, partial, update_wrapper
 from typing import Any
 
+from happysim.content.overriding import overriding
 from happysim.errors import HappysimError
 from happysim.programs.compiled_writes import FILE_FUNCTIONS, changes_a_file, may_change_files
 from happysim.programs.driver_outside_program import driver_in_scenario, scenario_guard
@@ -331,12 +332,9 @@ class CompiledDriverGuard:
                 _IMPORTS._find_and_load = real
 
     def _load(self, load: Callable[..., Any], name: Any, *args: Any) -> Any:
-        is_known, outer = name in sys.modules, _importing.sandbox
-        sandbox = _importing.sandbox = here.sandbox or outer
-        try:
+        is_known, sandbox = name in sys.modules, here.sandbox or _importing.sandbox
+        with overriding(_importing, "sandbox", sandbox):
             loaded = load(name, *args)
-        finally:
-            _importing.sandbox = outer
         if not is_known and sandbox is not None:
             sandboxed(None, self._scan)
         return loaded

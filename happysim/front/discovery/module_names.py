@@ -11,6 +11,8 @@ from collections.abc import Container, Iterator
 from dataclasses import dataclass
 from types import CodeType
 
+from happysim.content.reachability import reachable_from
+
 # The end of a string that names a global: "lock.py::safe" or "tests.lock:safe".
 _NAMED = re.compile(r":(\w+)(?:\[.*\])?$")
 _AS_SCRIPT = "__name__ == '__main__'"
@@ -60,12 +62,7 @@ def names_of(source: str, properties: Container[str]) -> ModuleNames:
             for name in bound:
                 reads.setdefault(name, set()).update(read)
             waiting += _expected_to_break(statement) if bound else read
-    used: set[str] = set()
-    while waiting:
-        if (name := waiting.pop()) not in used:
-            used.add(name)
-            waiting += reads.get(name, ())
-    return ModuleNames(frozenset(imported), frozenset(used))
+    return ModuleNames(frozenset(imported), frozenset(reachable_from(waiting, reads)))
 
 
 class _WithoutGenerated(ast.NodeTransformer):

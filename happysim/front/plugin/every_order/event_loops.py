@@ -6,6 +6,7 @@ import asyncio
 import gc
 import socket
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from functools import partial
 from types import FrameType, FunctionType, ModuleType
 from typing import Any, NoReturn
@@ -89,11 +90,8 @@ def of_plugins(item: pytest.Function) -> Callable[[], Any] | None:
         name = "uvloop" if name == "asyncio" else name
         raise ProgramError(f"{item.originalname} runs on {name}: {_ONLY_ASYNCIO}")
     if factory := options.get("loop_factory"):
-        loop = factory()
-        try:
+        with closing(factory()) as loop:
             return in_place_of(loop, "the options of its backend")
-        finally:
-            loop.close()
     for key, value in item.funcargs.items():
         if key.endswith("_scoped_runner") and (loop := getattr(value, "_loop", None)):
             return in_place_of(loop, "pytest-asyncio")

@@ -15,6 +15,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
+from happysim.content.overriding import overriding
 from happysim.programs.frames import is_aside
 from happysim.programs.shims.files.virtual_disk import DESCRIPTORS, IsReal, VirtualDisk, disk_of
 from happysim.programs.shims.time_and_random import ProgramSandbox
@@ -48,12 +49,9 @@ def _finalize(file: Any) -> None:
     """
     disk = getattr(here.sandbox, "disk", None)
     if disk is not None and file in disk.files:
-        was_finalizing, disk.is_finalizing = disk.is_finalizing, True
-        try:
-            with suppress(OSError, ValueError):  # The real finalizer ignores them too.
-                file.close()
-        finally:
-            disk.is_finalizing = was_finalizing
+        # The real finalizer ignores these errors too.
+        with overriding(disk, "is_finalizing", True), suppress(OSError, ValueError):
+            file.close()
 
 
 def _like_real(name: str) -> type:
