@@ -221,8 +221,7 @@ class Scenario:
     @property
     def bounds(self) -> Bounds:
         """The bounds that `@bounded` set on the function."""
-        bounds: Bounds = getattr(self.function, "happysim_bounds", Bounds())
-        return bounds
+        return getattr(self.function, "happysim_bounds", Bounds())
 
     def check_arguments(self, more_may_come: bool = False) -> None:
         """Raise `ScenarioError` if the function cannot be called with the arguments.

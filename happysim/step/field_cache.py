@@ -150,7 +150,6 @@ class FieldCache:
             if steps is None:
                 return self._process.steps_of(state, action)
             trees.add(None, state.fields, [*self.reads], steps)
-        assert steps is not None
         if trees.should_verify(is_new):
             return self._verified(trees, is_new, steps, self._process.steps_of(state, action))
         return steps

@@ -171,7 +171,6 @@ def rebuilt(value: Any, parts: list[Any]) -> Any:
         return csv.writer(SimpleNamespace(write=parts[0]), value.dialect)
     if issubclass(kind, tuple):
         return tuple.__new__(kind, parts)
-    made: Any
     if kind is functools.partial:
         made = kind(parts[0], *parts[1], **dict(zip(value.keywords, parts[2], strict=True)))
     else:  # A subclass may have another constructor.

@@ -52,8 +52,7 @@ class LiveView(NodeView):
 
     @property
     def name(self) -> str:
-        name: str = self._happysim_live.name
-        return name
+        return self._happysim_live.name
 
     @property
     def is_up(self) -> bool:

@@ -162,8 +162,7 @@ class _LocalView(NodeView):
 
     @property
     def name(self) -> str:
-        name: str = self._happysim_at[0]
-        return name
+        return self._happysim_at[0]
 
     @property
     def is_up(self) -> bool:

@@ -62,8 +62,7 @@ class _StateView(NodeView):
     @property
     def name(self) -> str:
         world, slot, _ = self._happysim_at
-        name: str = world.tables.names[slot]
-        return name
+        return world.tables.names[slot]
 
     @property
     def is_up(self) -> bool:

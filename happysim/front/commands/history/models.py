@@ -68,7 +68,6 @@ def check_contents(
         return check_as_workload(name, recording, options, limits)
     if options.nil_reads == "any":
         recording = without_nil_reads(recording)
-    object: SequentialObject
     if own is not None:
         found, object = FileHistory.of(recording, own.operations), own.object
     elif name == _REGISTERS:

@@ -228,9 +228,8 @@ def durability(world: World) -> bool | str:
         client = f"at_{store.name}"
         served = store.served.get(client, 0)
         for call in world.history.of(client)[served:]:
-            request: Any = call.operation
-            if call.done and not isinstance(request.command, Get):
-                return f"{store.name} acknowledged {request.command}, but has no record of it"
+            if call.done and not isinstance(command := call.operation.command, Get):
+                return f"{store.name} acknowledged {command}, but has no record of it"
     return True
 
 
@@ -239,8 +238,7 @@ def read_your_writes(world: World) -> bool | str:
     for store in world.nodes(CRDTStore):
         expected: dict[Key, Any] = {}
         for call in world.history.of(f"at_{store.name}"):
-            request: Any = call.operation
-            command = request.command
+            command = call.operation.command
             if not call.done or command.key != store.name:
                 continue
             if not isinstance(command, Get):
