@@ -161,7 +161,11 @@ class _InductionProver:
         for invariant, boxes in wrongs.items():
             found = solver.step_into(boxes)
             if found is not None:
-                self._raise_not_inductive(closure, invariant, found)
+                assert found.edge is not None
+                how = f"{found.edge.choice} violates it ({'; '.join(_changes(closure, found))})"
+                raise _NotProvedError(
+                    f"{invariant.name} is not inductive: {how}", _shown(closure, found)
+                )
         found = solver.step_that_raises()
         if found is not None:
             assert found.edge is not None
@@ -207,16 +211,6 @@ class _InductionProver:
                 "invariants"
             )
         return merge_boxes(boxes)
-
-    def _raise_not_inductive(
-        self, closure: Closure, invariant: Property, found: InductionCounterexample
-    ) -> None:
-        assert found.edge is not None
-        changed = "; ".join(_changes(closure, found))
-        raise _NotProvedError(
-            f"{invariant.name} is not inductive: {found.edge.choice} violates it ({changed})",
-            _shown(closure, found),
-        )
 
 
 def _changes(closure: Closure, found: InductionCounterexample) -> list[str]:
