@@ -19,9 +19,10 @@ from happysim.kernel.contract import Exploration
 from happysim.kernel.switch import kernel
 from happysim.model.choice import Choice
 from happysim.model.program_runs import Guide
+from happysim.sandbox.watchdog import interruptible
 from happysim.search.checked_search import CheckedSearch, Progress
 from happysim.search.liveness.dispatch import explore_in_jobs, has_liveness
-from happysim.search.programs.live_walk import LiveWalks, has_live_runs
+from happysim.search.programs.live_walk import PATIENCE_SECONDS, LiveWalks, has_live_runs
 from happysim.search.runs.lazy_walk import LazyWalks
 from happysim.search.runs.parallel_walks import ParallelWalks
 from happysim.search.runs.walk import Picker, PlainWalks, Schedules, Walks, choices_at, seed_words
@@ -107,7 +108,7 @@ class RandomRuns:
                     announced.add(prop)
                     announce(prop, partial(verdict_on, prop))
 
-        with search.setting_uses_up(), ExitStack() as stack:
+        with search.setting_uses_up(), ExitStack() as stack, interruptible(PATIENCE_SECONDS):
             walks = ParallelWalks(self, search, schedules, self.workers, stack)
             exploration, runs = _make_runs(walks, self, bounds, report_progress)
         verdicts = {

@@ -167,6 +167,19 @@ def test_ctrl_c_and_time_end_a_random_search() -> None:
     assert "time ran out" in str(check(fine, by=uniform(1, runs=99), seconds=1e-9))
 
 
+def test_the_time_limit_ends_a_long_run() -> None:
+    class Counter(Node):
+        n: int = 0
+
+        @action
+        def count(self, host):
+            self.n += 1
+
+    prop = always(lambda: World.of(Counter("c")))(lambda world: world["c"].n >= 0)
+    verdict = check(prop, by=uniform(1, runs=1, steps=200_000), seconds=0.01)
+    assert "in 0 random runs; the time ran out" in str(verdict)
+
+
 def test_the_time_limit_is_checked_after_each_run(monkeypatch) -> None:
     clock = SimpleNamespace(perf_counter=itertools.count(step=100).__next__)
     monkeypatch.setattr("happysim.search.runs.random_runs.time", clock)
