@@ -2,8 +2,8 @@
 
 A run always waits for the requests that are in flight to a daemon. It also lets a daemon work on a
 request that it has not answered, or that it may have got through a server. Such work cannot be told
-from polling or from heartbeats, so that wait is bounded. A daemon that has answered every request
-adds no steps to a run.
+from polling or from heartbeats, so that wait is bounded. If a daemon has answered every request,
+its timers no longer fire, but its packets arrive and its running work goes on, within a bound too.
 """
 
 from __future__ import annotations
@@ -16,6 +16,8 @@ from happysim.programs.packets import Packet
 
 # The most timers, and the most events of any kind, that happen after the other programs have ended.
 _TIMERS_MAX, _EVENTS_MAX = 32, 512
+# The most events if no daemon is working on a request.
+_SETTLING_MAX = 128
 # A longer timer is taken for an expiry or an idle timeout, and is not waited for.
 LONG_US = 10 * US_PER_S
 _PAYLOADS = packets.DATA, packets.DATAGRAM
@@ -62,8 +64,13 @@ class Drain(NamedTuple):
         sender, receiver = packet.end.other.owner, packet.end.owner
         if receiver in config.awaited:
             return False
-        is_request = sender in config.awaited and packet.kind in _PAYLOADS
-        return is_request or self.waits_for(sender) or self.waits_for(receiver)
+        is_needed = packet.kind in _PAYLOADS if sender in config.awaited else self.is_settling
+        return is_needed or self.waits_for(sender) or self.waits_for(receiver)
+
+    @property
+    def is_settling(self) -> bool:
+        """True if the run goes on for whatever daemons can do without a timer."""
+        return self.events < _SETTLING_MAX
 
     def waits_for(self, name: str, delay_us: float = 0) -> bool:
         """Return whether the run goes on for a step of the program `name` that takes `delay_us`."""

@@ -142,6 +142,48 @@ def test_a_daemon_that_has_answered_stops_with_its_client() -> None:
     assert check(silent(lambda w: w["daemon"].read(lambda: "beat" not in seen))).holds
 
 
+class Primary:
+    """Answers at once, and tells `daemon` afterwards, in a task or in an executor's thread."""
+
+    async def run(self):
+        rpc.serve(self)
+        await beat()
+
+    async def put(self, in_thread):
+        self.task = asyncio.create_task(self.replicate(in_thread))
+
+    async def replicate(self, in_thread):
+        if in_thread:
+            await asyncio.to_thread(int)
+        rpc.send("daemon", "store")
+
+
+class Backup(Inbox):
+    def store(self):
+        work()
+
+
+def replicated(in_thread, backup=Backup):
+    async def writes():
+        await rpc.call("primary", "put", in_thread)
+
+    return [daemon(Primary(), name="primary"), daemon(backup()), program("client", writes)]
+
+
+@pytest.mark.parametrize("in_thread", [False, True])
+def test_a_run_is_not_quiescent_while_daemons_have_messages_or_work_left(in_thread) -> None:
+    done = quiescent(lambda: World.of(*replicated(in_thread)))(has_worked)
+    assert check(done, by=bfs()).holds
+
+
+def test_daemons_that_never_fall_silent_come_to_an_end() -> None:
+    class Echo(Inbox):
+        def store(self):
+            rpc.send("daemon", "store")
+
+    assert run_programs(*replicated(False, Echo))["client"] is None
+
+
 async def works_late(then):
     await asyncio.sleep(3600)
     then()

@@ -78,14 +78,19 @@ class RandomRun(Scheduler):
         """Return whether daemons go on after all other programs have ended; see `drain.py`."""
         if not self.inside.config.daemons or self.event_queue[0][0] > until:
             return False
+        drain, busy = self._drain, self.inside
+        if busy.is_busy and (drain.is_settling or drain.waits_for(busy.config.name)):
+            return True
+        return any(self._waits_for(run, what) for *_, run, what in self.event_queue)
+
+    def _waits_for(self, run: Instance, what: Any) -> bool:
         drain = self._drain
-        return (self.inside.is_busy and drain.waits_for(self.inside.config.name)) or any(
-            drain.waits_for_packet(what, run.config)
-            if type(what) is Packet
-            else what in run.loop.pending
-            and drain.waits_for(run.config.name, run.loop.pending[what][0].least)
-            for *_, run, what in self.event_queue
-        )
+        if type(what) is Packet:
+            return drain.waits_for_packet(what, run.config)
+        if what not in run.loop.pending:
+            return False
+        is_running = drain.is_settling and not _is_sleep(run, what)
+        return is_running or drain.waits_for(run.config.name, run.loop.pending[what][0].least)
 
     def _happen(self, run: Instance, what: Any) -> None:
         is_packet = type(what) is Packet

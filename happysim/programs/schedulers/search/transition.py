@@ -217,8 +217,13 @@ class Transition(SearchScheduler):
             for name, each in self.programs.items()
             if each.is_busy or (not each.is_up and not each.is_done and self._has("restarts"))
         ]
+        running = (e for e in events if not (e.packet or e.is_timer or e.least))
+        is_running = any(self.programs[name].is_busy for name in config.daemons) or any(
+            each.owner in config.daemons for each in running
+        )
         return (
-            any(drain.waits_for_packet(each, config) for each in flying)
+            (is_running and drain.is_settling)
+            or any(drain.waits_for_packet(each, config) for each in flying)
             or any(drain.waits_for(each.owner, each.least) for each in events if not each.packet)
             or any(map(drain.waits_for, ready))
         )
