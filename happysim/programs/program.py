@@ -80,7 +80,7 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
     - `globals`: the module that defines the target.
     - `read(function)`: the result of `function()`, called with this program's globals.
     - `is_up`, `is_done`, `result`: whether it is up, whether it has ended, and its return value.
-      After a normal end `is_up` may be false too, so "has not crashed" is `is_up or is_done`.
+      `is_up` may also be false after a normal end, and among several programs before the start.
     - `files`: the contents of the files in `folder`, by relative path.
     - `tasks`: where each task is waiting, as text.
 

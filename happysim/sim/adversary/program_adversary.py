@@ -4,6 +4,7 @@ It sees only messages. A message's *signature* is its link and its first letters
 *surprise* is the time since the last such message, as a share of the run's unit. A move follows a
 message with a probability that grows with that, when it leaves or when it has arrived. So a rare
 reply is late, or its link is cut before the next request, more often than all heartbeats together.
+While the programs are silent, moves come at random times.
 
 Some runs instead make a few *kinds* of message slow on all links, which are signatures without the
 link. One phase of a protocol then stays half done while others complete, as a write that has
@@ -38,6 +39,9 @@ class ProgramAdversary(ProgramRun):
         super().__init__(*arguments, **options)
         if self._period.begin < self._period.started:
             self._disturb_start(self._period.started)
+        begin, busy, draw = self._period.begin, self._period.busy, floats(self.seed, "silence")
+        for _ in range(self._rate):
+            self.event_queue.at(begin + int((busy - begin) * draw()), optional, self._end_silence)
 
     def draw_style(self, world: Any) -> None:
         """See `ProgramRun`."""
@@ -76,6 +80,12 @@ class ProgramAdversary(ProgramRun):
         links = [(slow, e) for e in names if out] + [(e, slow) for e in names if back]
         lag = self._duration()
         self._troubles |= dict.fromkeys(links, (Effect.LAG, lag, started + lag))
+
+    def _end_silence(self) -> None:
+        """Make a move if there has been no message to follow for a whole unit, or none at all."""
+        if all(self.now - each > self._unit for each in self._seen.values()):
+            near, other = self._pick(self.nodes), self._pick(self.nodes)
+            self._strike(self._pick(self._moves), near.name, other.name)
 
     def _spends(self, budget: str) -> bool:
         self._left[budget] -= 1

@@ -23,6 +23,7 @@ from happysim import (
     always,
     bfs,
     call,
+    check,
     eventually,
     eventually_always,
     explore,
@@ -272,3 +273,11 @@ def test_correct_clusters_are_not_accused() -> None:
     timing = Timing(latency=(0, 0.1), drift=0.02)
     assert verdict_on(partial(lease, 0.25, timing=timing), is_exclusive, 10_000).unknown
     assert verdict_on(partial(lease, 0, timing=timing), is_exclusive, 10_000).broken
+
+
+def test_programs_that_send_nothing_are_crashed_too() -> None:
+    def sleepers():
+        programs = (program(name, asyncio.sleep, 5) for name in "ab")
+        return World.of(*programs, faults=Faults(crashes=1), timing=Timing(latency=(0, 0.1)))
+
+    assert check(always(sleepers)(lambda world: world["a"].is_up or world["a"].is_done)).broken
