@@ -47,6 +47,10 @@ class Startup(NamedTuple):
     styled_share: float = 0.0
 
 
+class EmptySuiteError(PropertyError):
+    """A suite has no members, for example because no scenario allows the given faults."""
+
+
 class Suite:
     """A collection of properties, each named `invariant[scenario]`.
 
@@ -69,7 +73,7 @@ class Suite:
                 if self._members.setdefault(check_property(prop).name, prop) is not prop:
                     raise PropertyError(f"the suite {name} has two properties named {prop.name}")
         if not self._members:
-            raise PropertyError(f"the suite {name} has no properties, so it would check nothing")
+            raise EmptySuiteError(f"the suite {name} has no properties, so it would check nothing")
         self.declaration = declare_suite(self)
 
     @property

@@ -8,6 +8,7 @@ import pytest
 
 from happysim import (
     DistributedLock,
+    Faults,
     FlexiblePaxosNode,
     MultiPaxosNode,
     RaftNode,
@@ -116,3 +117,10 @@ def test_a_proof_that_is_too_large_is_left_out(pytester: pytest.Pytester, capsys
     pytester.makepyfile(endless=ENDLESS)
     assert main(["check", "endless.py"]) == 0
     assert "the suite leaves out this proof" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("make", [suites.election, suites.paxos])
+def test_faults_that_a_protocol_cannot_survive_leave_out_its_recovery(make: Any) -> None:
+    suite = make(faults=Faults(crashes=3, restarts=0))
+    assert "never_stuck" not in suite.invariants
+    assert "recover" in suite.left_out["given_faults"]

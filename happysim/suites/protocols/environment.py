@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import KW_ONLY, dataclass, replace
+from dataclasses import KW_ONLY, dataclass, field, replace
 from itertools import product
 from math import inf
 from typing import Any
@@ -140,6 +140,8 @@ class Environment:
     nodes_max: int | None = None
     network: Delivery | None = None
     timing: Timing | None = None
+    # See `Suite.left_out`.
+    left_out: dict[str, str] = field(default_factory=dict, compare=False)
 
     def __post_init__(self) -> None:
         check_effort(self.effort)
@@ -177,7 +179,8 @@ class Environment:
         if self.timing:
             steps, runs = self.runs(timed_steps), self.runs(timed_runs) or None
             cases = timed_cases(self.suite, [*cases], self.timing, steps, self.nodes or 5, runs)
-        groups: list[tuple[int, Any]] = [(_cost(e.by), self._seeded(e)) for e in (*cases, *untimed)]
+        every = [replace(e, left_out={**e.left_out, **self.left_out}) for e in (*cases, *untimed)]
+        groups: list[tuple[int, Any]] = [(_cost(e.by), self._seeded(e)) for e in every]
         groups += [(_cost(each.scenario.bounds.by), each) for each in general]
         members = [group for _, group in sorted(groups, key=lambda each: each[0])]
         return requiring_evidence(Suite(self.suite, members))

@@ -8,7 +8,7 @@ from typing import Any
 
 from happysim.protocols.requests import ClientRequest
 from happysim.spec.property import Property
-from happysim.spec.suite import LEFT_OUT, invariant_of
+from happysim.spec.suite import LEFT_OUT, EmptySuiteError, invariant_of
 from happysim.suites.implementations.scenarios import ROWS
 from happysim.suites.implementations.suites import replicated_log
 from happysim.suites.protocols.environment import Environment
@@ -28,7 +28,11 @@ def general_members(
     """
     given |= {"nodes": env.size, "faults": env.faults, "effort": env.effort, "seed": env.seed}
     members, borrowed = {}, [row.name.format(size=env.size) for row in ROWS if row.is_borrowed]
-    for each in () if env.timing or env.size > 9 else general(lambda name, _: make(name), **given):
+    try:
+        suite = () if env.timing or env.size > 9 else general(lambda name, _: make(name), **given)
+    except EmptySuiteError:
+        return []
+    for each in suite:
         function, name = each.scenario.function, invariant_of(each.name)
         if (scenario := each.name[len(name) + 1 : -1]) in borrowed:
             scenario = function.__name__ = f"{prefix}_{scenario}".lstrip("_")

@@ -110,6 +110,8 @@ def stuck_cases(
     for name, faults in budgets.items():
         if is_tolerated(faults, down, cuts):
             yield recovery_case(environment, prefix + name, make, checks, faults)
+        else:
+            environment.left_out[prefix + name] = "faults= from which the protocol can recover"
 
 
 def recovery_case(
