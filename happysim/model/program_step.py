@@ -123,6 +123,8 @@ class Site(NamedTuple):
     library: tuple[Line, ...] = ()
     is_command: bool = False
     is_connecting: bool = False
+    # Whether the user's line calls a release, as a `with` statement does after its block.
+    is_leaving: bool = False
 
 
 class Called(NamedTuple):

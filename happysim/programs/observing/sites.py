@@ -54,6 +54,7 @@ def site_of(inner_first: Sequence[FrameType], ownership: Ownership) -> Site:
         tuple(line_of(each, is_own=False) for each in library),
         is_driver and library[0].f_code.co_filename.endswith(_FILES_OF_COMMANDS),
         any(map(_sets_up, setting_up)),
+        any(each.f_code.co_name in ("__exit__", "__aexit__", "release") for each, _ in called),
     )
 
 

@@ -83,7 +83,9 @@ class ActorNames:
             words.append(f"in {short(own.function)}")
         line = site.library[-1] if site.library else own
         if line and has_source and (not functions or self.is_first(line)):
-            words += [f"at `{text}`" for text in filter(None, [self._source(line)])]
+            text = self._source(line)
+            is_at_end = site.is_leaving and not functions and "with" in text.split()[:2]
+            words += [f"{'on leaving' if is_at_end else 'at'} `{text}`"] if text else []
         if own is not None:
             place = f"{PurePath(own.file).name}:{own.number}"
             is_new = bool(functions) and self.is_first(own)

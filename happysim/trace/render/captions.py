@@ -145,7 +145,7 @@ def drawn_in(choice: Choice, run: Run, is_brief: bool = False) -> str:
     If it `is_brief`, readings are in seconds, and one that equals the step's time is left out.
     """
     reading = choice.reading
-    if reading and (is_brief or facts_of(run)):
+    if reading and (is_brief or choice.at is not None):
         shown = (each for each in dict.fromkeys(readings_of(choice)) if each != choice.at)
         reading = ", ".join(seconds(each) if isinstance(each, int) else each for each in shown)
     parts = {"choosing": choice.choosing, "reading": reading, "crashing": choice.crashing}

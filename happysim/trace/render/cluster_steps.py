@@ -108,7 +108,10 @@ class Cluster:
 
     @cached_property
     def edits(self) -> dict[int, list[Edit]]:
-        """The changes of the programs' variables, by the step whose row stands for them."""
+        """The changes of the programs' variables, by the step whose row stands for them.
+
+        Those of attributes and items come first. Of a plain variable, a row has only the last.
+        """
         found = defaultdict[int, list[Edit]](list)
         if len(self.steps) > _EDITS_STEPS_MAX:
             return found
@@ -120,6 +123,10 @@ class Cluster:
                 ended.add(row)
             if row not in ended:
                 found[row] += [each for part in activity.slices for each in part.edits]
+        for row, edits in found.items():
+            visible = (e for e in edits if e.after != f"another {e.before}")
+            plain = {e.path: e for e in visible if e.path.isidentifier()}
+            found[row] = [*(e for e in edits if not e.path.isidentifier()), *plain.values()]
         return found
 
     def _follow_replies(self, run: Run, requests: dict[int, int]) -> None:

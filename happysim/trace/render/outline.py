@@ -10,7 +10,7 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.program_step import StepKind
 from happysim.search.schedule import Run
 from happysim.spec.property import Property
-from happysim.trace.render.cluster_steps import cluster_of
+from happysim.trace.render.cluster_steps import Cluster, cluster_of
 from happysim.trace.render.dependencies import dependencies_of
 from happysim.trace.render.folding import repetitions
 from happysim.trace.render.program_captions import drawn_as
@@ -49,9 +49,9 @@ def outline_of(run: Run, prop: Property, dead: int | None = None) -> Outline:
     if cluster := cluster_of(run):
         carrying = {n for n, e in cluster.steps.items() if e and e.kind is StepKind.TRANSPORT}
         changing = [number for number in cluster.ranked if cluster.changes.get(number)]
-        # A property of the history reads no variable, so any may be the cause.
-        changing = changing or [number for number in cluster.ranked if cluster.edits.get(number)]
         ranked = _cause_first(run, cluster.ranked, changing, ())
+        if not changing:  # A property of the history reads no variable, so any may be the cause.
+            ranked = _cause_first(run, _calls_first(run, cluster), _storing(cluster), ())
         return Outline(ranked, carrying - {*ranked}, ())
     if run.world.tables.has_programs and (is_stuck or not facts_of(run)):
         return _of_programs(run)
@@ -79,6 +79,20 @@ def _cause_first(
     last = sorted({*changing}, reverse=True)[:_CHANGES_KEPT]
     kept = chain(ranked[:1], faults, last, *actions[::-1][:_ACTIONS_KEPT], ranked)
     return [*dict.fromkeys(kept)]
+
+
+def _storing(cluster: Cluster) -> list[int]:
+    """Return the steps that change an attribute or an item, or else those that change anything."""
+    edits = {number: each for number in cluster.ranked if (each := cluster.edits.get(number))}
+    return [n for n in edits if not edits[n][0].path.isidentifier()] or [*edits]
+
+
+def _calls_first(run: Run, cluster: Cluster) -> list[int]:
+    """Rank the arrivals of the last calls of clients right after the faults and the last step."""
+    clients = run.world.script_calls
+    calls = [n for n in sorted(cluster.ranked) if run.schedule[n - 1].source in clients]
+    faults = [n for n in cluster.ranked[:_FAULTS_KEPT] if _is_fault(run.schedule[n - 1])]
+    return [*cluster.ranked[:1], *faults, *calls[::-1][:_CHANGES_KEPT], *cluster.ranked]
 
 
 def _is_fault(choice: Choice) -> bool:

@@ -1,6 +1,7 @@
 """A report shows the values that decided a step, even if no step near it has changed them."""
 
 import asyncio
+import threading
 import time
 
 import pytest
@@ -11,6 +12,7 @@ from happysim import (
     World,
     always,
     check,
+    no_deadlock,
     on,
     program,
     quiescent,
@@ -18,6 +20,7 @@ from happysim import (
     rpc,
     show,
     simulated,
+    suites,
     uniform,
 )
 from happysim.model.message_class import unwrapped
@@ -178,3 +181,48 @@ def test_the_requests_of_a_suite_read_as_calls():
     given = "Submit(operation=ClientOperation(kind='{}', client='c1', serial=1, key='x', value={}))"
     assert unwrapped(given.format("read", None)) == "read('x')"
     assert unwrapped(given.format("write", "'c1-1'")) == "write('x', value='c1-1')"
+
+
+def test_a_pause_at_the_end_of_a_with_block_says_so() -> None:
+    def main():
+        lock, queue, done = threading.Lock(), [1], []
+
+        def work():
+            with lock:
+                job = queue.pop()
+            done.append(job)
+
+        threading.Thread(target=work).start()
+        with lock:
+            assert queue or done
+
+    text = report(no_deadlock(lambda: World.of(program("p", main))))
+    assert "on leaving `with lock`" in text
+
+
+def test_a_long_run_that_breaks_a_history_keeps_the_calls_and_what_they_store() -> None:
+    class Forgetful:
+        writes, value = 0, None
+
+        async def run(self):
+            rpc.serve(self)
+            await asyncio.Event().wait()
+
+        def apply(self, kind, value):
+            if kind == "write":
+                self.writes += 1
+                self.value = value if self.writes < 3 else self.value
+            return self.value
+
+        async def execute(self, operation):
+            answer = await rpc.call("n1", "apply", operation.kind, operation.value)
+            for number in range(5):
+                await rpc.call("n1", "apply", "abcde"[number], None)
+            return answer
+
+    suite = suites.linearizable_store(
+        lambda name, peers: program(name, Forgetful()), submit="execute", nodes=2
+    )
+    text = report(suite["linearizable[2_nodes]"])
+    assert "abridged" in text
+    assert all(f"writes = {count}" in text for count in (1, 2, 3))
