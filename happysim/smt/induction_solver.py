@@ -72,14 +72,8 @@ class InductionSolver:
         """Return the term "process `slot` is in one of `states`", or None if it is always true."""
         key = slot, states
         if key not in self._inside:
-            wanted = set(states)
-            vertices = self.closure.graphs[slot].vertices
-            ways = [
-                at
-                for at, vertex in zip(self.at[slot], vertices, strict=True)
-                if vertex.state in wanted
-            ]
-            self._inside[key] = None if len(ways) == len(vertices) else self._define(ways)
+            ways = [self.at[slot][at] for at in self.closure.graphs[slot].vertices_in(states)]
+            self._inside[key] = None if len(ways) == len(self.at[slot]) else self._define(ways)
         return self._inside[key]
 
     def _define(self, ways: Sequence[Any]) -> Any:
@@ -144,18 +138,13 @@ class InductionSolver:
         """
         ways = []
         for slot, graph in enumerate(self.closure.graphs):
-            states = [vertex.state for vertex in graph.vertices]
             entering: dict[tuple[int, ...], list[Edge]] = {}
             for box in boxes:
-                inside = set(box[slot])
                 if box[slot] not in entering:
+                    inside = set(graph.vertices_in(box[slot]))
                     # Skip edges that start inside: their source would be in the box too.
                     entering[box[slot]] = [
-                        edge
-                        for edge in graph.edges
-                        if edge.target != RAISED
-                        and states[edge.target] in inside
-                        and states[edge.source] not in inside
+                        e for e in graph.edges if e.target in inside and e.source not in inside
                     ]
                 if entering[box[slot]]:
                     ways.append((slot, entering[box[slot]], self._conditions(box, slot)))
@@ -163,16 +152,10 @@ class InductionSolver:
 
     def step_among(self, steps: Sequence[ViolatingStep]) -> InductionCounterexample | None:
         """Find an enabled step among the property-violating `steps`, or return None."""
+        by_states = [graph.edges_by_states() for graph in self.closure.graphs]
         ways = []
         for wrong in steps:
-            graph = self.closure.graphs[wrong.slot]
-            states = [vertex.state for vertex in graph.vertices]
-            edges = [
-                edge
-                for edge in graph.edges
-                if edge.target != RAISED
-                and (states[edge.source], states[edge.target]) == (wrong.source, wrong.target)
-            ]
+            edges = by_states[wrong.slot][wrong.source, wrong.target]
             ways.append((wrong.slot, edges, self._conditions(wrong.box, wrong.slot)))
         return self._step(ways)
 
@@ -235,8 +218,6 @@ class InductionSolver:
             found = Effort().check(self.solver, self.deadline - time.perf_counter())
             if isinstance(found, str):
                 raise TooLargeError(found)
-            if not found:
-                return None
-            return self.solver.model()
+            return self.solver.model() if found else None
         finally:
             self.solver.pop()

@@ -99,6 +99,20 @@ class Graph:
         """Return the numbers of the distinct local states, in order of discovery."""
         return tuple(dict.fromkeys(vertex.state for vertex in self.vertices))
 
+    def vertices_in(self, states: Collection[int]) -> list[int]:
+        """Return the vertices whose local state is one of `states`, in ascending order."""
+        wanted = set(states)
+        return [at for at, vertex in enumerate(self.vertices) if vertex.state in wanted]
+
+    def edges_by_states(self) -> dict[tuple[int, int], list[Edge]]:
+        """Return the edges that do not raise, by the local states before and after them."""
+        found: dict[tuple[int, int], list[Edge]] = {}
+        for edge in self.edges:
+            if edge.target != RAISED:
+                states = self.vertices[edge.source].state, self.vertices[edge.target].state
+                found.setdefault(states, []).append(edge)
+        return found
+
     def leaving(self) -> dict[int, list[Edge]]:
         """Return the edges by their source."""
         found: dict[int, list[Edge]] = {}

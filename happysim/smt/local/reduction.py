@@ -118,11 +118,7 @@ def _pruned(
     into: dict[int, list[int]] = {}
     for edge in edges:
         into.setdefault(edge.target, []).append(edge.source)
-    matters = {
-        v
-        for v, vertex in enumerate(graph.vertices)
-        if any(vertex.state in each for each in predicates)
-    }
+    matters = set(graph.vertices_in(frozenset[int]().union(*predicates)))
     if is_down:
         matters |= {edge.target for edge in edges if edge.choice.kind is Kind.RESTART}
     for edge in edges:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from happysim.smt.local.closure import RAISED, Closure
+from happysim.smt.local.closure import Closure
 from happysim.smt.local.property_evaluator import BoxResult, PropertyEvaluator
-from happysim.smt.local.state_products import Box
+from happysim.smt.local.state_products import Box, with_states
 
 # The limit on evaluations before the solver is called. Beyond it, the two alternate.
 _EVALUATIONS_MAX = 100_000
@@ -37,16 +37,10 @@ def violating_steps(closure: Closure, evaluator: PropertyEvaluator) -> list[Viol
     """Return the steps that violate the property, or None if there are too many to evaluate."""
     wrong: list[ViolatingStep] = []
     for slot, graph in enumerate(closure.graphs):
-        vertices = graph.vertices
-        pairs = dict.fromkeys(
-            (vertices[edge.source].state, vertices[edge.target].state)
-            for edge in graph.edges
-            if edge.target != RAISED
-        )
-        for source, target in pairs:
+        for source, target in graph.edges_by_states():
             if source == target:
                 continue
-            space = (*closure.space[:slot], (target,), *closure.space[slot + 1 :])
+            space = with_states(closure.space, slot, (target,))
             boxes = violating_boxes(evaluator.boxes(space, (slot, source)))
             if boxes is None or evaluator.evaluations > 2 * _EVALUATIONS_MAX:
                 return None

@@ -316,16 +316,12 @@ class Encoding:
     def _end(self, slot: int, states: tuple[int, ...]) -> Any:
         known = self._ends.get((slot, states))
         if known is None:
-            z3, wanted = self.z3, set(states)
-            vertices = self.closure.graphs[slot].vertices
-            if all(vertex.state in wanted for vertex in vertices):
+            z3, graph = self.z3, self.closure.graphs[slot]
+            wanted = set(graph.vertices_in(states))
+            if len(wanted) == len(graph.vertices):
                 return z3.BoolVal(True)
-            copies = self.graphs[slot].vertex
-            ways = [
-                final
-                for copy, final in enumerate(self.finals[slot])
-                if vertices[copies[copy]].state in wanted
-            ]
+            copies = zip(self.graphs[slot].vertex, self.finals[slot], strict=True)
+            ways = [final for vertex, final in copies if vertex in wanted]
             known = self._ends[slot, states] = z3.Bool(f"e{slot}.{len(self._ends)}")
             self.solver.add(known == z3.Or(ways))
         return known

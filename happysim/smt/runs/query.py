@@ -70,10 +70,7 @@ class Query(NamedTuple):
         for box in self.ends:
             end: list[frozenset[int] | None] = []
             for graph, states in zip(closure.graphs, box, strict=True):
-                wanted = set(states)
-                at = frozenset(
-                    v for v, vertex in enumerate(graph.vertices) if vertex.state in wanted
-                )
+                at = frozenset(graph.vertices_in(states))
                 end.append(None if len(at) == len(graph.vertices) else at)
             ends.append(tuple(end))
         return ends or [(None,) * len(closure.graphs)]
