@@ -185,10 +185,8 @@ class _InductionProver:
             twice = PropertyEvaluator(
                 closure.tables, lambda world: prop.judge(world, world), self.deadline
             )
-            idle, wrong = (
-                violating_boxes(twice.boxes(closure.space)),
-                violating_steps(closure, evaluator),
-            )
+            idle = violating_boxes(twice.boxes(closure.space))
+            wrong = violating_steps(closure, evaluator)
             self.evaluations += evaluator.evaluations + twice.evaluations
             if idle is None or wrong is None:
                 raise _NotProvedError("it reads too many combinations of local states")

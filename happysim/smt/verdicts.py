@@ -40,9 +40,8 @@ class Prover(Protocol):
 def verdict_of(name: str, prop: Property, prover: Prover) -> Verdict:
     """Run `prover` on `prop`, turning failures into `Unknown`. `name` names the strategy."""
     if prop.sort not in _COVERED:
-        what = f"{prop.sort.value} properties; use bfs()"
-        if prop.sort.is_of_runs:
-            what = f"{prop.sort.value} properties; use simulated() or swarm()"
+        other = "simulated() or swarm()" if prop.sort.is_of_runs else "bfs()"
+        what = f"{prop.sort.value} properties; use {other}"
         return Unknown(prop, reason=f"{name} does not support {what}")
     if not prop.liveness.can_simulate:
         return Unknown(

@@ -94,8 +94,9 @@ def reduce_closure(
             for slot, (graph, edges) in enumerate(zip(closure.graphs, kept, strict=True))
         ]
     graphs, classes = [], []
-    for slot, (graph, edges) in enumerate(zip(closure.graphs, kept, strict=True)):
-        made, own = _quotient(closure, slot, graph, edges, useful, predicates[slot])
+    for slot, edges in enumerate(kept):
+        sliced = [e._replace(sends=tuple(sorted(s for s in e.sends if s in useful))) for e in edges]
+        made, own = _quotient(closure, slot, sliced, predicates[slot])
         graphs.append(made)
         classes.append(own)
     return ReducedClosure(replace(closure, graphs=graphs), closure, classes)
@@ -135,22 +136,17 @@ def _pruned(
 
 
 def _quotient(
-    closure: Closure,
-    slot: int,
-    graph: Graph,
-    edges: list[Edge],
-    useful: set[int],
-    predicates: Sequence[frozenset[int]],
+    closure: Closure, slot: int, edges: list[Edge], predicates: Sequence[frozenset[int]]
 ) -> tuple[Graph, list[int]]:
-    """Merge the bisimilar vertices of `graph`. Return the new graph and each vertex's class.
+    """Merge the bisimilar vertices of process `slot`. Return the new graph and each vertex's class.
 
-    Only `edges`, the sends of `useful` messages, being crashed, and membership in the local state
-    sets `predicates` distinguish vertices. The first vertex of each class represents it.
+    Only `edges`, being crashed, and membership in the local state sets `predicates` distinguish
+    vertices. The first vertex of each class represents it.
     """
+    graph = closure.graphs[slot]
     steps: list[list[tuple[int, tuple[int, ...], int, int]]] = [[] for _ in graph.vertices]
     for edge in edges:
-        sends = tuple(sorted(e for e in edge.sends if e in useful))
-        steps[edge.source].append((edge.receives, sends, edge.cost, edge.target))
+        steps[edge.source].append((edge.receives, edge.sends, edge.cost, edge.target))
     labels: list[Any] = [
         (
             graph.is_down(closure.tables, slot, at),
@@ -172,7 +168,7 @@ def _quotient(
         if more == count:
             break
         count = more
-    return _of_classes(graph, edges, useful, classes), classes
+    return _of_classes(graph, edges, classes), classes
 
 
 def _numbered(values: list[Any]) -> tuple[list[int], int]:
@@ -181,26 +177,19 @@ def _numbered(values: list[Any]) -> tuple[list[int], int]:
     return [numbers.setdefault(value, len(numbers)) for value in values], len(numbers)
 
 
-def _of_classes(graph: Graph, edges: list[Edge], useful: set[int], classes: list[int]) -> Graph:
+def _of_classes(graph: Graph, edges: list[Edge], classes: list[int]) -> Graph:
     made = Graph(graph.name)
     for at, vertex in enumerate(graph.vertices):
         if classes[at] == len(made.vertices):
             made.vertices.append(vertex)
-    seen: dict[tuple[Any, ...], None] = {}
+    distinct: dict[tuple[Any, ...], Edge] = {}
     for edge in edges:
         source = classes[edge.source]
         target = RAISED if edge.target == RAISED else classes[edge.target]
-        sends = tuple(sorted(e for e in edge.sends if e in useful))
-        key = source, target, edge.receives, sends, edge.cost
-        if key in seen or (source == target and not sends and not edge.cost):
-            continue
-        seen[key] = None
-        made.edges.append(edge._replace(source=source, target=target, sends=sends))
-    _drop_unreachable(made)
+        if source != target or edge.sends or edge.cost:
+            key = source, target, edge.receives, edge.sends, edge.cost
+            distinct.setdefault(key, edge._replace(source=source, target=target))
+    made.edges = [*distinct.values()]
+    reached = made.reachable_from([0])
+    made.edges = [edge for edge in made.edges if edge.source in reached]
     return made
-
-
-def _drop_unreachable(graph: Graph) -> None:
-    """Remove the edges whose source is unreachable."""
-    reached = graph.reachable_from([0])
-    graph.edges[:] = [edge for edge in graph.edges if edge.source in reached]

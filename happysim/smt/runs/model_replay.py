@@ -103,7 +103,7 @@ def duplication_of(closure: Closure, envelope: int) -> Choice:
 
 
 def replay_model(
-    closure: Closure, reduced: ReducedClosure, steps: Sequence[ModelStep], prop: Property
+    reduced: ReducedClosure, steps: Sequence[ModelStep], prop: Property
 ) -> Run | SpuriousModel:
     """Replay `steps`. Return the run if it is possible and violates (or reaches) `prop`.
 
@@ -112,11 +112,11 @@ def replay_model(
     """
     if not is_walk(reduced, steps):
         return SpuriousModel()
-    choices = schedule_of(closure, lifted(reduced, steps))
+    choices = schedule_of(reduced.full, lifted(reduced, steps))
     if isinstance(choices, SpuriousModel):
         return choices
     try:
-        run = follow(closure.start, choices, prop)
+        run = follow(reduced.full.start, choices, prop)
     except ScheduleError:
         return SpuriousModel()
     return run if run.wrong is not None else SpuriousModel()

@@ -46,9 +46,7 @@ def _bound_down(encoding: Encoding, down_max: int) -> None:
                 solver.add(z3.Implies(z3.And(crash.taken, was), is_down))
             down.append(is_down)
         if len(down) >= down_max:
-            fewer = (
-                z3.AtMost(*down, down_max - 1) if down and down_max else z3.BoolVal(down_max > 0)
-            )
+            fewer = z3.AtMost(*down, down_max - 1) if down_max else z3.BoolVal(False)
             solver.add(z3.Implies(crash.taken, fewer))
 
 

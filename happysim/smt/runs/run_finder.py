@@ -12,7 +12,7 @@ from happysim.smt.local.bounded_unrolling import steps_min
 from happysim.smt.local.closure import Closure
 from happysim.smt.runs.answer import Answer, faults_of, steps_of
 from happysim.smt.runs.bounded_search import MANY_WORLDS
-from happysim.smt.runs.encoding import Encoding, ModelStep
+from happysim.smt.runs.encoding import Encoding
 from happysim.smt.runs.formulas import EFFORT_ARC, Formula, Formulas
 from happysim.smt.runs.model_replay import SpuriousModel, duplication_of, replay_model
 from happysim.smt.runs.query import Limits, Query
@@ -173,7 +173,7 @@ class RunFinder:
 
         `effort` is the solver's work budget.
         """
-        encoding = formula.encoding
+        encoding, within = formula.encoding, self.limits.within
         measures = [(measure, most)] if measure is not None else []
         if self.limits.steps_max is not None:
             measures.append((steps_of, self.limits.steps_max))
@@ -193,10 +193,11 @@ class RunFinder:
                 )
             if isinstance(steps, str):
                 return Answer(unknown=steps, note=self.note)
-            found = self._replay(formula, steps)
-            if isinstance(found, str):
-                return Answer(unknown=found, note=self.note)
+            found = replay_model(formula.reduced, steps, self.prop)
             if isinstance(found, Run):
+                if within is not None and any(within(each) is not None for each in found.worlds):
+                    why = "the bound `within` relates the states of several processes"
+                    return Answer(unknown=why, note=self.note)
                 if all(each(found) <= bound for each, bound in measures):
                     return Answer(found, note=self.note)
                 found = SpuriousModel(self._duplicated(encoding, found))
@@ -205,15 +206,6 @@ class RunFinder:
                 why = self._why_spurious(encoding)
             if why := self.formulas.count_copies(encoding, found.missing_copies, effort, why):
                 return Answer(unknown=why, note=self.note)
-
-    def _replay(self, formula: Formula, steps: list[ModelStep]) -> Run | SpuriousModel | str:
-        reduced, within = formula.reduced, self.limits.within
-        found = replay_model(reduced.full, reduced, steps, self.prop)
-        if not isinstance(found, Run) or within is None:
-            return found
-        if any(within(world) is not None for world in found.worlds):
-            return "the bound `within` relates the states of several processes"
-        return found
 
     def _why_spurious(self, encoding: Encoding) -> str:
         if encoding.relaxed:

@@ -70,10 +70,8 @@ class TimedEncoding(Encoding):
         for step in self.steps:
             self.solver.add(self.z3.Implies(step.taken, step.at.time <= self.end))
         self._latencies()
-        first = 0
-        for slot, graph in enumerate(self.graphs):
-            self._timers(slot, self.steps[first : first + len(graph.arcs)])
-            first += len(graph.arcs)
+        for slot in range(len(self.graphs)):
+            self._timers(slot, [step for step in self.steps if step.slot == slot])
         for rule, _ in terms.rules:
             self.solver.add(rule)
 
@@ -168,18 +166,11 @@ class TimedEncoding(Encoding):
         """Encode the due times of the timers of process `slot`, and that none is overdue."""
         z3, add = self.z3, self.solver.add
         name = self.closure.tables.names[slot]
-        due: list[dict[str, tuple[Any, Any]]] = []
+        due: list[dict[str, tuple[Any, Any]]] = [{} for _ in self.graphs[slot].vertex]
         for copy, vertex in enumerate(self.graphs[slot].vertex):
-            timers = _timers_of(self.closure, slot, vertex)
-            due.append(
-                {
-                    timer: (
-                        z3.Real(f"due {slot}.{copy} {timer}"),
-                        z3.Real(f"by {slot}.{copy} {timer}"),
-                    )
-                    for timer in timers
-                }
-            )
+            for timer in _timers_of(self.closure, slot, vertex):
+                place = f"{slot}.{copy} {timer}"
+                due[copy][timer] = z3.Real(f"due {place}"), z3.Real(f"by {place}")
             for _, latest in due[copy].values():
                 add(z3.Implies(self.finals[slot][copy], self.end <= latest))
         self._first_timers(slot, due[0])

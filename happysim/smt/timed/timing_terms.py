@@ -90,11 +90,7 @@ class TimingTerms:
         Both are z3 terms; the greatest is None if unbounded. A third value describes the range on
         the node's own clock.
         """
-        if (
-            self._kind("timer")
-            and self.parameter is not None
-            and self.parameter.name == name_of(timer)
-        ):
+        if self.parameter == Parameter("timer", name_of(timer)):
             lasting = self._open_timer(node)
             return lasting, lasting, "the seconds in question"
         low, high = delay_of(self.timing, timer, seconds)
