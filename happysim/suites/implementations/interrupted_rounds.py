@@ -9,13 +9,11 @@ servers, and mostly deliver a reply right after its request.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass, field
 
 from happysim.content.prng import Random
 from happysim.model.choice import Kind
-from happysim.search.runs.random_runs import RandomRuns
 from happysim.search.runs.walk import Picker
-from happysim.suites.implementations.planned_picker import PlannedPicker
+from happysim.suites.implementations.planned_picker import PlannedPicker, PlannedRuns
 
 # The probabilities that a third round follows, that a round is at the server of the last one, that
 # this server restarts first, and that its request comes before its timeout.
@@ -24,15 +22,8 @@ _THIRD_ROUND, _SAME_SERVER, _RESTART, _REQUEST_FIRST = 0.3, 0.75, 0.6, 0.5
 _DELIVERIES = 4
 
 
-@dataclass(frozen=True)
-class InterruptedRounds(RandomRuns):
+class InterruptedRounds(PlannedRuns):
     """Runs that cut two or three rounds short, and then deliver the rest in random order."""
-
-    seed: int
-    runs: int
-    steps: int
-    servers: tuple[str, ...] = field(repr=False)
-    workers: int | None = field(default=1, compare=False, repr=False)
 
     def picker(self, random: Random, steps: int) -> Picker:
         """See `RandomRuns`."""
@@ -76,6 +67,5 @@ class Rounds(PlannedPicker):
 
     def _request(self, server: str) -> Iterator[int]:
         """Let a client that has a request for `server` send it, and deliver that."""
-        calls = self._of(Kind.INVOKE)
-        yield from self._take([each for each in calls if each.what.startswith(f"{server} ")])
+        yield from self._take(self._calls_to(server))
         yield from self._take(self._due())

@@ -9,13 +9,12 @@ runs draw a leader and a partition for each round instead, as Twins does (Bano e
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 
 from happysim.content.prng import Random
 from happysim.model.choice import Choice, Kind
-from happysim.search.runs.random_runs import RandomRuns
 from happysim.search.runs.walk import Picker
-from happysim.suites.implementations.planned_picker import PlannedPicker
+from happysim.suites.implementations.planned_picker import PlannedPicker, PlannedRuns
 
 # The probabilities that a third server takes over, that a server reaches only a bare majority, and
 # that this excludes the last leader for sure.
@@ -30,15 +29,8 @@ _LAST_CRASHES = 0.6
 _REQUESTS, _HOPS_MAX = (0, 1, 1, 2, 2), 8
 
 
-@dataclass(frozen=True)
-class LeaderChanges(RandomRuns):
+class LeaderChanges(PlannedRuns):
     """Runs in which two or three of the `servers` lead in turn, and then one crashes."""
-
-    seed: int
-    runs: int
-    steps: int
-    servers: tuple[str, ...] = field(repr=False)
-    workers: int | None = field(default=1, compare=False, repr=False)
 
     def picker(self, random: Random, steps: int) -> Picker:
         """See `RandomRuns`."""
@@ -111,16 +103,12 @@ class _Leaders(PlannedPicker):
 
     def _request(self, server: str) -> Iterator[int]:
         """Let a client send a request, to `server` if one can, and deliver it."""
-
-        def calls() -> list[Choice]:
-            return [each for each in self._of(Kind.INVOKE) if each.what.startswith(f"{server} ")]
-
         # A client first waits for its last call to time out, and then pauses.
         for _ in range(2):
-            for timer in self._of(Kind.FIRE):
-                if timer.node not in self._servers and timer in self._enabled and not calls():
+            for timer in [each for each in self._of(Kind.FIRE) if each.node not in self._servers]:
+                if timer in self._enabled and not self._calls_to(server):
                     yield self._enabled.index(timer)
-        yield from self._take(calls() or self._of(Kind.INVOKE))
+        yield from self._take(self._calls_to(server) or self._of(Kind.INVOKE))
         yield from self._take([each for each in self._due() if each.source not in self._servers])
 
 

@@ -3,13 +3,26 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
 
 from happysim.content.prng import Random
 from happysim.model.choice import Choice, Kind
+from happysim.search.runs.random_runs import RandomRuns
 from happysim.search.runs.walk import Enabled, Picker
 
 # The most ticks until a timeout must have sent something.
 _TICKS_MAX = 20
+
+
+@dataclass(frozen=True)
+class PlannedRuns(RandomRuns):
+    """Random runs whose `picker` follows a plan for the nodes named `servers`."""
+
+    seed: int
+    runs: int
+    steps: int
+    servers: tuple[str, ...] = field(repr=False)
+    workers: int | None = field(default=1, compare=False, repr=False)
 
 
 class PlannedPicker(Picker):
@@ -39,6 +52,9 @@ class PlannedPicker(Picker):
 
     def _due(self) -> list[Choice]:
         return [each for each in self._of(Kind.DELIVER) if each not in self._late]
+
+    def _calls_to(self, server: str) -> list[Choice]:
+        return [each for each in self._of(Kind.INVOKE) if each.what.startswith(f"{server} ")]
 
     def _at(self, server: str, *kinds: Kind) -> list[Choice]:
         return [each for each in self._of(*kinds) if each.node == server]

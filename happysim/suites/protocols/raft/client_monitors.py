@@ -15,30 +15,26 @@ from happysim.protocols.raft import (
     ClientRequest,
     Configuration,
     NotLeader,
-    RaftNode,
     ReadRequest,
 )
 from happysim.protocols.raft.configuration import is_quorum
 from happysim.protocols.raft.reads import confirmed
 from happysim.suites.protocols.raft.elections import could_win
-from happysim.suites.protocols.raft.rules import listed
+from happysim.suites.protocols.raft.rules import RaftMonitor, listed
 from happysim.worlds.world import World
 
 
-class CallMonitor:
+class CallMonitor(RaftMonitor):
     """A base for monitors that check each response against the state when its request was sent."""
 
     def __init__(self) -> None:
-        self.servers: tuple[str, ...] = ()
         self.crashes = 0
         # By client: its latest request, and `mark()` and the crashes when that was first sent.
         self.requests: dict[str, tuple[Any, int, int]] = {}
         self.waiting: set[str] = set()
 
     def __call__(self, world: World, name: str) -> bool | str:
-        if not self.servers:
-            self.servers = tuple(each.name for each in world.nodes(RaftNode))
-        if name in self.servers:
+        if self.is_server(world, name):
             server = world[name]
             self.crashes += not server.is_up
             return self.observe(server) or True
@@ -180,19 +176,16 @@ class ConfirmedByQuorum(CallMonitor):
         )
 
 
-class RejectionHasNoEffect:
+class RejectionHasNoEffect(RaftMonitor):
     """Section 6.2: a call that got `NotLeader` is in no log, if messages are not duplicated."""
 
     def __init__(self) -> None:
-        self.servers: tuple[str, ...] = ()
         self.logged: dict[Operation, str] = {}
         # By client: how many calls it has made, and its open one.
         self.calls: dict[str, tuple[int, int | None]] = {}
 
     def __call__(self, world: World, name: str) -> bool | str:
-        if not self.servers:
-            self.servers = tuple(each.name for each in world.nodes(RaftNode))
-        if name in self.servers:
+        if self.is_server(world, name):
             if (entries := world[name].log.entries) and entries[-1].operation is not None:
                 self.logged.setdefault(entries[-1].operation, name)
             return True
@@ -209,7 +202,7 @@ class RejectionHasNoEffect:
         return True
 
 
-class LeaseSafety:
+class LeaseSafety(RaftMonitor):
     """Section 6.4.1: no other server can become the leader while a leader trusts its lease.
 
     The clocks of the run must be exact. The monitor assumes the worst drift that `clock_drift`
@@ -217,7 +210,6 @@ class LeaseSafety:
     """
 
     def __init__(self) -> None:
-        self.servers: tuple[str, ...] = ()
         self.leases: dict[str, int] = {}
         # By server: the last time at which it may have heard from a leader.
         self.heard_at: dict[str, int] = {}
@@ -226,9 +218,7 @@ class LeaseSafety:
         self.down: set[str] = set()
 
     def __call__(self, world: Any, name: str) -> bool | str:
-        if not self.servers:
-            self.servers = tuple(each.name for each in world.nodes(RaftNode))
-        if name not in self.servers or not (server := world[name]).lease_reads:
+        if not self.is_server(world, name) or not (server := world[name]).lease_reads:
             return True
         now = world.now
         if said := self._forgets_promise(world, server):

@@ -9,7 +9,7 @@ from typing import Any
 
 from happysim.model.latency import NS_PER_S
 from happysim.protocols.raft import RaftNode
-from happysim.suites.protocols.raft.rules import listed
+from happysim.suites.protocols.raft.rules import RaftMonitor, listed
 from happysim.suites.protocols.raft.workload import (
     ADMIN,
     LAST_READ,
@@ -109,7 +109,7 @@ class StableLeader:
         return True
 
 
-class LeaderStepsDownWithoutQuorum:
+class LeaderStepsDownWithoutQuorum(RaftMonitor):
     """Section 6.2: with `check_quorum`, a leader that cannot commit steps down.
 
     A leader checks its quorum once per election timeout, so it must notice within two. This monitor
@@ -117,14 +117,11 @@ class LeaderStepsDownWithoutQuorum:
     """
 
     def __init__(self) -> None:
-        self.servers: tuple[str, ...] = ()
         # By leader with uncommitted entries: its term and commit index, and since when.
         self.stalled: dict[str, tuple[tuple[int, int], int]] = {}
 
     def __call__(self, world: Any, name: str) -> bool | str:
-        if not self.servers:
-            self.servers = tuple(each.name for each in world.nodes(RaftNode))
-        if name not in self.servers:
+        if not self.is_server(world, name):
             return True
         server = world[name]
         now = server.current_term, server.commit_index

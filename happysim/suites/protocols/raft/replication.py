@@ -13,6 +13,7 @@ from happysim.protocols.raft import Configuration, Log, RaftNode, Role
 from happysim.protocols.raft.configuration import is_quorum
 from happysim.suites.protocols.raft.elections import could_win
 from happysim.suites.protocols.raft.rules import (
+    RaftMonitor,
     Server,
     Servers,
     listed,
@@ -140,7 +141,7 @@ def _lost(index: int, term: int, committed_in: int, servers: Iterable[Server]) -
     return None
 
 
-class LeaderCompleteness:
+class LeaderCompleteness(RaftMonitor):
     """A monitor that every later leader, and every electable server, has all committed entries.
 
     Unlike `leader_completeness`, it remembers a commit after crashes have reset the commit indices.
@@ -152,14 +153,12 @@ class LeaderCompleteness:
         self.newest = (0, 0, 0)
 
     def __call__(self, world: World, name: str) -> bool | str:
-        if not self.seen:
-            self.seen = {each.name: () for each in world.nodes(RaftNode)}
-        if name not in self.seen:
+        if not self.is_server(world, name):
             return True
         server = world[name]
         log, index = server.log, server.commit_index
         now = server.is_up, server.role, index, log.last_index, log.last_term
-        if now == self.seen[name]:
+        if now == self.seen.get(name):
             return True
         self.seen[name] = now
         if index > self.newest[0] and (term := term_at(log, index)) is not None:
@@ -167,7 +166,7 @@ class LeaderCompleteness:
         return _lost(*self.newest, world.nodes(RaftNode)) or True
 
 
-class StateMachineSafety:
+class StateMachineSafety(RaftMonitor):
     """Figure 3.2: servers apply the same entry at each index, and have the same state after it."""
 
     def __init__(self) -> None:
@@ -177,12 +176,10 @@ class StateMachineSafety:
         self.states: dict[int, tuple[str, Any]] = {}
 
     def __call__(self, world: World, name: str) -> bool | str:
-        if not self.seen:
-            self.seen = {each.name: (0, None, None) for each in world.nodes(RaftNode)}
-        if name not in self.seen:
+        if not self.is_server(world, name):
             return True
         server = world[name]
-        index, before = server.commit_index, self.seen[name]
+        index, before = server.commit_index, self.seen.get(name, (0, None, None))
         if (index, server.state, server.sessions) == before:
             return True
         now = self.seen[name] = index, server.state, dict(server.sessions)

@@ -120,6 +120,18 @@ class Rule:
         return function
 
 
+class RaftMonitor:
+    """A base for monitors that tell the steps of servers from those of clients."""
+
+    servers: tuple[str, ...] = ()
+
+    def is_server(self, world: World, name: str) -> bool:
+        """Return whether `name` is a Raft server. The first call sets `servers` to their names."""
+        if not self.servers:
+            self.servers = tuple(each.name for each in world.nodes(RaftNode))
+        return name in self.servers
+
+
 def state_rule(fields: str) -> Callable[[StateCheck], Rule]:
     """Return a decorator that turns `check(servers)` into a `Rule`, an invariant of each state.
 
