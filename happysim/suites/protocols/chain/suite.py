@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from functools import partial
 from typing import Any
 
@@ -154,12 +154,7 @@ def _guided(chains: ChainScenarios, environment: Environment) -> Iterator[Case]:
     checks["logs_agree"] = partial(
         logs_agree, committed=lambda server: server.stable_state.split(), of=ChainServer
     )
-    network = environment.delivery()
-
-    def case(
-        name: str, make: Callable[[], World], own: dict[str, Check], runs: int, within: Any = None
-    ) -> Case:
-        return Case(name, make, own, environment.guided(runs), within=within)
+    network, guided = environment.delivery(), environment.guided
 
     def stocking(machine: Stock, clients: list[Script]) -> World:
         nodes = chains.nodes(environment.size, 0, None, machine=machine, has_leases=False)
@@ -170,22 +165,22 @@ def _guided(chains: ChainScenarios, environment: Environment) -> Iterator[Case]:
     crashes = environment.budget(Faults(crashes=4, unsynced_loss=True))
     for size in environment.sizes(2, 3):
         make = partial(chains.with_failures, size, crashes, network, reads=True)
-        yield case(f"{size}_nodes_fail_stop", make, silent, 700, invariants.is_fail_stop)
+        within = invariants.is_fail_stop
+        yield Case(f"{size}_nodes_fail_stop", make, silent, guided(700), within=within)
         # With one update, runs go through many more epochs.
         faults = environment.budget(Faults(crashes=int(size > 2), unsynced_loss=size > 2))
         make = partial(chains.reconfigured, size, faults, network, client("w", ("n1", "x1")))
-        yield case(f"{size}_nodes_many_epochs", make, checks, 1200)
+        yield Case(f"{size}_nodes_many_epochs", make, checks, guided(1200))
     # Without leases a removed server may serve stale reads, so these clients only update.
     size = environment.size
     make = partial(chains.with_failures, size, crashes, network, reads=False)
-    yield case(f"{size}_nodes_false_suspicion", make, checks, 600)
+    yield Case(f"{size}_nodes_false_suspicion", make, checks, guided(600))
     size = environment.sizes(2)[0]
     make = partial(chains.reconfigured, size, Faults(), network)
-    yield case(f"{size}_nodes_no_clients", make, _safety(), 5000)
+    yield Case(f"{size}_nodes_no_clients", make, _safety(), guided(5000))
     make = partial(chains.with_failures, size, Faults(), unordered(), reads=False)
-    yield case(
-        f"{size}_nodes_lossless", make, checks_of(always, invariants.no_update_is_dropped), 400
-    )
+    checks = checks_of(always, invariants.no_update_is_dropped)
+    yield Case(f"{size}_nodes_lossless", make, checks, guided(400))
 
 
 def _simulated(chains: ChainScenarios, environment: Environment) -> Iterator[Case]:
@@ -253,10 +248,8 @@ def _counters_converge(world: World) -> bool | str:
 def _stuck(chains: ChainScenarios, environment: Environment) -> Iterator[Case]:
     """Yield the searches for dead states. They have no leases, and no reports of cut links."""
     size, check_seconds = environment.size, chains.master.option("check_seconds", 1.0)
-    names, timing = (
-        server_names(size),
-        TimeScale(check_seconds, chains.server.option("resend_seconds")),
-    )
+    names = server_names(size)
+    timing = TimeScale(check_seconds, chains.server.option("resend_seconds"))
     plans: dict[str, Any] = {
         "w": (names, [Update("x1"), Update("x2")]),
         "r": (names, [Query("x?")]),

@@ -171,12 +171,10 @@ def _failover(
     victims = [server_names(size)[-1], ""][:tolerated]
     faults = [at(4 * turn * timeout, Crash(name)) for turn, name in enumerate(victims, 1)]
     by = simulated(1, plan.env.runs(10), until=24 * timeout, faults=faults, workers=1)
-    checks: dict[str, Check] = {
-        "leader_stability": lambda scenario: step_always(scenario)(rules.leader_stability),
-        "eventual_leadership": lambda scenario: eventually(scenario)(rules.are_agreed),
-    }
+    checks = checks_of(step_always, rules.leader_stability)
+    checks |= checks_of(eventually, eventual_leadership=rules.are_agreed)
     if is_ranked:
-        checks["highest_rank_leads"] = lambda s: eventually(s)(rules.highest_rank_leads)
+        checks |= checks_of(eventually, rules.highest_rank_leads)
     return Case(f"{size}_nodes_failover", make, checks, by)
 
 

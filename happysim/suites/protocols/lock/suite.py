@@ -108,7 +108,7 @@ def lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
     elif servers is None and faults is not None and (faults.crashable or faults.splits):
         servers = 3
     scale = 1 if effort == "quick" else 10
-    subject = _LockCases(classes, servers, clients, environment, options, seed, scale)
+    subject = _LockCases(classes, servers, clients, environment, options, scale)
     return environment.suite_of(
         [subject.simulated_case(), *subject.search_cases(), *subject.stuck()]
     )
@@ -169,7 +169,6 @@ class _LockCases:
     clients: int | None
     env: Environment
     options: Mapping[str, Any]
-    seed: int
     scale: int
 
     @property
@@ -258,12 +257,12 @@ class _LockCases:
             checks |= checks_of(eventually, client_invariants.progress)
         runs = (60 if self.is_single else 24) * self.scale
         return Case(
-            "random_faults", world, checks, DrawnRuns(self.seed, runs, workers=1, draw=draw)
+            "random_faults", world, checks, DrawnRuns(self.env.seed, runs, workers=1, draw=draw)
         )
 
     def search_cases(self) -> Iterator[Case]:
         faults = self.env.faults or _SEARCH_FAULTS
-        by = guided(self.seed, (2000 if self.is_single else 800) * self.scale, workers=1)
+        by = guided(self.env.seed, (2000 if self.is_single else 800) * self.scale, workers=1)
         numbers = range(1, (self.clients or 3) + 1)
         if self.servers in (None, 1):
             yield from self._several_locks_cases()
@@ -329,7 +328,7 @@ class _LockCases:
             make = partial(self._one_server, several_locks.one_client)
             yield Case("two_locks_held", make, checks, bfs(), max_depth=40)
         make = partial(self._one_server, partial(several_locks.rivals, self.clients or 3))
-        by = guided(self.seed, 200 * self.scale, workers=1)
+        by = guided(self.env.seed, 200 * self.scale, workers=1)
         yield Case("several_locks", make, _FENCING | checks, by)
 
     def _table_cases(self) -> Iterator[Case]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from functools import partial
 
 from happysim.invariants import logs_agree
@@ -61,55 +62,39 @@ def _before_commits(checks: dict[str, Check]) -> dict[str, Check]:
     return {name: each for name, each in checks.items() if name != "state_machine_safety"}
 
 
-def _requests(cluster: Cluster, load: Workload, count: int) -> Iterator[Script]:
-    """Yield clients that each send one command, to the first and the last server in turn."""
-    for at, command in enumerate(load.share(0, 1, count)):
-        server = cluster.names[-(at % 2)]
-        yield Script(f"c{at + 1}", send_requests, (server, ClientRequest(command, 1)))
+@dataclass(frozen=True)
+class _Worlds:
+    """The initial states of `cluster` under `load`. `patient` is the option of `MultiPaxosNode`."""
 
+    plan: ClassUnderTest[MultiPaxosNode]
+    cluster: Cluster
+    load: Workload
+    patient: bool
 
-def _single_requests(
-    plan: ClassUnderTest[MultiPaxosNode],
-    cluster: Cluster,
-    load: Workload,
-    patient: bool,
-    clients: int,
-    crashes: int,
-) -> World:
-    servers = cluster.servers(plan, machine=load.machine, patient=patient, roll_call=None)
-    return plan.env.searched(*servers, *_requests(cluster, load, clients), crashes=crashes)
+    def single_requests(self, clients: int, crashes: int) -> World:
+        return self.plan.env.searched(*self._servers(), *self._requests(clients), crashes=crashes)
 
+    def duel(self, clients: int = 2) -> World:
+        """Return a world without faults or periodic messages, so that searches get deep."""
+        servers = self._servers(heartbeat_seconds=None, progress_seconds=None)
+        return World.of(*servers, *self._requests(clients))
 
-def _duel(
-    plan: ClassUnderTest[MultiPaxosNode],
-    cluster: Cluster,
-    load: Workload,
-    patient: bool,
-    clients: int = 2,
-) -> World:
-    """Return a world without faults or periodic messages, so that a search of elections gets deep.
+    def retries(self) -> World:
+        """Return a world with two clients that retry commands at the first and last server."""
+        ends = self.cluster.names[0], self.cluster.names[-1]
+        one = Script("c1", retrying_client, ends, self.load.share(0, 2, 2))
+        other = Script("c2", retrying_client, ends[::-1], self.load.share(1, 2, 2))
+        return self.plan.env.searched(*self._servers(), one, other, crashes=2)
 
-    Each of `clients` sends one command of `load`. `patient` is the option of `MultiPaxosNode`.
-    """
-    silent = dict.fromkeys(("heartbeat_seconds", "progress_seconds", "roll_call"))
-    servers = cluster.servers(plan, machine=load.machine, patient=patient, **silent)
-    return World.of(*servers, *_requests(cluster, load, clients))
+    def _servers(self, **settings: None) -> list[MultiPaxosNode]:
+        common = {"machine": self.load.machine, "patient": self.patient, "roll_call": None}
+        return self.cluster.servers(self.plan, **common, **settings)
 
-
-def _retries(
-    plan: ClassUnderTest[MultiPaxosNode], cluster: Cluster, load: Workload, patient: bool
-) -> World:
-    """Return a world with two clients that retry commands of `load` at the first and last server.
-
-    `patient` is the option of `MultiPaxosNode`.
-    """
-    ends = cluster.names[0], cluster.names[-1]
-    scripts = [
-        Script("c1", retrying_client, ends, load.share(0, 2, 2)),
-        Script("c2", retrying_client, ends[::-1], load.share(1, 2, 2)),
-    ]
-    servers = cluster.servers(plan, machine=load.machine, patient=patient, roll_call=None)
-    return plan.env.searched(*servers, *scripts, crashes=2)
+    def _requests(self, count: int) -> Iterator[Script]:
+        """Yield clients that each send one command, to the first and the last server in turn."""
+        for at, command in enumerate(self.load.share(0, 1, count)):
+            server = self.cluster.names[-(at % 2)]
+            yield Script(f"c{at + 1}", send_requests, (server, ClientRequest(command, 1)))
 
 
 def search_cases(
@@ -125,16 +110,16 @@ def search_cases(
     """
     first, load, patient = clusters[0], loads[0], modes[0]
     depth = plan.env.depth({1: 10, 2: 9, 3: 9, 4: 7}.get(len(first.names), 5))
-    make = partial(_single_requests, plan, first, load, patient, 1, 1)
+    make = partial(_Worlds(plan, first, load, patient).single_requests, 1, 1)
     checks = _SAFETY if len(first.names) <= 3 else _before_commits(_SAFETY)
     yield Case(first.label, make, checks, bfs(), within=_ballots(first, 1, 1), max_depth=depth)
     for cluster in clusters:
         if len(cluster.names) == 1:
-            make = partial(_retries, plan, cluster, load, patient)
+            make = _Worlds(plan, cluster, load, patient).retries
             yield Case(f"{cluster.label}_guided", make, with_clients(load), plan.env.guided(200))
             continue
         depth = plan.env.depth({2: 17, 3: 17, 4: 13, 5: 11}.get(len(cluster.names), 8))
-        make, within = partial(_duel, plan, cluster, load, patient), _ballots(cluster, 2, 2)
+        make, within = _Worlds(plan, cluster, load, patient).duel, _ballots(cluster, 2, 2)
         by = bfs(reduce=True)
         checks = _CORE if len(cluster.names) <= 4 else _before_commits(_CORE)
         yield Case(f"{cluster.label}_duel", make, checks, by, within=within, max_depth=depth)
@@ -142,13 +127,13 @@ def search_cases(
     if plan.env.faults is None:
         yield from _two_ballots(plan, replicated, load, patient)
     for cluster in replicated:
-        make = partial(_single_requests, plan, cluster, load, patient, 3, 1)
+        make = partial(_Worlds(plan, cluster, load, patient).single_requests, 3, 1)
         yield Case(f"{cluster.label}_guided", make, _CORE, plan.env.guided(1800 // len(replicated)))
     for cluster in replicated[:1]:
         # Both rivals get commands that they cannot finish, so their logs differ in length too.
-        make = partial(_duel, plan, cluster, load, patient, 4)
+        make = partial(_Worlds(plan, cluster, load, patient).duel, 4)
         yield Case(f"{cluster.label}_divergent_logs", make, _CORE, plan.env.guided(2000))
-    make = partial(_retries, plan, first, loads[1], modes[-1])
+    make = _Worlds(plan, first, loads[1], modes[-1]).retries
     yield Case(f"{first.label}_retries_guided", make, with_clients(loads[1]), plan.env.guided(500))
 
 
@@ -167,7 +152,7 @@ def _two_ballots(
         ("reelection", large, (2, 0), {3: 22, 4: 22, 5: 16}),
     ):
         for cluster in found[:1]:
-            make = partial(_single_requests, plan, cluster, load, patient, 1, 0)
+            make = partial(_Worlds(plan, cluster, load, patient).single_requests, 1, 0)
             within = _ballots(cluster, *rounds)
             depth = plan.env.depth(depths.get(len(cluster.names), 9))
             by = bfs(reduce=True)

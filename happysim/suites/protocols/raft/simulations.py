@@ -153,11 +153,7 @@ class _Churn:
         return self.subject.pace * (_FAULTY / 2 if self.is_lasting else _FAULTY)
 
     def draw(self, random: Random, seed: int) -> Knobs:
-        subject, faults, pace = (
-            self.subject,
-            self.subject.env.faults or ALL_FAULTS,
-            self.subject.pace,
-        )
+        subject, pace = self.subject, self.subject.pace
         if self.is_lasting:
             size = subject.env.nodes or random.choice((3, 3, 3, 4, 5))
             drawn = subject.draw(random, pre_vote=True, check_quorum=True)
@@ -186,6 +182,7 @@ class _Churn:
         if self.is_lasting:
             lasting = LastingPartition(may_be_one_way=nemesis.may_cut_one_way)
             named["a lasting partition"] = [at(self.until - pace / 100, lasting)]
+        faults = nemesis.faults
         link, of_link = nemesis.link(faults.duplicates == unlimited and not self.crashes)
         arguments = {
             "size": size,
