@@ -6,9 +6,8 @@ import asyncio
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from happysim.model.latency import NS_PER_S
 from happysim.model.script import Asked, Choose, Post, Request, Sleep
-from happysim.real.real_client import RealClient
+from happysim.real.real_client import RealClient, sleep
 from happysim.real.real_host import SYSTEM_RANDOM
 
 # How long a task's connections stay open after it ends, so that its posted messages are sent.
@@ -40,9 +39,7 @@ class AsyncRequests:
         if isinstance(asked, Choose):
             return SYSTEM_RANDOM.choice(asked.options)
         if isinstance(asked, Sleep):
-            return await asyncio.sleep(
-                SYSTEM_RANDOM.uniform(asked.low_ns, asked.high_ns) / NS_PER_S
-            )
+            return await sleep(asked)
         client = self._client()
         if isinstance(asked, Post):
             await client._wait_for_connections()

@@ -29,6 +29,11 @@ from happysim.real.real_host import SYSTEM_RANDOM
 _DIALLING_SECONDS = 1.0
 
 
+async def sleep(request: Sleep) -> None:
+    """Wait for a random time within the bounds of `request`."""
+    await asyncio.sleep(SYSTEM_RANDOM.uniform(request.low_ns, request.high_ns) / NS_PER_S)
+
+
 class RealClient:
     """A client of spawned nodes over TCP, with at most one call in progress."""
 
@@ -90,9 +95,7 @@ class RealClient:
             elif isinstance(request, Choose):
                 answer = thaw(SYSTEM_RANDOM.choice(request.frozen))
             elif isinstance(request, Sleep):
-                await asyncio.sleep(
-                    SYSTEM_RANDOM.uniform(request.low_ns, request.high_ns) / NS_PER_S
-                )
+                await sleep(request)
             else:
                 self._send(request)
             request = live.answer(answer)

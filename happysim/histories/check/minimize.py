@@ -137,11 +137,8 @@ def _shortest_failing_prefix(
     def is_broken(number: int) -> bool:
         return _is_broken(_until(part, returns[number]), object, limits)
 
-    end = returns[
-        _galloping_search(
-            is_broken, bisect_left(returns, _first_missing_return(part, found)), len(returns) - 1
-        )
-    ]
+    guess = bisect_left(returns, _first_missing_return(part, found))
+    end = returns[_galloping_search(is_broken, guess, len(returns) - 1)]
     return [at for at in numbers if calls[at].invoked <= end], _until(part, end)
 
 
@@ -210,7 +207,4 @@ def _galloping_search(holds: Callable[[int], bool], guess: int, last: int) -> in
         while low + step < high and not holds(low + step):
             low, step = low + step, 16 * step
         high = min(high, low + step)
-    while high - low > 1:
-        middle = (low + high) // 2
-        low, high = (low, middle) if holds(middle) else (middle, high)
-    return high
+    return bisect_left(range(high), True, low + 1, high, key=holds)
