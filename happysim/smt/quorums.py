@@ -203,11 +203,8 @@ def tolerance(*systems: Quorums) -> Tolerance:
 
 def _blocking(system: Quorums) -> Quorums:
     """Return the dual of `system`: the sets of nodes that intersect all of its quorums."""
-    parts, votes = [], 0
-    for part, vote in system.parts:
-        parts.append((_blocking(part) if isinstance(part, Quorums) else part, vote))
-        votes += vote
-    return Quorums(votes - system.needed + 1, tuple(parts))
+    parts = [(_blocking(e) if isinstance(e, Quorums) else e, vote) for e, vote in system.parts]
+    return Quorums(sum(vote for _, vote in parts) - system.needed + 1, tuple(parts))
 
 
 @dataclass(frozen=True)

@@ -117,11 +117,10 @@ def counter_clients(
     clients: int,
     timeout: float,
     seconds: float,
-    rounds_late: int = 3,
 ) -> list[Script]:
     """Return `clients` scripts `c1`, `c2`, ... that use the counters for about `seconds`.
 
-    One more client, named `late`, starts after `seconds` and sends `rounds_late` commands.
+    One more client, named `late`, starts after `seconds` and sends three commands.
     `requests` and `timeout` are as for `counter_client`.
     """
 
@@ -134,7 +133,7 @@ def counter_clients(
     names = [f"c{number}" for number in range(1, clients + 1)]
     return [
         *(Script(n, client, n, servers, rounds, timeout, seconds / rounds, 0.0) for n in names),
-        Script("late", client, "late", servers, rounds_late, timeout, 0.1, seconds),
+        Script("late", client, "late", servers, 3, timeout, 0.1, seconds),
     ]
 
 

@@ -49,12 +49,8 @@ def lanes(
 
     `part` proves a violation. A line for each of its calls follows the timeline.
     """
-    return painted(
-        _Lanes(found, part, width, _ASCII if ascii else _UNICODE).rows(),
-        width,
-        color=color,
-        ascii=ascii,
-    )
+    rows = _Lanes(found, part, width, _ASCII if ascii else _UNICODE).rows()
+    return painted(rows, width, color=color, ascii=ascii)
 
 
 def marks(part: MinimalViolation, wrong: str) -> dict[int, str]:

@@ -166,11 +166,10 @@ class TimedEncoding(Encoding):
         """Encode the due times of the timers of process `slot`, and that none is overdue."""
         z3, add = self.z3, self.solver.add
         name = self.closure.tables.names[slot]
-        due: list[dict[str, tuple[Any, Any]]] = [{} for _ in self.graphs[slot].vertex]
+        due: list[dict[str, tuple[Any, Any]]] = []
         for copy, vertex in enumerate(self.graphs[slot].vertex):
-            for timer in _timers_of(self.closure, slot, vertex):
-                place = f"{slot}.{copy} {timer}"
-                due[copy][timer] = z3.Real(f"due {place}"), z3.Real(f"by {place}")
+            labels = {e: f"{slot}.{copy} {e}" for e in _timers_of(self.closure, slot, vertex)}
+            due.append({e: (z3.Real(f"due {at}"), z3.Real(f"by {at}")) for e, at in labels.items()})
             for _, latest in due[copy].values():
                 add(z3.Implies(self.finals[slot][copy], self.end <= latest))
         self._first_timers(slot, due[0])

@@ -88,13 +88,9 @@ class Implementation:
             reader = None if results is None else self.reader(results=results)
             self._extend = submitting(self.title, submit, reader)
         # False may deny a lock, but a write that gives it has not clearly succeeded.
+        false_is_unknown = is_store and self.has_programs
         self.interface = Interface(
-            self.title,
-            request or Submit,
-            self.timeout,
-            no_effect,
-            unknown,
-            is_store and self.has_programs,
+            self.title, request or Submit, self.timeout, no_effect, unknown, false_is_unknown
         )
         return self.interface
 

@@ -121,14 +121,14 @@ class TimeScale:
         return 0.05 <= self.fastest <= self.slowest <= 2.0
 
     def with_counters(
-        self, requests: tuple[Wrap, Wrap], names: tuple[str, ...], *nodes: Node, clients: int = 2
+        self, requests: tuple[Wrap, Wrap], names: tuple[str, ...], *nodes: Node
     ) -> World:
-        """Return a world of `nodes`, and `clients` that increment and read counters at `names`.
+        """Return a world of `nodes`, and clients that increment and read counters at `names`.
 
         `requests` has two functions that wrap a command in a request: for increments, and for
         reads.
         """
-        scripts = counter_clients(requests, names, clients, self.slowest, self.until)
+        scripts = counter_clients(requests, names, 2, self.slowest, self.until)
         faults = Faults(crashes=1, unsynced_loss=True)
         return World.of(*nodes, *scripts, faults=faults, network=lan(self.fastest / 10))
 

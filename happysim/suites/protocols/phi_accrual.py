@@ -214,10 +214,8 @@ def sliding_window(before: World, after: World) -> bool | str:
             low = high = new.newest - old.newest
             if not detector.is_available(new.newest):
                 most = 2 * fmean(detector.intervals)
-                low, high = (
-                    min(low, most),
-                    min(high, math.ceil(most) if type(high) is int else most),
-                )
+                low = min(low, most)
+                high = min(high, math.ceil(most) if type(high) is int else most)
             kept = list(detector.intervals)[-(detector.window - 1) :]
             if intervals[:-1] != kept or not low * 0.999 <= intervals[-1] <= high * 1.001:
                 return (

@@ -134,15 +134,13 @@ class ChainScenarios:
             clients += [client(f"r{at}", *[(name, "x?")] * 2) for at, name in enumerate(names, 1)]
         return self.reconfigured(size, faults, network, *clients)
 
-    def with_counters(
-        self, timing: TimeScale, size: int, spares: int = 0, clients: int = 2, **options: Any
-    ) -> World:
-        """Return a world to simulate: a chain, and `clients` that increment and read counters.
+    def with_counters(self, timing: TimeScale, size: int, spares: int = 0, **options: Any) -> World:
+        """Return a world to simulate: a chain, and clients that increment and read counters.
 
         The last `spares` of the `size` servers start outside the chain.
         """
         nodes = self.nodes(size, spares, timing.check_seconds, machine=Counters(), **options)
-        return timing.with_counters((Update, Query), server_names(size), *nodes, clients=clients)
+        return timing.with_counters((Update, Query), server_names(size), *nodes)
 
     def with_text(self, timing: TimeScale, size: int, idle: Any, **options: Any) -> World:
         """Return a world to simulate: a chain, and clients that append to and read a text."""

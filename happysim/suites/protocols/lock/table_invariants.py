@@ -42,13 +42,10 @@ def _applied(before: World, after: World) -> Iterator[tuple[str, Locks, Locks, t
 
 def _released(held: Held, entries: tuple[Entry, ...]) -> set[int]:
     """Return the ids of the acquisitions of the lock `held` that `entries` release or withdraw."""
-    holds = set()
+    holds, grant = set(), (held.lock, held.token)
     for entry in entries:
         command, operation = entry.command, entry.operation
-        if isinstance(command, ReleaseLock) and (command.lock, command.token) == (
-            held.lock,
-            held.token,
-        ):
+        if isinstance(command, ReleaseLock) and (command.lock, command.token) == grant:
             holds.add(command.hold)
         elif isinstance(command, WithdrawLock) and operation and operation.client == held.session:
             holds.add(operation.number - command.back)

@@ -13,6 +13,7 @@ from happysim.sim.faults.network import Partition
 from happysim.sim.nemesis import at
 from happysim.spec.linearizable import linearizable
 from happysim.spec.property_decorators import eventually, step_always
+from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.class_under_test import ClassUnderTest
 from happysim.suites.protocols.environment import TimeScale
 from happysim.suites.protocols.multi_paxos import invariants as rules
@@ -99,11 +100,9 @@ def _fault_free(
         done = len(world.history.completed)
         return done == len(requests) or f"{requests[done][0]} did not respond"
 
-    checks: dict[str, Check] = {
-        "leader_stability": lambda scenario: step_always(scenario)(rules.leader_stability),
-        "requests_are_answered": lambda scenario: eventually(scenario)(requests_are_answered),
-        "linearizable": lambda scenario: linearizable(scenario, load.machine),
-    }
+    checks = checks_of(step_always, rules.leader_stability)
+    checks |= checks_of(eventually, requests_are_answered)
+    checks["linearizable"] = lambda scenario: linearizable(scenario, load.machine)
     name = "fault_free_patient" if patient else "fault_free"
     return Case(name, make, checks, plan.env.simulated(2, 2 * idle, ()))
 
