@@ -110,6 +110,7 @@ def search_cases(
     """
     first, load, patient = clusters[0], loads[0], modes[0]
     depth = plan.env.depth({1: 10, 2: 9, 3: 9, 4: 7}.get(len(first.names), 5))
+    make: Callable[[], World]
     make = partial(_Worlds(plan, first, load, patient).single_requests, 1, 1)
     checks = _SAFETY if len(first.names) <= 3 else _before_commits(_SAFETY)
     yield Case(first.label, make, checks, bfs(), within=_ballots(first, 1, 1), max_depth=depth)
