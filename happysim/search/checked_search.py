@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
-from dataclasses import replace
-from functools import cached_property
+from dataclasses import dataclass, replace
+from functools import cached_property, partial
 from typing import Any
 
 from happysim.kernel.contract import Exploration
@@ -16,6 +16,7 @@ from happysim.search.property_checker import Finding, PropertyChecker
 from happysim.spec.assumptions import ignored_of_links
 from happysim.spec.determinism.hidden_state import check_hidden_state, record_hidden_state
 from happysim.spec.determinism.leaks import confirm_violation
+from happysim.spec.policy import announcer_of
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
@@ -23,6 +24,35 @@ from happysim.spec.verdict import Broken, Holds, Verdict
 from happysim.spec.witness import is_companion
 
 Progress = Callable[[Exploration], None]
+
+
+@dataclass(eq=False)
+class FilteredProgress:
+    """Forwards to `progress`, except for the findings of a property that `is_hidden`."""
+
+    progress: Any
+    is_hidden: Callable[[Property], bool]
+
+    def __call__(self, counts: Any) -> None:
+        self.progress(counts)
+
+    def found(self, prop: Property, verdict: Callable[[], Verdict]) -> None:
+        if not self.is_hidden(prop):
+            self.progress.found(prop, verdict)
+
+
+class Announcements:
+    """Passes each finding of a search to `progress.found` once, if it has that method."""
+
+    def __init__(self, progress: object) -> None:
+        self._announce, self._announced = announcer_of(progress), set[Property]()
+
+    def add(self, found: Iterable[Property], verdict_on: Callable[[Property], Verdict]) -> None:
+        """Announce the new properties in `found`. `verdict_on` is called only on demand."""
+        if self._announce is not None:
+            for prop in [each for each in found if each not in self._announced]:
+                self._announced.add(prop)
+                self._announce(prop, partial(verdict_on, prop))
 
 
 class CheckedSearch:

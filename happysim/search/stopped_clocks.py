@@ -13,6 +13,7 @@ from dataclasses import replace
 from typing import Any
 
 from happysim.model.adopted_outside import STOPPED, ClockWasRead
+from happysim.search.checked_search import FilteredProgress
 from happysim.spec.policy import capabilities
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds
@@ -34,7 +35,9 @@ class StoppedClocks:
 
     def __iter__(self) -> Iterator[tuple[Bounds, Any]]:
         bounds, progress, began = self._bounds, self._progress, time.perf_counter()
-        yield bounds, _Held(progress) if self._stops and hasattr(progress, "found") else progress
+        # A violation is not announced if its trace would lack the clocks.
+        held = FilteredProgress(progress, lambda _: STOPPED.has_skipped)
+        yield bounds, held if self._stops and hasattr(progress, "found") else progress
         verdicts = self.report.verdicts.items() if self.report else ()
         # A cycle would not close again once the clocks run.
         has_cycle = any(each.broken and prop.is_of_liveness for prop, each in verdicts)
@@ -59,17 +62,3 @@ class StoppedClocks:
         if self._has_skipped:
             self._has_skipped = False
             self._renew()
-
-
-class _Held:
-    """Passes on the progress of a search, but not a violation whose trace would lack the clocks."""
-
-    def __init__(self, progress: Any) -> None:
-        self._progress = progress
-
-    def __call__(self, counts: Any) -> None:
-        self._progress(counts)
-
-    def found(self, *finding: Any) -> None:
-        if not STOPPED.has_skipped:
-            self._progress.found(*finding)

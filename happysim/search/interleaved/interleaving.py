@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property, partial
 
 from happysim.kernel.contract import Exploration, Plan, Search
-from happysim.search.checked_search import CheckedSearch
+from happysim.search.checked_search import Announcements, CheckedSearch
 from happysim.search.exhaustive import EXTERNAL_STOPS, Exhaustive
 from happysim.search.guided.episode import Limits
 from happysim.search.guided.guided_search import GuidedSearch, Options
@@ -28,7 +28,6 @@ from happysim.search.runs.sampler import ReportingSampler, marks
 from happysim.search.runs.work import RANDOM_CALL
 from happysim.search.strategies.guided import Guided
 from happysim.spec.liveness.recovery_search import RecoverySearch, recoveries_in
-from happysim.spec.policy import announcer_of
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.stop_reason import STOPPED
@@ -71,7 +70,7 @@ class Interleaving:
         self.explored, self.spent = Exploration(), Spent()
         # Runs share the search's cache of evaluations, so its checker counts theirs too.
         self.evaluations = self.ticks = 0
-        self.announced: set[Property] = set()
+        self.announcements = Announcements(search.progress)
         # The verdict of the first run that decided each property.
         self.sampled: dict[Property, Verdict] = {}
         self.is_decided = self.is_interrupted = False
@@ -172,13 +171,8 @@ class Interleaving:
         for sampler in self.samplers:
             if sampler.found:
                 self.sampled = {**sampler.found, **self.sampled}
-        found = announcer_of(self.search.progress)
-        if found is None or self.shares.is_young(self.spent):
-            return
-        for prop in self.only_sampled():
-            if prop not in self.announced:
-                self.announced.add(prop)
-                found(prop, partial(self.sampled.__getitem__, prop))
+        if self.sampled and not self.shares.is_young(self.spent):
+            self.announcements.add(self.only_sampled(), self.sampled.__getitem__)
 
     def tick(self) -> None:
         """Report the exhaustive search's counts now and then, while runs are made instead of it."""

@@ -10,7 +10,6 @@ from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from copy import copy
 from dataclasses import replace
-from functools import partial
 from typing import Any, ClassVar, Self
 
 from happysim.content.prng import Random
@@ -20,13 +19,13 @@ from happysim.kernel.switch import kernel
 from happysim.model.choice import Choice
 from happysim.model.program_runs import Guide
 from happysim.sandbox.watchdog import interruptible
-from happysim.search.checked_search import CheckedSearch, Progress
+from happysim.search.checked_search import Announcements, CheckedSearch, Progress
 from happysim.search.liveness.dispatch import explore_in_jobs, has_liveness
 from happysim.search.programs.live_walk import PATIENCE_SECONDS, LiveWalks, has_live_runs
 from happysim.search.runs.lazy_walk import LazyWalks
 from happysim.search.runs.parallel_walks import ParallelWalks
 from happysim.search.runs.walk import Picker, PlainWalks, Schedules, Walks, choices_at, seed_words
-from happysim.spec.policy import LivenessSearch, announcer_of
+from happysim.spec.policy import LivenessSearch
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
@@ -93,8 +92,7 @@ class RandomRuns:
             return explore_in_jobs(self, scenario, properties, bounds, progress)
         search = CheckedSearch(scenario, properties, bounds)
         schedules: Schedules = {}
-        announced: set[Property] = set()
-        announce = announcer_of(progress)
+        announcements = Announcements(progress)
 
         def verdict_on(prop: Property) -> Verdict:
             start, schedule = schedules[prop]
@@ -103,10 +101,7 @@ class RandomRuns:
         def report_progress(found: Exploration) -> None:
             if progress is not None:
                 progress(found)
-            if announce is not None:
-                for prop in [each for each in schedules if each not in announced]:
-                    announced.add(prop)
-                    announce(prop, partial(verdict_on, prop))
+            announcements.add(schedules, verdict_on)
 
         with search.setting_uses_up(), ExitStack() as stack, interruptible(PATIENCE_SECONDS):
             walks = ParallelWalks(self, search, schedules, self.workers, stack)
@@ -162,7 +157,7 @@ def _undecided(prop: Property, runs: int, exploration: Exploration) -> Unknown:
 
 
 def _make_runs(
-    walks: Walks, policy: RandomRuns, bounds: Bounds, progress: Progress | None
+    walks: Walks, policy: RandomRuns, bounds: Bounds, progress: Progress
 ) -> tuple[Exploration, int]:
     """Make the runs of `policy` until all properties are decided or a limit is reached.
 
@@ -184,7 +179,7 @@ def _make_runs(
             if bounds.seconds is not None and time.perf_counter() - began > bounds.seconds:
                 found.stopped = "seconds"
                 break
-            if number % _RUNS_PER_TICK == 0 and progress is not None:
+            if number % _RUNS_PER_TICK == 0:
                 count()
                 progress(found)
     except KeyboardInterrupt:

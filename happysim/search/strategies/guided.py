@@ -6,19 +6,18 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field, replace
-from functools import partial
 from typing import Any, ClassVar
 
 from happysim.cluster.executors import check_executor
 from happysim.errors import ScenarioError
 from happysim.sandbox.watchdog import interruptible
-from happysim.search.checked_search import CheckedSearch, Progress
+from happysim.search.checked_search import Announcements, CheckedSearch, Progress
 from happysim.search.guided.episode import Limits, Tally
 from happysim.search.guided.guided_search import GuidedSearch, Options, explored_by
 from happysim.search.liveness.dispatch import explore_in_jobs, has_liveness
 from happysim.search.runs.random_runs import check_arguments
 from happysim.search.strategies.uniform import uniform
-from happysim.spec.policy import LivenessSearch, announcer_of, capabilities, register_policy
+from happysim.spec.policy import LivenessSearch, capabilities, register_policy
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
@@ -136,13 +135,11 @@ def as_asked(bounds: Bounds) -> Bounds:
 
 def _run(runs: GuidedSearch, progress: Progress | None) -> str:
     """Make the guided `runs`, pass new verdicts to `progress`, and return why they stopped."""
-    announce, announced = announcer_of(progress), set[Property]()
+    announcements = Announcements(progress)
     try:
         with closing(runs), interruptible(_PATIENCE):
             for _ in runs.run():
-                for prop in [each for each in runs.found if announce and each not in announced]:
-                    announced.add(prop)
-                    announce(prop, partial(runs.found.__getitem__, prop))  # type: ignore[misc]
+                announcements.add(runs.found, runs.found.__getitem__)
     except KeyboardInterrupt:
         return "interrupt"
     if runs.tally.steps >= runs.options.limits.steps:

@@ -9,6 +9,7 @@ from typing import Any
 
 from happysim.model.note import vacuous
 from happysim.model.program_node import members_of
+from happysim.search.checked_search import FilteredProgress
 from happysim.search.vacuity.ended_programs import ended_program_witnesses
 from happysim.search.vacuity.sources import is_users
 from happysim.search.vacuity.triggers import trigger_witness
@@ -46,7 +47,7 @@ class Witnesses:
     def hidden_from(self, progress: Any) -> Any:
         """Wrap `progress` so that it is not told of the hidden properties that test for vacuity."""
         is_notified = self.companions and hasattr(progress, "found")
-        return _Filtered(progress, self.companions) if is_notified else progress
+        return FilteredProgress(progress, self.companions.__contains__) if is_notified else progress
 
     def applied(self, report: Report) -> Report:
         """Return `report` without the hidden `reachable` properties that test for vacuity.
@@ -137,15 +138,3 @@ def _companion(prop: Property, holds: Callable[[World], bool]) -> Property:
     is_reached.happysim_pasts = pasts_of(prop.function)  # type: ignore[attr-defined]
     is_reached.happysim_is_companion = True  # type: ignore[attr-defined]
     return Property(Sort.REACHABLE, prop.scenario, is_reached, prop.name)
-
-
-class _Filtered:
-    def __init__(self, progress: Any, hidden: dict[Property, Any]) -> None:
-        self._progress, self._hidden = progress, hidden
-
-    def __call__(self, counts: Any) -> None:
-        self._progress(counts)
-
-    def found(self, prop: Property, verdict: Callable[[], Any]) -> None:
-        if prop not in self._hidden:
-            self._progress.found(prop, verdict)
