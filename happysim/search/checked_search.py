@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
-from typing import Any
+from typing import Any, ClassVar
 
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import BUDGETS, budget_text
@@ -53,6 +53,15 @@ class Announcements:
             for prop in [each for each in found if each not in self._announced]:
                 self._announced.add(prop)
                 self._announce(prop, partial(verdict_on, prop))
+
+
+class TablePolicy:
+    """The `Capabilities` of each built-in strategy that takes its steps in a scenario's tables."""
+
+    uses_tables: ClassVar[bool] = True
+    can_pause: ClassVar[bool] = True
+    confirms_schedules: ClassVar[bool] = True
+    judges_runs: ClassVar[bool] = False
 
 
 class CheckedSearch:

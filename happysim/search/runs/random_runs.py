@@ -19,7 +19,7 @@ from happysim.kernel.switch import kernel
 from happysim.model.choice import Choice
 from happysim.model.program_runs import Guide
 from happysim.sandbox.watchdog import interruptible
-from happysim.search.checked_search import Announcements, CheckedSearch, Progress
+from happysim.search.checked_search import Announcements, CheckedSearch, Progress, TablePolicy
 from happysim.search.liveness.dispatch import explore_in_jobs, has_liveness
 from happysim.search.programs.live_walk import PATIENCE_SECONDS, LiveWalks, has_live_runs
 from happysim.search.runs.lazy_walk import LazyWalks
@@ -35,7 +35,7 @@ from happysim.spec.verdict import Unknown, Verdict
 _RUNS_PER_TICK = 16
 
 
-class RandomRuns:
+class RandomRuns(TablePolicy):
     """A strategy that makes `runs` random runs of at most `steps` steps each.
 
     Long searches use `workers` processes, or one per CPU if that is None.
@@ -47,11 +47,7 @@ class RandomRuns:
     workers: int | None = 1
 
     # See `Capabilities`.
-    uses_tables: ClassVar[bool] = True
-    can_pause: ClassVar[bool] = True
-    confirms_schedules: ClassVar[bool] = True
     is_sampling: ClassVar[bool] = True
-    judges_runs: ClassVar[bool] = False
 
     @property
     def liveness_search(self) -> LivenessSearch:

@@ -7,12 +7,13 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from tempfile import TemporaryFile
-from typing import Any, ClassVar
+from typing import Any
 
 from happysim.cluster.executors import check_executor
 from happysim.errors import CheckpointError, ScenarioError
 from happysim.kernel.contract import BadCheckpoint, Exploration, Plan
 from happysim.kernel.switch import kernel
+from happysim.search.checked_search import TablePolicy
 from happysim.search.checkpoint import (
     Checkpoint,
     Checkpointer,
@@ -38,7 +39,7 @@ TOO_COARSE = HistoryNotKept, IgnoredNotUsedUp, LacksSteps
 
 
 @dataclass(frozen=True)
-class Bfs:
+class Bfs(TablePolicy):
     """Exhaustive breadth-first search; see `bfs`."""
 
     memory: Memory = "exact"
@@ -49,12 +50,6 @@ class Bfs:
     every: float = EVERY
     resume: str | None = None
     executor: Any = field(default=None, compare=False, repr=False)
-
-    # See `Capabilities`.
-    uses_tables: ClassVar[bool] = True
-    can_pause: ClassVar[bool] = True
-    confirms_schedules: ClassVar[bool] = True
-    judges_runs: ClassVar[bool] = False
 
     @property
     def liveness_search(self) -> LivenessSearch:

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from typing import Any, ClassVar
 
 from happysim.kernel.contract import Exploration, Plan
+from happysim.search.checked_search import TablePolicy
 from happysim.search.exhaustive import Exhaustive, Memory, check_memory, check_reduce
 from happysim.search.liveness.dispatch import explore_in_jobs, has_liveness
 from happysim.spec.policy import LivenessSearch, register_policy
@@ -18,7 +19,7 @@ from happysim.spec.verdict import Verdict
 
 
 @dataclass(frozen=True)
-class Dfs:
+class Dfs(TablePolicy):
     """Exhaustive depth-first search; see `dfs`."""
 
     memory: Memory = "exact"
@@ -26,11 +27,7 @@ class Dfs:
     reduce: bool = False
 
     # See `Capabilities`.
-    uses_tables: ClassVar[bool] = True
-    can_pause: ClassVar[bool] = True
-    confirms_schedules: ClassVar[bool] = True
     is_depth_first: ClassVar[bool] = True
-    judges_runs: ClassVar[bool] = False
     liveness_search: ClassVar[LivenessSearch] = LivenessSearch()
 
     def explore(

@@ -11,7 +11,7 @@ from typing import Any, ClassVar
 from happysim.cluster.executors import check_executor
 from happysim.errors import ScenarioError
 from happysim.sandbox.watchdog import interruptible
-from happysim.search.checked_search import Announcements, CheckedSearch, Progress
+from happysim.search.checked_search import Announcements, CheckedSearch, Progress, TablePolicy
 from happysim.search.guided.episode import Limits, Tally
 from happysim.search.guided.guided_search import GuidedSearch, Options, explored_by
 from happysim.search.liveness.dispatch import explore_in_jobs, has_liveness
@@ -35,7 +35,7 @@ _PATIENCE = 2.0
 
 
 @dataclass(frozen=True)
-class Guided:
+class Guided(TablePolicy):
     """The guided strategy: random runs that restart from rarely seen states; see `guided`."""
 
     seed: int = 1
@@ -49,11 +49,7 @@ class Guided:
     counts_timed_runs: bool = field(default=False, kw_only=True, repr=False)
 
     # See `Capabilities`.
-    uses_tables: ClassVar[bool] = True
-    can_pause: ClassVar[bool] = True
-    confirms_schedules: ClassVar[bool] = True
     is_sampling: ClassVar[bool] = True
-    judges_runs: ClassVar[bool] = False
 
     @property
     def liveness_search(self) -> LivenessSearch:
