@@ -32,46 +32,31 @@ def precedence(world: World, steps: Sequence[ScheduleStep]) -> list[tuple[int, i
 
     Steps are numbered from 1, and 0 is the start. Most pairs implied by transitivity are omitted.
     """
-    found = _Precedence(world.tables.network.kind == "ordered")
+    links_keep_order = world.tables.network.kind == "ordered"
+    pairs: list[tuple[int, int]] = []
+    # `fence` is the latest step that is ordered with all others. `newest` has each process's last
+    # step since then.
+    fence = recorded = fault = 0
+    newest: dict[str, int] = {}
+    sent: dict[MessageContent, list[int]] = {}
     for number, step in enumerate(steps, 1):
-        found.add(number, step, last=number == len(steps))
-    return found.pairs
-
-
-class _Precedence:
-    """Collects the pairs of steps that must stay in order.
-
-    `fence` is the latest step that is ordered with all others. `newest` has each process's last
-    step since then.
-    """
-
-    def __init__(self, links_keep_order: bool) -> None:
-        self.links_keep_order = links_keep_order
-        self.pairs: list[tuple[int, int]] = []
-        self.fence = self.recorded = self.fault = 0
-        self.newest: dict[str, int] = {}
-        self.sent: dict[MessageContent, list[int]] = {}
-
-    def add(self, number: int, step: ScheduleStep, *, last: bool) -> None:
-        is_fault = step.choice.is_fault
-        before = {self.newest.get(step.node, self.fence)}
-        if last or (is_fault and not self._is_local(step)):
-            before = {self.fence, *self.newest.values()}
-            self.fence, self.newest = number, {}
+        choice = step.choice
+        is_local = (choice.kind in _OF_PROCESSES or choice.is_crash) and not links_keep_order
+        if number == len(steps) or (choice.is_fault and not is_local):
+            before = {fence, *newest.values()}
+            fence, newest = number, {}
         else:
-            self.newest[step.node] = number
-        if is_fault:
-            before.add(self.fault)
-            self.fault = number
+            before = {newest.get(step.node, fence)}
+            newest[step.node] = number
+        if choice.is_fault:
+            before.add(fault)
+            fault = number
         if step.records:
-            before.add(self.recorded)
-            self.recorded = number
-        if step.receives is not None and len(self.sent.get(step.receives, [])) == 1:
-            before.update(self.sent[step.receives])
+            before.add(recorded)
+            recorded = number
+        if step.receives is not None and len(sent.get(step.receives, [])) == 1:
+            before.update(sent[step.receives])
         for content in step.sends:
-            self.sent.setdefault(content, []).append(number)
-        self.pairs += [(one, number) for one in sorted(before)]
-
-    def _is_local(self, step: ScheduleStep) -> bool:
-        is_of_process = step.choice.kind in _OF_PROCESSES or step.choice.is_crash
-        return is_of_process and not self.links_keep_order
+            sent.setdefault(content, []).append(number)
+        pairs += [(one, number) for one in sorted(before)]
+    return pairs
