@@ -29,7 +29,6 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.link import Link
 from happysim.model.network import reject_causal
 from happysim.model.program_node import ProgramNode
-from happysim.model.script import Response
 from happysim.sandbox.intercept import patched
 from happysim.sandbox.rejecting_sandbox import RejectingSandbox
 from happysim.sim.controls import Controls
@@ -445,8 +444,7 @@ class LossRecordingSimulation(Simulation):
         for at, _, call, message, operation, epoch in self.event_queue.queue.entries():
             route = getattr(call, "__self__", None)
             if isinstance(route, Route) and epoch == route.epoch and len(found) < _COMING_MAX:
-                shown = None if isinstance(message, Response) else operation
-                text = message_text(freeze(message), shown)
+                text = message_text(freeze(message), operation)
                 found.append(Choice(Kind.DELIVER, route.target.name, route.source, text, at=at))
         return tuple(found)
 

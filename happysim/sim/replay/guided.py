@@ -20,7 +20,7 @@ from happysim.errors import HappysimError
 from happysim.model.choice import Choice, Kind
 from happysim.model.declared import Window, is_of_stream
 from happysim.model.link import Link
-from happysim.model.script import Choose, Operation, Request, Response, Sleep
+from happysim.model.script import Choose, Operation, Request, Sleep
 from happysim.sim.fault_text import pairs_of
 from happysim.sim.faults.network import Partition
 from happysim.sim.first_clocks import clocks_within
@@ -245,7 +245,7 @@ class GuidedRoute(Route):
         if self.guide.is_over(self._event_queue.now):
             self._depart(message, operation, now + self._delay())
             return 0
-        text = message_text(freeze(message), None if isinstance(message, Response) else operation)
+        text = message_text(freeze(message), operation)
         about = self.source, self.target.name, text, now
         was_sent, delay = self.guide.trip(*about)
         if was_sent and delay is None and not is_of_stream(message):

@@ -8,7 +8,7 @@ from operator import attrgetter
 from typing import Any, ClassVar
 
 from happysim.content.freeze import freeze
-from happysim.model.script import Operation, Response
+from happysim.model.script import Operation
 from happysim.sim.runtime.route import Route
 from happysim.worlds.state_texts import message_text
 
@@ -50,8 +50,7 @@ class ScriptedRoute(Route):
         self.sent += 1
         if self.is_severed:
             self.traffic.severed += 1
-        shown = None if isinstance(message, Response) else operation
-        text = message_text(freeze(message), shown)
+        text = message_text(freeze(message), operation)
         known = self.find(text) if self.copies else None
         if known is None or known.lost:
             number, held, lost = self._ticket(), bool(self.clogs or self.cuts), self.is_severed

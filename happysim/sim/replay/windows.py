@@ -15,7 +15,7 @@ from typing import Any, NamedTuple, Protocol
 from happysim.content.freeze import freeze
 from happysim.model.choice import Kind
 from happysim.model.declared import is_of_stream
-from happysim.model.script import Operation, Request, Response, Sleep
+from happysim.model.script import Operation, Request, Sleep
 from happysim.sim.replay.guided import (
     GuidedClient,
     GuidedCluster,
@@ -108,7 +108,7 @@ class WindowRoute(GuidedRoute):
         super().__init__(*args, **kind)
 
     def _travel(self, message: Any, operation: Operation | None, now: int) -> int:
-        text = message_text(freeze(message), None if isinstance(message, Response) else operation)
+        text = message_text(freeze(message), operation)
         limits = self.driver.limits(self)
         if self.echoes or self.ordered:
             limits = limits._replace(duplicates=False)

@@ -12,7 +12,7 @@ from typing import Any
 
 from happysim.content.freeze import freeze
 from happysim.model.choice import OF_HANDLERS, Choice, Kind
-from happysim.model.script import Operation, Response
+from happysim.model.script import Operation
 from happysim.sim.runtime.event_queue import EventQueue
 from happysim.sim.runtime.node import LiveNode
 from happysim.sim.runtime.route import Route
@@ -178,6 +178,5 @@ def _choice(step: tuple[Any, ...]) -> Choice:
         text = f"{source} {message_text(freeze(what), operation)}"
         return Choice(kind, node, "", text, choosing, reading, at)
     if kind in (Kind.DELIVER, Kind.DUPLICATE, Kind.DROP):
-        shown = None if isinstance(what, Response) else operation
-        what = message_text(freeze(what), shown)
+        what = message_text(freeze(what), operation)
     return Choice(kind, node, source, what, choosing, reading, at, crashing)
