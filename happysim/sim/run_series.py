@@ -51,7 +51,7 @@ from happysim.spec.seen_states import note_states
 from happysim.spec.stop_reason import after_runs
 from happysim.spec.suite import advice, is_of_suite
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
-from happysim.spec.witness import in_runs
+from happysim.spec.witness import in_runs, is_companion
 from happysim.worlds.program_forms import in_form
 
 # The kinds of property that get a warning if they were never evaluated.
@@ -365,9 +365,7 @@ class RunSeries:
             return self.failure(prop, *self.broken[at])
         if prop.sort is Sort.REACHABLE and at in self.reached:
             # Nobody sees the run to a suite's hidden check for vacuity, so it is not repeated.
-            is_hidden = is_of_suite(self.scenario) and hasattr(
-                prop.function, "happysim_is_companion"
-            )
+            is_hidden = is_of_suite(self.scenario) and is_companion(prop)
             return Holds(prop) if is_hidden else self.witness(prop, self.reached[at])
         said = "not reached" if prop.sort is Sort.REACHABLE else "no violation"
         runs = count_of(self.made, "simulated run")

@@ -9,7 +9,7 @@ from typing import Any
 from happysim.model.external_control import children_stopped
 from happysim.sandbox.intercept import patched
 from happysim.sim.nemesis import At, Randomly, plans_of
-from happysim.sim.simulated_strategy import check_time
+from happysim.sim.simulated_strategy import check_durations
 from happysim.sim.simulation import Simulation
 from happysim.sim.single_run import Knobs, run_once, start_of
 from happysim.spec.declarations.call_sites import caller_of, warn_if_dropped
@@ -50,9 +50,7 @@ def simulate(
         ScenarioError: Before the run starts, if a duration is invalid or a fault names an unknown
             node.
     """
-    check_time("until", until)
-    if calm is not None:
-        check_time("calm", calm)
+    check_durations(until, calm)
     _, world = start_of(scenario_of(scenario), 0)
     knobs = Knobs(seed, until, plans_of(faults, until), calm)
     simulation, broken = run_once(world, properties, knobs, trace=trace, may_be_cut=False)

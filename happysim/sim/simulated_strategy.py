@@ -146,9 +146,7 @@ def simulated(  # noqa: PLR0913 - each is a keyword that a user sets alone
     """
     check_count("runs", runs)
     check_executor(executor, workers)
-    check_time("until", until)
-    if calm is not None:
-        check_time("calm", calm)
+    check_durations(until, calm)
     core = check_core(core)
     return Simulated(
         seed, runs, until, plans_of(faults, until), calm, core, keep_going, workers, executor
@@ -159,6 +157,13 @@ def check_count(name: str, count: object) -> None:
     """Raise `ScenarioError` unless `count` is an integer of at least 1."""
     if not isinstance(count, int) or isinstance(count, bool) or count < 1:
         raise ScenarioError(f"{name}={count!r}: give a whole number of at least 1")
+
+
+def check_durations(until: object, calm: object) -> None:
+    """Raise `ScenarioError` unless these are valid lengths for the two phases of a run."""
+    check_time("until", until)
+    if calm is not None:
+        check_time("calm", calm)
 
 
 def check_time(name: str, seconds: object) -> None:

@@ -36,7 +36,12 @@ from happysim.sim.nemesis import At, Randomly, plans_of
 from happysim.sim.overtime import DefaultCalm
 from happysim.sim.runtime.disk import Disk
 from happysim.sim.runtime.event_queue import NS
-from happysim.sim.simulated_strategy import Simulated, check_count, check_time, drawn_seed
+from happysim.sim.simulated_strategy import (
+    Simulated,
+    check_count,
+    check_durations,
+    drawn_seed,
+)
 from happysim.sim.simulation import Simulation
 from happysim.sim.single_run import Knobs
 from happysim.spec.policy import register_policy
@@ -356,9 +361,7 @@ def swarm(  # noqa: PLR0913 - each is a keyword that a user sets alone
     """
     check_count("runs", runs)
     check_executor(executor, workers)
-    check_time("until", until)
-    if calm is not None:
-        check_time("calm", calm)
+    check_durations(until, calm)
     if not isinstance(loss_max, int | float) or not 0 <= loss_max <= 1:
         raise ScenarioError(f"loss_max={loss_max!r}: give a probability between 0 and 1")
     given = tuple((name, tuple(options)) for name, options in sorted(dict(arguments or {}).items()))

@@ -120,10 +120,13 @@ class Labels:
 
         A fair run cannot stay forever in states that enable it.
         """
-        self.values.append(Label(Kind.ACT, "", "", "", "", is_optional=False))
-        self.flags.append(OWED)
+        return self._add(Label(Kind.ACT, "", "", "", "", is_optional=False), OWED)
+
+    def _add(self, label: Label, flags: int) -> int:
+        self.values.append(label)
+        self.flags.append(flags)
         if self.graph is not None:
-            self.graph.add_label(OWED)
+            self.graph.add_label(flags)
         return len(self.values) - 1
 
     def stutters(self, slot: int, cell: int, move: Move | int) -> bool:
@@ -232,11 +235,7 @@ class Labels:
         if is_named_by_rule and owed & STRONG:
             self._insistent.add(number)
         flags = (FAULT if label.kind.is_fault else 0) | (PATIENT if number in self._patience else 0)
-        self.values.append(label)
-        self.flags.append(flags if label.is_optional else flags | owed)
-        if self.graph is not None:
-            self.graph.add_label(self.flags[-1])
-        return number
+        return self._add(label, flags if label.is_optional else flags | owed)
 
 
 def _timers_reset_by(tables: Tables, slot: int, cell: int, move: Move) -> tuple[Choice, ...]:

@@ -130,13 +130,8 @@ def _is_free(move: Move | int) -> bool:
 
 def _is_quiescent(world: World) -> bool:
     """Return whether only faults are enabled. Stop at the first step that shows otherwise."""
-    for _, _, move in events_in(world):
-        if type(move) is not _LazyMove:
-            if _is_free(move):
-                return False
-        elif _is_free(move) and any(map(_is_free, move.compute())):
-            return False
-    return True
+    free = (each for each in events_in(world) if _is_free(each[2]))
+    return not any(_is_free(move) for each in free for move in moves_of(each))
 
 
 def events_in(world: World) -> Iterator[Enabled]:

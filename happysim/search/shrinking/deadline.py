@@ -5,19 +5,24 @@ from __future__ import annotations
 import math
 import threading
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from dataclasses import replace
 from functools import wraps
 from typing import Any, TypeVar, cast
 
+from happysim.content.overriding import overriding
 from happysim.errors import ScenarioError, memory_error_in
 from happysim.kernel.memory import spare_mib
 from happysim.model.note import Note, NoteKind, info
 from happysim.spec.verdict import Broken
 
+
 # Not a context variable, because those are copied into the tasks of a program and hashed.
-_HERE = threading.local()
+class _Here(threading.local):
+    beat: Callable[[], bool] | None = None
+
+
+_HERE = _Here()
 _Shrinker = TypeVar("_Shrinker", bound=Callable[..., Broken])
 # The seconds between two measurements of the memory.
 _MEMORY_INTERVAL = 0.01
@@ -44,22 +49,16 @@ def survives_memory_error(shrinker: _Shrinker) -> _Shrinker:
     return cast(_Shrinker, guarded)
 
 
-@contextmanager
-def heartbeat(beat: Callable[[], bool]) -> Iterator[None]:
+def heartbeat(beat: Callable[[], bool]) -> overriding:
     """Call `beat` whenever a shrinker looks at its deadline, which it does for each candidate.
 
     If it returns true, the shrinker ends with its best run, as it does at the deadline.
     """
-    outer, _HERE.beat = getattr(_HERE, "beat", None), beat
-    try:
-        yield
-    finally:
-        _HERE.beat = outer
+    return overriding(_HERE, "beat", beat)
 
 
 def _is_asked_to_stop() -> bool:
-    listener = getattr(_HERE, "beat", None)
-    return listener is not None and bool(listener())
+    return _HERE.beat is not None and bool(_HERE.beat())
 
 
 def beat(counts: object) -> None:

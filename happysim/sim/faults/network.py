@@ -166,10 +166,9 @@ class Partition(Cut):
     def drawn(self, simulation: FaultTarget, random: Random) -> Fault | None:
         if self.sides:
             return self
-        names = [each.name for each in simulation.nodes]
+        names = _shuffled(simulation, random)
         if len(names) < 2:
             return None
-        random.shuffle(names)
         at = 1 + random.below(len(names) - 1)
         return Partition(sorted(names[:at]), sorted(names[at:]), one_way=self.one_way)
 

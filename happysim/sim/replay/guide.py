@@ -65,7 +65,7 @@ class Guide:
     _fired: Counter[tuple[str, str, int]] = field(default_factory=Counter)
     _picks: dict[tuple[str, int], list[str]] = field(default_factory=dict)
     _late: dict[tuple[str, str, str], list[Trip]] = field(default_factory=dict)
-    _copies: dict[tuple[str, str, str, int], int] = field(default_factory=dict)
+    _copies: Counter[tuple[str, str, str, int]] = field(default_factory=Counter)
     _exact: dict[tuple[str, str, str, int], list[int | None]] = field(default_factory=dict)
     # (send time, latency) pairs, indexed by message text, by class, by link, and overall.
     _latencies: dict[tuple[str, ...], list[tuple[int, int]]] = field(default_factory=dict)
@@ -84,8 +84,7 @@ class Guide:
             if choice.kind in (Kind.FIRE, Kind.ACT):
                 self._firings.setdefault((choice.node, choice.what), []).append(at)
             if choice.kind is Kind.DUPLICATE:
-                key = (choice.source, choice.node, choice.what, at)
-                self._copies[key] = self._copies.get(key, 0) + 1
+                self._copies[choice.source, choice.node, choice.what, at] += 1
             if choice.choosing:
                 self._picks.setdefault((choice.node, at), []).append(choice.choosing)
         for choice in self.later:
@@ -194,7 +193,7 @@ class Guide:
 
     def copies(self, source: str, target: str, text: str, now: int) -> int:
         """Return the recorded number of duplicates of a message sent at time `now`."""
-        return self._copies.get((source, target, text, now), 0)
+        return self._copies[source, target, text, now]
 
 
 def call_number(choice: Choice) -> int | None:

@@ -85,9 +85,6 @@ class GuidedTimers(Timers):
             self.guide.note_firing(self.name, name, self._event_queue.now)
         return fires
 
-    def _local_time(self, true: int) -> int:
-        return true if self.clock is None else self.clock.read(true)
-
     def reschedule(self) -> None:
         """Adjust the deadlines after a clock change, so timers still fire as recorded."""
         for name, (fired_at, first, last) in self._recorded_firings.items():

@@ -74,14 +74,10 @@ class ScriptedTimers(Timers):
 
     def _set(self, name: str, low: int, span: int) -> None:
         _, most = self.spans.get(name_of(name), (low, low + span))
-        self.deadlines[name] = local = self._local()
+        self.deadlines[name] = local = self._local_time(self._event_queue.now)
         # Allow one more nanosecond, because clock readings are rounded down.
         self._dues[name] = None if most is None else local + most + 1
         self._note_latest(name)
-
-    def _local(self) -> int:
-        now = self._event_queue.now
-        return now if self.clock is None else self.clock.read(now)
 
     def _note_latest(self, name: str) -> None:
         due, now = self._dues[name], self._event_queue.now
@@ -102,7 +98,7 @@ class ScriptedTimers(Timers):
         timer = next((each for each in self.deadlines if each == name), None)
         if timer is None:
             raise Impossible(f"timer {name} is not set")
-        left = self.deadlines[name] - self._local()
+        left = self.deadlines[name] - self._local_time(self._event_queue.now)
         if left > 0:
             raise Impossible(f"timer {name} has {seconds_text(left)} s left, by its node's clock")
         del self.deadlines[name]

@@ -69,6 +69,9 @@ class Timers:
             self.entries[name] = due
             self._event_queue.at(due, self.on_timer_event, name, due)
 
+    def _local_time(self, true: int) -> int:
+        return true if self.clock is None else self.clock.read(true)
+
     def resume(self, name: str, low: int, span: int) -> None:
         """Set a timer that is pending in an initial world in mid-run, as if it was just set.
 
