@@ -72,7 +72,7 @@ class ReducedModel:
         """Start a pass of the search. Until it ends, the set of omitted messages is fixed."""
         self.searches += 1
         for dead in self._dead:
-            dead.begin()
+            dead.known.clear()
 
     def learn(self) -> bool:
         """End a pass of the search. Return whether no omitted message could have had an effect.
@@ -172,9 +172,6 @@ class _DeadMessages:
         self.live: set[_Pair] = set()
         # The answers of `forgets` in the current search.
         self.known: dict[_Pair, bool] = {}
-
-    def begin(self) -> None:
-        self.known.clear()
 
     def note(self, state: int, after: Iterable[int]) -> None:
         """Record steps from the local `state` to those in `after`. -1 means a handler raised."""

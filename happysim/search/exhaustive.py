@@ -220,7 +220,7 @@ class Exhaustive(CheckedSearch):
         def start_kernel(attempt: Plan) -> Search:
             if self.reduced is not None:
                 self.reduced.begin()
-            return self._start_kernel(self.checker, progress, attempt)
+            return self._start_on(self.kernel_for(attempt), self.checker, progress, attempt)
 
         with self._searching(plan, _PATIENCE):
             yield Traversal(start_kernel, plan, self.checker, self._has_whole_orbits)
@@ -274,11 +274,6 @@ class Exhaustive(CheckedSearch):
         ):
             yield
 
-    def _start_kernel(
-        self, checker: PropertyChecker, progress: Progress | None, plan: Plan
-    ) -> Search:
-        return self._start_on(self.kernel_for(plan), checker, progress, plan)
-
     def _start_on(
         self, kernel: Any, checker: PropertyChecker, progress: Progress | None, plan: Plan
     ) -> Search:
@@ -316,7 +311,7 @@ class Exhaustive(CheckedSearch):
         """Repeat the search of `plan` up to the state at index `last`, and record the paths."""
         again = replace(plan, traces=True, worlds=last + 1, seconds=None, memory_mib=None)
         with self._searching(again, patience=math.inf):
-            search = self._start_kernel(self.checker_of([]), None, again)
+            search = self._start_on(self.kernel_for(again), self.checker_of([]), None, again)
             search.advance()
             visited = search.finish()
         if visited.stopped == "interrupt":

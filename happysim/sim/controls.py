@@ -358,9 +358,7 @@ class Controls:
         return ", ".join(self.cluster.cuts)
 
     def _ends_at(self, name: str) -> Iterator[Route]:
-        for route in self.routes():
-            if name in (route.source, route.target.name):
-                yield route
+        return (each for each in self.routes() if name in (each.source, each.target.name))
 
     def _observe_fault(self, kind: Kind, live: LiveNode, what: str = "") -> None:
         """Record a fault injected into a node, and check the properties that it may affect."""

@@ -16,11 +16,8 @@ from happysim.spec.property import Property, PropertyError, Sort
 
 def noted_errors(simulation: Controls) -> tuple[type[HappysimError], ...]:
     """Return the exception classes that `simulation` reports as violations instead of raising."""
-    return (
-        ()
-        if simulation.cluster.initial_world.tables.errors is None
-        else (ProtocolError, PropertyError)
-    )
+    errors = simulation.cluster.initial_world.tables.errors
+    return () if errors is None else (ProtocolError, PropertyError)
 
 
 def record_last_step(simulation: Controls) -> None:

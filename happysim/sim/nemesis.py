@@ -12,7 +12,7 @@ from happysim.content.as_code import print_as_code
 from happysim.content.prng import Random
 from happysim.content.random_streams import floats
 from happysim.errors import ScenarioError
-from happysim.model.latency import Latency, exponential
+from happysim.model.latency import exponential
 from happysim.model.program_node import is_program
 from happysim.sim.faults import End, Fault, FaultTarget, aimed
 from happysim.sim.faults.early_crashes import EarlyCrashes
@@ -204,10 +204,7 @@ class Nemesis:
             else:
                 draw = floats(seed, stream)
                 gap = exponential(plan.every).sampler(draw)
-                duration = None
-                if plan.lasting is not None:
-                    lasts: Latency = exponential(plan.lasting)
-                    duration = lasts.sampler(draw)
+                duration = None if plan.lasting is None else exponential(plan.lasting).sampler(draw)
                 after = ns_of(plan.after)
                 self._plan(after + gap(), plan, (gap, duration), random, after)
 

@@ -142,9 +142,8 @@ def course_of(
     )
     until, broken_at = max(simulation.faults_until, ns_of(knobs.until)), simulation.now
     if prop.sort is Sort.EVENTUALLY:
-        calm = until
-        deadline = max(calm + ns_of(knobs.calm or 0.0), simulation.now)
-        return course(deadline, calm=calm, has_overtime=False)
+        deadline = max(until + ns_of(knobs.calm or 0.0), simulation.now)
+        return course(deadline, calm=until, has_overtime=False)
     begun = in_force(filterfalse(is_clock_start, simulation.schedule))
     ends: tuple[Choice, ...] = ()
     if begun:

@@ -49,7 +49,7 @@ def with_needed_losses(
     Return None if it is not, or if the budget does not cover them. Few of the messages in flight
     matter as a rule, and a random draw would seldom pick those.
     """
-    start, drops = prefix.start_after_fault, drops_of(prefix)
+    start, drops = prefix.after_fault().start, drops_of(prefix)
     if not is_dead(start._replace(lost=frozenset(drops))):
         return None
     lost, order, left = set(drops), [*drops], prefix.state.world.faults_left["drops"]

@@ -70,11 +70,6 @@ class Prefix:
             self.state.world, partial(_Observer, self, self.is_waiting), self.delays, fresh
         )
 
-    @property
-    def start_after_fault(self) -> Start:
-        """The last state, for continuations, as if the last step had lost a message."""
-        return self.after_fault().start
-
     def after_fault(self) -> Prefix:
         """Return this run as if a fault had just happened that changes no state."""
         after, is_asked = copy(self), self.is_waiting or self.space.asks_at_start

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from copy import copy
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import NamedTuple
 
@@ -161,26 +161,23 @@ class ParallelWalks:
         self.depth = max(self.depth, counts.depth)
 
 
+@dataclass(eq=False)
 class _Scout:
     """A job whose n-th result is the batch of runs of `policy` that begins at `starts[n]`."""
 
-    def __init__(
-        self,
-        policy: RandomStrategy,
-        scenario: Scenario,
-        properties: list[Property],
-        bounds: Bounds,
-        starts: range,
-    ) -> None:
-        self._policy, self._subject, self._starts = policy, (scenario, properties, bounds), starts
-        self._made: tuple[CheckedSearch, Walks] | None = None
+    policy: RandomStrategy
+    scenario: Scenario
+    properties: list[Property]
+    bounds: Bounds
+    starts: range
+    _made: tuple[CheckedSearch, Walks] | None = None
 
     def __call__(self, index: int) -> _Batch:
         if self._made is None:
-            search = CheckedSearch(*self._subject)
-            self._made = search, self._policy.walks(search, {})
-        (search, walks), first = self._made, self._starts[index]
-        numbers = range(first, min(first + self._starts.step, self._starts.stop))
+            search = CheckedSearch(self.scenario, self.properties, self.bounds)
+            self._made = search, self.policy.walks(search, {})
+        (search, walks), first = self._made, self.starts[index]
+        numbers = range(first, min(first + self.starts.step, self.starts.stop))
         with search.setting_uses_up():
             runs = [self._counts_of(search, walks, number) for number in numbers]
         check_hidden_state(search.scenario, search.tables)
@@ -191,10 +188,10 @@ class _Scout:
         checker, worlds, steps = search.checker, walks.worlds, walks.steps
         checker.quiescent_worlds = checker.waiting_worlds = 0
         if not walks.stopped:
-            walks.run(number, self._policy)
+            walks.run(number, self.policy)
         if walks.stopped:
             return None
         found = tuple(map(search.properties.index, checker.findings))
         ends = checker.quiescent_worlds, checker.waiting_worlds
         counts = walks.worlds - worlds, walks.steps - steps, walks.depth
-        return _Counts(*counts, *ends, found, _seen(walks, self._policy))
+        return _Counts(*counts, *ends, found, _seen(walks, self.policy))

@@ -233,12 +233,11 @@ class DeltaDebugger:
         """Try to delete each process's steps, along with the deliveries of its messages."""
         schedule = self.best.schedule
         names = sorted({name for choice in schedule for name in (choice.node, choice.source)})
-        improved = [self.delete_process(name) for name in names if name]
-        return any(improved)
-
-    def delete_process(self, name: str) -> bool:
-        kept = [c for c in self.best.schedule if name not in (c.node, c.source)]
-        return self.attempt(0, kept)
+        improved = False
+        for name in filter(None, names):
+            kept = [c for c in self.best.schedule if name not in (c.node, c.source)]
+            improved |= self.attempt(0, kept)
+        return improved
 
     # -- passes ----------------------------------------------------------------------------------
 

@@ -439,9 +439,8 @@ class Steps:
         self.taken += 1
         late = [] if self.is_ordered else [each for each in moment.flights if each.last < at]
         if late:
-            is_paused = (RESUME in moment.timers[each.target] for each in late)
-            pairs = zip(late, is_paused, strict=True)
-            late = [each for each, waits in pairs if not (waits and self.is_open(moment, each))]
+            timers = moment.timers
+            late = [e for e in late if not (RESUME in timers[e.target] and self.is_open(moment, e))]
         new = self.without(moment, late)
         new.path = Taken(moment.path, choice, at, reading, age)
         new.now, new.depth = at, new.depth + 1

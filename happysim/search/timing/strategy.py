@@ -151,7 +151,8 @@ class TimedCheck:
         prover = next((each for each in reversed(self.proofs) if each.is_complete), None)
         runs = sum(each.runs for each in self._all_runs)
         if prover is self.untimed and not self.open:
-            return replace(self.untimed.report, verdicts=verdicts, seconds=self._seconds)
+            seconds = time.perf_counter() - self.search.began
+            return replace(self.untimed.report, verdicts=verdicts, seconds=seconds)
         explored = (
             prover.explored if prover and not self.open else self._explored(stopped or "done")
         )
@@ -160,10 +161,6 @@ class TimedCheck:
         warnings += [_NOT_REPLAYED.format(e.name) for e in self.open if e in self._unconfirmed]
         report = self.search.report(explored, verdicts, warnings)
         return replace(report, runs=runs, handlers=handlers)
-
-    @property
-    def _seconds(self) -> float:
-        return time.perf_counter() - self.search.began
 
     def _explored(self, stopped: str | None) -> Exploration:
         every = [each.explored for each in (*self.proofs, *self._all_runs)]

@@ -108,7 +108,6 @@ class CheckedRun:
         for choice in schedule:
             if choice.kind is Kind.CLOCK and (text := read_clock(choice.what)):
                 self.clocks[choice.node] = Clock(text.ahead * NS_PER_S, text.drift)
-        self.trips: list[Trip] = []
         # By node and timer: the first and the last time at which it fires.
         self.timers: dict[tuple[str, str], tuple[float, float]] = {}
         # By node: when its pause began.
