@@ -316,10 +316,8 @@ class _CheckedRun(ScriptedSimulation):
         message.last = now + queued + max(map(_longest, route.links))
         if not route.is_degraded:
             low, high = self.cluster.declared.latency_ns(route.source, route.target.name)
-            message.first, message.last = (
-                max(message.first, now + low),
-                min(message.last, now + high),
-            )
+            message.first = max(message.first, now + low)
+            message.last = min(message.last, now + high)
         if not is_of_stream(message.message):
             message.is_doomed = all(1 in (link.loss, link.corrupt) for link in route.links)
         has_drops = route.ordered and not route.is_reliable

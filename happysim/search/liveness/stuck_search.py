@@ -249,12 +249,8 @@ def _series(scenario: Scenario, prop: Property, bounds: Bounds, seed: int) -> It
     """Yield the runs of a job; see `StuckSearch.run_beside`."""
     search = StuckSearch(scenario.with_new_tables(), prop, bounds, seed)
     while True:
-        work, worn, probes, undecided = (
-            search.work,
-            search.worn_work,
-            search.probes,
-            search.undecided,
-        )
+        work, worn = search.work, search.worn_work
+        probes, undecided = search.probes, search.undecided
         found = search.run()
         counts = search.worn_work - worn, search.probes - probes, search.undecided - undecided
         yield SideRun(STUCK_STEP * (search.work - work), counts, (*found,), search.suspicion)

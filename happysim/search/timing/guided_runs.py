@@ -108,16 +108,11 @@ class GuidedRuns:
             self._episode = None
             raise
         self.runs, self.steps = self.runs + 1, self.steps + max(1, episode.steps - steps)
-        self.work, self.depth = (
-            self.work + TIMED_STEP + episode.work - work,
-            max(self.depth, episode.depth),
-        )
+        self.work += TIMED_STEP + episode.work - work
+        self.depth = max(self.depth, episode.depth)
         self.hits, self.last = episode.hits | self.hits, episode.last
-        self.handlers |= (
-            {name: True for name, ran in handlers_run(episode.tables).items() if ran}
-            if self.runs % 64 == 1
-            else {}
-        )
+        if self.runs % 64 == 1:
+            self.handlers |= {e: True for e, ran in handlers_run(episode.tables).items() if ran}
 
     @property
     def seen(self) -> Seen | None:
@@ -161,11 +156,8 @@ class _Episode:
         for each in self._adversaries if fair else ():
             each.steps.fairness = fair[0]
         self._call_work, self._causes = call_work(search), Numbers()
-        self._shapes, self._seen, self._shape = (
-            Numbers(),
-            dict[Hashable, int](),
-            cache(self._shape_of),
-        )
+        self._shapes, self._shape = Numbers(), cache(self._shape_of)
+        self._seen: dict[Hashable, int] = {}
         self._saved: AdversaryState | None = None
         self.hits: dict[Property, tuple[str, tuple[Choice, ...]]] = {}
         self.steps = self.depth = self._observed = 0
@@ -199,10 +191,8 @@ class _Episode:
         if inherited is not None and inherited.holder == NOWHERE and draw() < _ISOLATES:
             inherited = inherited._replace(holder=adversary.involved(start))
         if inherited is not None and inherited.holder != NOWHERE:
-            start, inherited = (
-                self._with_clocks(adversary, adversary.clocks(inherited.holder)),
-                AdversaryState({}, {}, holder=inherited.holder),
-            )
+            start = self._with_clocks(adversary, adversary.clocks(inherited.holder))
+            inherited = AdversaryState({}, {}, holder=inherited.holder)
             ends = [last for _, last in start.timers[inherited.holder].values() if last < inf]
             left, least, until = _ISOLATION_STEPS, _ISOLATION_STEPS, max([until, *ends])
         elif inherited is not None and inherited.victim != NOWHERE and left < _STEPS_MAX:

@@ -215,10 +215,8 @@ class _Shrinker:
             return [*plan[:at], *plan[stop:]]
         if way < 0.55:
             groups = [*_groups(step.choice), ("node", step.choice.node)]
-            group, among = (
-                groups[int(draw() * len(groups))],
-                stretch if way < 0.45 else range(at + 1),
-            )
+            group = groups[int(draw() * len(groups))]
+            among = stretch if way < 0.45 else range(at + 1)
             return _without(plan, {each for each in among if group in _groups(plan[each].choice)})
         if way < 0.7:
             quick = (each._replace(gap=self._gap) for each in plan[at:stop])
@@ -289,11 +287,9 @@ class _Shrinker:
             step = self.plan[at]
 
     def _is_fixed(self, at: int) -> bool:
-        first, last = (
-            self.points[at]
-            .moment.timers[self._follower.steps.tables.slot_of.get(self.plan[at].choice.node, 0)]
-            .get(self.plan[at].choice.what, (0, 1))
-        )
+        choice = self.plan[at].choice
+        slot = self._follower.steps.tables.slot_of.get(choice.node, 0)
+        first, last = self.points[at].moment.timers[slot].get(choice.what, (0, 1))
         return first == last
 
     def _if_as_fast(self, plan: Plan) -> None:

@@ -274,10 +274,8 @@ class Adversary(TimedRun):
             if step:
                 live.run_action(step)
             else:
-                self._paces[live.name] = (
-                    self._paces.get(live.name, (self.unit,))[0],
-                    self.pick((0, 0.9)),
-                )
+                period, _ = self._paces.get(live.name, (self.unit, 0))
+                self._paces[live.name] = period, self.pick((0, 0.9))
                 live.ask()
 
     def _start_trouble(self, live: Process, other: Process) -> None:

@@ -116,11 +116,8 @@ class Route:
         *,
         ordered: bool,
     ) -> None:
-        self._event_queue, self._push, self._ticket = (
-            event_queue,
-            event_queue.push,
-            event_queue.ticket,
-        )
+        self._event_queue = event_queue
+        self._push, self._ticket = event_queue.push, event_queue.ticket
         self.source, self.kinds = source, kinds
         self.target: Any = target
         self.ordered, self.is_reliable = ordered, False

@@ -171,10 +171,8 @@ def _source(fields: Sequence[tuple[str, int, str]]) -> str:
             cells += [f"size_{at}, last_{at}"]
             before += [f" size_{at}, last_{at} = fields[{at}].end"]
             after += [f"   size_{at}, last_{at} = fields[{at}].end"]
-    head, inner = (
-        ["def write(fields, values):"],
-        [" def stabilise():", f"  nonlocal {', '.join(cells)}"],
-    )
+    head = ["def write(fields, values):"]
+    inner = [" def stabilise():", f"  nonlocal {', '.join(cells)}"]
     return "\n".join([*head, *before, *inner, *after, " return stabilise"])
 
 
