@@ -50,15 +50,11 @@ OBJECTS_PER_COLLECTION = 200_000
 EXTERNAL_STOPS = ("seconds", "memory", "disk full", "disk", "interrupt")
 
 
-def check_memory(policy: str, memory: Memory) -> None:
-    """Raise `ScenarioError` if the `memory=` argument of the strategy `policy` is invalid."""
+def check_storage(policy: str, memory: Memory, reduce: bool) -> None:
+    """Raise `ScenarioError` if `memory=` or `reduce=` of the strategy `policy` is invalid."""
     if memory not in get_args(Memory):
         known = ", ".join(map(repr, get_args(Memory)))
         raise ScenarioError(f"{policy}(memory={memory!r}): write one of {known}")
-
-
-def check_reduce(policy: str, reduce: bool) -> None:
-    """Raise `ScenarioError` if `reduce` is not a bool."""
     if not isinstance(reduce, bool):
         raise ScenarioError(f"{policy}(reduce={reduce!r}): write True or False")
 

@@ -22,7 +22,7 @@ from happysim.search.checkpoint import (
     read,
 )
 from happysim.search.checkpoint.file import check_writable
-from happysim.search.exhaustive import Exhaustive, Memory, check_memory, check_reduce
+from happysim.search.exhaustive import Exhaustive, Memory, check_storage
 from happysim.search.liveness.dispatch import explore_in_jobs, has_liveness
 from happysim.spec.policy import LivenessSearch, register_policy
 from happysim.spec.property import Property
@@ -297,8 +297,7 @@ def bfs(  # noqa: PLR0913 - each is a keyword that a user sets alone
             "use either reduce=True or checkpoint='FILE'"
         )
     folder, to, since = (None if each is None else str(each) for each in (disk, checkpoint, resume))
-    check_memory("bfs", memory)
-    check_reduce("bfs", reduce)
+    check_storage("bfs", memory, reduce)
     return Bfs(memory, folder, spill_mib, reduce, to, every, since, executor)
 
 

@@ -9,7 +9,7 @@ from typing import Any, ClassVar
 
 from happysim.kernel.contract import Exploration, Plan
 from happysim.search.checked_search import TablePolicy
-from happysim.search.exhaustive import Exhaustive, Memory, check_memory, check_reduce
+from happysim.search.exhaustive import Exhaustive, Memory, check_storage
 from happysim.search.liveness.dispatch import explore_in_jobs, has_liveness
 from happysim.spec.policy import LivenessSearch, register_policy
 from happysim.spec.property import Property
@@ -78,6 +78,5 @@ def dfs(memory: Memory = "exact", deepening: bool = False, reduce: bool = False)
             shallower search. The counts are those of the last one.
         reduce: Whether to drop dead messages from states; see `bfs`.
     """
-    check_memory("dfs", memory)
-    check_reduce("dfs", reduce)
+    check_storage("dfs", memory, reduce)
     return Dfs(memory, deepening, reduce)
