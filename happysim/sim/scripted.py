@@ -31,7 +31,7 @@ from happysim.sim.fault_text import Seconds, Span, clocks_of, pairs_of, span_of
 from happysim.sim.replay.scripted_client import ScriptedClient
 from happysim.sim.replay.scripted_cluster import ScriptedCluster
 from happysim.sim.replay.scripted_node import Impossible, ScriptedNode
-from happysim.sim.replay.scripted_route import PendingMessage, ScriptedRoute
+from happysim.sim.replay.scripted_route import ScriptedRoute
 from happysim.sim.replay.scripted_steps import NODE_STEPS, check_free
 from happysim.sim.runtime.cluster import Process
 from happysim.sim.runtime.disk import Disk
@@ -284,11 +284,6 @@ class ScriptedSimulation(Simulation):
             assert self.recorder is not None
             self.recorder.lost_or_copied(wanted.kind, route, pending.message, pending.operation)
             return
-        self._deliver(wanted, live, route, pending)
-
-    def _deliver(
-        self, wanted: Choice, live: Process, route: ScriptedRoute, pending: PendingMessage
-    ) -> None:
         if pending.lost or pending.held:
             raise Impossible("it is lost" if pending.lost else "a clog or a cut holds it back")
         if self.cluster.are_partitioned(wanted.source, wanted.node):

@@ -144,14 +144,10 @@ class DeadStateRuns:
         while (stuck.work if search.has_untimely_cycle else stuck.worn_work) < work:
             if stuck.is_saturated:
                 return
-            self.run()
+            for start, found in stuck.run_beside(self._jobs):
+                search.note_finding(start, found)
+            search.suspect(stuck.suspicion)
             yield
-
-    def run(self) -> None:
-        """Make one guided run, with its probes."""
-        for start, found in self.stuck.run_beside(self._jobs):
-            self.search.note_finding(start, found)
-        self.search.suspect(self.stuck.suspicion)
 
 
 class GraphSearch:

@@ -34,16 +34,12 @@ class Recorder:
         self.event_queue = event_queue
         self.delivery = delivery
         self.keeps_losses = keeps_losses
-        tables = first.tables
-        states = [
-            tables.states[slot].values[first.state_number(slot)]
-            for slot in range(len(tables.names))
-        ]
+        states = first.tables.states
         # Only the starts of nodes that `first` has not started are choices.
         self._to_start = {
             name
-            for name, state in zip(tables.names, states, strict=True)
-            if getattr(state, "status", "") == NEW
+            for slot, name in enumerate(first.tables.names)
+            if getattr(states[slot].values[first.state_number(slot)], "status", "") == NEW
         }
         self._steps: list[tuple[Any, ...]] = []
         # Duplicates and losses during a step, which are recorded after it.
