@@ -161,7 +161,7 @@ def differences(before: Snapshot, after: Snapshot) -> list[tuple[Entry, Edit]]:
         for name, entry in entries.items():
             for edit in _edits(before.get(key), name, entry):
                 twins = (e for e, other in found.values() if other[1:] == edit[1:])
-                if not any(each.containers & entry.containers for each in twins):
+                if not any(e is not entry and e.containers & entry.containers for e in twins):
                     found.setdefault(edit, (entry, edit))
     return [*found.values()]
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from itertools import chain
+from itertools import chain, zip_longest
 from typing import NamedTuple
 
 from happysim.model.choice import Choice, Kind
@@ -51,7 +51,7 @@ def outline_of(run: Run, prop: Property, dead: int | None = None) -> Outline:
         changing = [number for number in cluster.ranked if cluster.changes.get(number)]
         ranked = _cause_first(run, cluster.ranked, changing, ())
         if not changing:  # A property of the history reads no variable, so any may be the cause.
-            ranked = _cause_first(run, _calls_first(run, cluster), _storing(cluster), ())
+            ranked = _for_history(run, cluster)
         return Outline(ranked, carrying - {*ranked}, ())
     if run.world.tables.has_programs and (is_stuck or not facts_of(run)):
         return _of_programs(run)
@@ -81,18 +81,19 @@ def _cause_first(
     return [*dict.fromkeys(kept)]
 
 
-def _storing(cluster: Cluster) -> list[int]:
-    """Return the steps that change an attribute or an item, or else those that change anything."""
-    edits = {number: each for number in cluster.ranked if (each := cluster.edits.get(number))}
-    return [n for n in edits if not edits[n][0].path.isidentifier()] or [*edits]
+def _for_history(run: Run, cluster: Cluster) -> list[int]:
+    """Take turns among the causes of the last step, the stores, and the clients' calls and answers.
 
-
-def _calls_first(run: Run, cluster: Cluster) -> list[int]:
-    """Rank the arrivals of the last calls of clients right after the faults and the last step."""
-    clients = run.world.script_calls
-    calls = [n for n in sorted(cluster.ranked) if run.schedule[n - 1].source in clients]
-    faults = [n for n in cluster.ranked[:_FAULTS_KEPT] if _is_fault(run.schedule[n - 1])]
-    return [*cluster.ranked[:1], *faults, *calls[::-1][:_CHANGES_KEPT], *cluster.ranked]
+    Stores change an attribute or an item. They and the clients' steps come latest first.
+    """
+    latest, clients = sorted(cluster.ranked, reverse=True), run.world.script_calls
+    edits = {number: each for number in latest if (each := cluster.edits.get(number))}
+    stores = [n for n in edits if not edits[n][0].path.isidentifier()] or [*edits]
+    steps = {number: run.schedule[number - 1] for number in latest}
+    calls = [number for number, each in steps.items() if each.source in clients]
+    answers = [number for number, each in steps.items() if each.source and each.node in clients]
+    turns = zip_longest(cluster.ranked, stores[:_CHANGES_KEPT], calls, answers[:_ACTIONS_KEPT])
+    return [*dict.fromkeys(filter(None, chain.from_iterable(turns)))]
 
 
 def _is_fault(choice: Choice) -> bool:

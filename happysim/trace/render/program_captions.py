@@ -7,14 +7,18 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Container, Iterable, Iterator
-from typing import NamedTuple
+from pathlib import PurePath
+from typing import Any, NamedTuple
 
+from happysim.content.styled_text import clip
 from happysim.model.choice import Choice, Kind
 from happysim.model.program_step import ProgramStep, StepKind
 from happysim.model.raised import Details
-from happysim.trace.render.program_steps import details_of, programs_in, step_of
+from happysim.trace.render.program_steps import details_of, local_of, programs_in, step_of
 from happysim.worlds.world import World
 
+# The most characters of a file's new text.
+_FILE_MAX = 70
 # The kinds of steps that a diagram does not draw as a timer or as a message.
 _DRAWN_AS = {
     StepKind.DROP: Kind.DROP,
@@ -69,17 +73,29 @@ def picks_text(step: ProgramStep) -> str:
 def state_notes(
     step: ProgramStep, before: World, after: World, observed: Container[str] = ()
 ) -> Iterator[str]:
-    """Yield a line for each task that `step` advanced, and for each error that it logged.
+    """Yield a line for each task that `step` advanced, each error it logged and each changed file.
 
-    For the programs in `observed`, whose tasks are described elsewhere, only errors are yielded.
+    The tasks of the programs in `observed` are left out, because they are described elsewhere.
     """
     for name in programs_in(before):
         was, now = details_of(before, name), details_of(after, name)
         new = Counter(after[name].tasks) - Counter(before[name].tasks)
         texts = [] if name in observed else [*_named(new.elements(), was, now)]
         texts += [f"logged {each.ending}" for each in now.logged if each not in was.logged]
+        if step.kind is not StepKind.START:
+            texts += _file_changes(*(local_of(each, name).disk for each in (before, after)))
         for text in dict.fromkeys(texts):
             yield ("" if name == step.program else f"{name}: ") + text.splitlines()[0]
+
+
+def _file_changes(*disks: Iterable[Any]) -> Iterator[str]:
+    """Describe the deleted files and the changed text files between two `disks`."""
+    was, now = ({e.name: e.contents[-1] for e in disk if e.contents} for disk in disks)
+    yield from (f"{PurePath(name).name} is deleted" for name in was if name not in now)
+    for name, data in now.items():
+        if data != (old := was.get(name)) and data.isascii() and b"\0" not in data:
+            sign, new = ("+", data[len(old) :]) if old and data.startswith(old) else ("=", data)
+            yield f"{PurePath(name).name} {sign} {clip(repr(new.decode()), _FILE_MAX, '...')}"
 
 
 def _named(texts: Iterable[str], was: Details, now: Details) -> Iterator[str]:

@@ -3,6 +3,7 @@
 import asyncio
 import threading
 import time
+from pathlib import Path
 
 import pytest
 
@@ -226,3 +227,26 @@ def test_a_long_run_that_breaks_a_history_keeps_the_calls_and_what_they_store() 
     text = report(suite["linearizable[2_nodes]"])
     assert "abridged" in text
     assert all(f"writes = {count}" in text for count in (1, 2, 3))
+
+
+def test_a_step_shows_its_files_and_each_of_two_equal_changes() -> None:
+    class Store:
+        def __init__(self):
+            self.index = {}
+
+        async def run(self):
+            await asyncio.sleep(1)
+            self.index |= {"ann": (0, "admin"), "bob": (0, "admin")}
+            Path("data/0.log").write_text("one")
+            await asyncio.sleep(1)
+            Path("data/0.log").write_text("one two")
+            await asyncio.sleep(1)
+            Path("data/0.log").unlink()
+
+    runs = always(lambda: World.of(program("db", Store(), folder="data")))
+    text = report(runs(lambda world: not world["db"].is_done))
+    assert "0.log = 'one'" in text
+    assert "0.log + ' two'" in text
+    assert "0.log is deleted" in text
+    assert "index['ann']: unset" in text
+    assert "index['bob']: unset" in text
