@@ -19,7 +19,7 @@ from happysim.model.choice import Kind
 from happysim.search.schedule import Run
 from happysim.trace.changes import raised
 from happysim.trace.render.time_axis import TimeAxis
-from happysim.trace.render.timeline import Message, Moment, Timeline, timeline
+from happysim.trace.render.timeline import Message, Moment, Timeline, axis_of, timeline
 
 _WIDTH, _INCHES_A_LANE, _INCHES_AROUND = 12.0, 0.75, 1.3
 # The font size of labels, and the maximum width of a letter as a fraction of the plot's width.
@@ -71,9 +71,8 @@ def plot(run: Run, path: Path, *, title: str = "", ending: str = "broken") -> No
         from matplotlib import pyplot  # noqa: PLC0415 - optional
     except ImportError:
         raise PlotError("a plot needs matplotlib: pip install matplotlib") from None
-    timed = timeline(run)
-    axis = TimeAxis(timed.moments(), is_timed=timed.is_timed)
-    made = timed.placed(axis.place)
+    axis = axis_of(run)
+    made = timeline(run, axis.place)
     height = _INCHES_AROUND + _INCHES_A_LANE * (len(made.lanes) + _ROW * _rows(made))
     # Make the output reproducible: no dates, and fixed ids instead of random ones.
     with matplotlib.rc_context({"svg.hashsalt": "happysim"}):

@@ -5,16 +5,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
 from itertools import groupby
-from typing import Any
 
 from happysim.model.choice import Choice, Kind
 from happysim.search.schedule import Run
 from happysim.sim.runtime.event_queue import NS
+from happysim.trace.render.time_axis import TimeAxis
 from happysim.trace.render.timed_facts import senders_of
 from happysim.worlds.world import World
+
+# An axis needs a length, even if all steps are at the time 0.
+_END_MIN = 1e-9
 
 
 @dataclass(frozen=True)
@@ -60,73 +63,43 @@ class Timeline:
     messages: list[Message]
     environment: list[tuple[float, str]]
     end: float
-    is_timed: bool
-    last: tuple[float, int | None] = (0.0, None)
-    cycle_from: float | None = None
-
-    def moments(self) -> Iterator[float]:
-        """Yield the time of every event."""
-        yield from (time for time, _ in self.environment)
-        yield from (time for each in self.messages for time in (each.sent, each.time))
-        yield from (each.time for lane in self.lanes for each in lane.moments)
-        yield self.end
-
-    def placed(self, place: Callable[[float], float]) -> Timeline:
-        """Return a copy in which `place` has mapped each time to a position in the plot."""
-
-        def spans(found: list[tuple[float, float]]) -> list[tuple[float, float]]:
-            return [(place(begin), place(end)) for begin, end in found]
-
-        lanes = [
-            Lane(
-                lane.name,
-                spans(lane.down),
-                spans(lane.paused),
-                spans(lane.leads),
-                [replace(each, time=place(each.time)) for each in lane.moments],
-            )
-            for lane in self.lanes
-        ]
-        messages = [
-            replace(each, sent=place(each.sent), time=place(each.time)) for each in self.messages
-        ]
-        environment = [(place(time), text) for time, text in self.environment]
-        last = place(self.last[0]), self.last[1]
-        cycle = None if self.cycle_from is None else place(self.cycle_from)
-        return Timeline(lanes, messages, environment, place(self.end), self.is_timed, last, cycle)
+    last: tuple[float, int | None]
+    cycle_from: float | None
 
 
-def timeline(run: Run) -> Timeline:
-    """Return the timeline of `run`."""
-    first = run.worlds[0]
-    names = list(first.tables.names)
-    lanes = [Lane(name) for name in names]
-    is_timed = any(choice.at is not None for choice in run.schedule)
-    times = _times(run.schedule, is_timed)
-    end = max(times[-1] if times else 0.0, 1e-9)
-    places = {name: at for at, name in enumerate(names)}
-    last = (times[-1], places.get(run.schedule[-1].node)) if times else (0.0, None)
-    made = Timeline(lanes, [], [], end, is_timed, last)
-    if run.cycle:
-        made.cycle_from = [0.0, *times][-1 - run.cycle]
+def axis_of(run: Run) -> TimeAxis:
+    """Return the time axis for a plot of `run`."""
+    times = _times(run.schedule)
+    return TimeAxis([*times, max(times[-1], _END_MIN)], is_timed=_is_timed(run.schedule))
+
+
+def timeline(run: Run, place: Callable[[float], float] = float) -> Timeline:
+    """Return the timeline of `run`. `place` maps each time to a position in the plot."""
+    unplaced = _times(run.schedule)
+    times, end = [*map(place, unplaced)], place(max(unplaced[-1], _END_MIN))
+    lanes = [Lane(name) for name in run.worlds[0].tables.names]
+    places = {lane.name: at for at, lane in enumerate(lanes)}
+    last = times[-1], places.get(run.schedule[-1].node) if run.schedule else None
+    made = Timeline(lanes, [], [], end, last, times[-1 - run.cycle] if run.cycle else None)
     network: list[tuple[float, Choice]] = []
-    for number, (choice, sent) in enumerate(zip(run.schedule, senders_of(run), strict=True)):
-        time = times[number]
-        lane = places.get(choice.node)
-        if lane is None:
+    for time, choice, sent in zip(times[1:], run.schedule, senders_of(run), strict=True):
+        at = places.get(choice.node)
+        if at is None:
             network.append((time, choice))
-        elif choice.kind is Kind.DELIVER and choice.source in places:
-            begin = 0.0 if not sent else times[sent - 1]
-            made.messages.append(Message(begin, places[choice.source], time, lane, choice.what))
-        elif choice.kind is not Kind.DELIVER:
-            lanes[lane].moments.append(Moment(time, choice.kind, _text_of(choice)))
-        if lane is not None and choice.crashing:
-            lanes[lane].moments.append(Moment(time, Kind.CRASH, f"crash {choice.crashing}"))
+        elif choice.kind is Kind.DELIVER:
+            begin = times[sent or 0]
+            made.messages.append(Message(begin, places[choice.source], time, at, choice.what))
+        else:
+            lanes[at].moments.append(Moment(time, choice.kind, _text_of(choice)))
+        if at is not None and choice.crashing:
+            lanes[at].moments.append(Moment(time, Kind.CRASH, f"crash {choice.crashing}"))
     made.environment = _together(network)
-    for at, name in enumerate(names):
-        lanes[at].down = _spans(run, times, end, lambda world, name=name: _is_down(world, name))
-        lanes[at].leads = _spans(run, times, end, lambda world, name=name: _leads(world, name))
-        lanes[at].paused = _paused_spans(run.schedule, times, end, name)
+    states = [*zip(times, run.worlds, strict=False)]
+    for lane in lanes:
+        lane.down = _spans([(time, _is_down(world, lane.name)) for time, world in states], end)
+        lane.leads = _spans([(time, _leads(world, lane.name)) for time, world in states], end)
+        own = (e for e in lane.moments if e.kind in (Kind.PAUSE, Kind.RESUME, Kind.CRASH))
+        lane.paused = _spans([(each.time, each.kind is Kind.PAUSE) for each in own], end)
     return made
 
 
@@ -144,20 +117,25 @@ def _together(network: Sequence[tuple[float, Choice]]) -> list[tuple[float, str]
     ]
 
 
-def _times(schedule: Sequence[Choice], is_timed: bool) -> list[float]:
-    times: list[float] = []
-    for number, choice in enumerate(schedule, 1):
-        last = times[-1] if times else 0.0
-        times.append((choice.at / NS if choice.at is not None else last) if is_timed else number)
+def _is_timed(schedule: Sequence[Choice]) -> bool:
+    return any(choice.at is not None for choice in schedule)
+
+
+def _times(schedule: Sequence[Choice]) -> list[float]:
+    """Return the time of the initial state, and that of each step of `schedule`."""
+    if not _is_timed(schedule):
+        return [*range(len(schedule) + 1)]
+    times = [0.0]
+    for choice in schedule:
+        times.append(times[-1] if choice.at is None else choice.at / NS)
     return times
 
 
-def _spans(run: Run, times: list[float], end: float, holds: Any) -> list[tuple[float, float]]:
-    """Return the time intervals in which the states of `run` satisfy `holds`."""
+def _spans(values: Sequence[tuple[float, bool]], end: float) -> list[tuple[float, float]]:
+    """Return the intervals up to `end` in which a condition holds, from its `values` over time."""
     found: list[tuple[float, float]] = []
-    since: float | None = 0.0 if holds(run.worlds[0]) else None
-    for time, world in zip(times, run.worlds[1:], strict=False):
-        now = holds(world)
+    since = None
+    for time, now in values:
         if now and since is None:
             since = time
         elif not now and since is not None:
@@ -177,16 +155,3 @@ def _leads(world: World, name: str) -> bool:
                 return bool(node.is_leader)
             return str(getattr(node, "role", "")) in ("leader", "Role.LEADER")
     return False
-
-
-def _paused_spans(
-    schedule: Sequence[Choice], times: list[float], end: float, name: str
-) -> list[tuple[float, float]]:
-    found, since = [], None
-    for choice, time in zip(schedule, times, strict=True):
-        if choice.node == name and choice.kind is Kind.PAUSE:
-            since = time
-        elif choice.node == name and choice.kind in (Kind.RESUME, Kind.CRASH) and since is not None:
-            found.append((since, time))
-            since = None
-    return found if since is None else [*found, (since, end)]

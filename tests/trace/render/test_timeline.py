@@ -15,7 +15,7 @@ from happysim.model.choice import Kind
 from happysim.search.schedule import Run, follow
 from happysim.spec.scenario import scenario_of
 from happysim.trace.render.plot import PlotError, plot
-from happysim.trace.render.timeline import Message, Moment, timeline
+from happysim.trace.render.timeline import Message, Moment, axis_of, timeline
 from tests.sim.models import ticking
 
 
@@ -32,7 +32,7 @@ def run() -> Run:
 
 def test_a_timeline_has_messages_and_spans_at_their_times() -> None:
     made = timeline(run())
-    assert made.is_timed
+    assert axis_of(run()).is_timed
     assert [lane.name for lane in made.lanes] == ["source", "n1"]
     assert made.lanes[1].down == [(1.5, 2.5)]
     assert made.lanes[1].paused == [(3.5, 3.75)]
@@ -48,7 +48,7 @@ def test_a_timeline_has_messages_and_spans_at_their_times() -> None:
 def test_a_run_without_times_is_drawn_by_its_steps() -> None:
     found = follow(ticking(), ["fire source next", "deliver source -> n1 Tick(number=1)"])
     made = timeline(found)
-    assert not made.is_timed
+    assert not axis_of(found).is_timed
     assert made.messages == [Message(1, 0, 2, 1, "Tick(number=1)")]
 
 
