@@ -21,7 +21,8 @@ from happysim.step.local_step import NEW, Event, ScriptState
 from happysim.step.process import NodeProcess
 from happysim.step.rerun_handler import repeat_guard, repeat_handler
 from happysim.step.script_process import ScriptProcess
-from happysim.worlds.step_lookup import event_of, is_skipped, take_again
+from happysim.trace.changes import event_in
+from happysim.worlds.step_lookup import is_skipped, take_again
 from happysim.worlds.world import World
 
 _RUN_CODE = (Kind.DELIVER, Kind.FIRE, Kind.ACT, Kind.START, Kind.RESTART, Kind.INVOKE)
@@ -109,12 +110,7 @@ class Repetition:
         tables, has_raised = world.tables, step == len(self.run.worlds)
         slot = tables.slot_of[choice.node]
         process, state = tables.processes[slot], _state(world, slot)
-        envelope = None
-        if choice.kind is Kind.DELIVER:
-            number = tables.envelopes.with_text(tables.slot_of[choice.source], slot, choice.what)
-            envelope = tables.envelopes.values[number]
-        is_joint = slot in tables.joint
-        event = Event(choice.kind.value) if is_joint else event_of(process, state, choice, envelope)
+        event = Event(choice.kind.value) if slot in tables.joint else event_in(world, choice)
         try:
             if isinstance(process, ScriptProcess):
                 if has_raised or _has_advanced(state, _state(self.run.worlds[step], slot)):

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Container, Iterable, Iterator
-from contextlib import contextmanager
 from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
-from types import ModuleType
 from typing import Any
 from unittest import TestCase
 
@@ -104,7 +102,9 @@ def items_of(prop: Property, parent: pytest.Module | pytest.Class) -> Iterator[P
         own = inspect.signature(_stub_test(prop, [])).parameters
         of_scenario &= {*own, *inspect.signature(prop.scenario.function).parameters}
     # pytest looks a test up by its name, and leaves out the first argument of a method.
-    with _replaced(parent.obj, prop.name, stub):
+    with pytest.MonkeyPatch.context() as patch:
+        member = staticmethod(stub) if isinstance(parent.obj, type) else stub
+        patch.setattr(parent.obj, prop.name, member, raising=False)
         made = [*parent._genfunctions(prop.name, stub)]
     for function in made:
         callspec = getattr(function, "callspec", None)
@@ -119,20 +119,6 @@ def items_of(prop: Property, parent: pytest.Module | pytest.Class) -> Iterator[P
             fixtureinfo=function._fixtureinfo,
             originalname=prop.name,
         )
-
-
-@contextmanager
-def _replaced(holder: ModuleType | type, name: str, function: Any) -> Iterator[None]:
-    """Temporarily set the attribute `name` of the module or class `holder` to `function`."""
-    before = vars(holder).get(name)
-    setattr(holder, name, staticmethod(function) if isinstance(holder, type) else function)
-    try:
-        yield
-    finally:
-        if before is None:
-            delattr(holder, name)
-        else:
-            setattr(holder, name, before)
 
 
 def collect_mark_of(prop: Property, parent: pytest.Collector) -> bool | None:

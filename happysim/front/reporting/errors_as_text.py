@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import traceback
+from collections.abc import Iterator
 from pathlib import Path
 
 from happysim.content.plain_text import plain
@@ -29,9 +30,19 @@ def error_as_text(error: BaseException) -> str:
     return plain("\n".join([message, *notes, *places]))
 
 
-def short_path(path: Path) -> str:
-    """Return `path` relative to the current directory if it is inside it."""
-    here = Path.cwd()
+def causes_of(error: BaseException | None, seen: set[int]) -> Iterator[BaseException]:
+    """Yield the causes of `error`, the innermost first, and then `error`; none that is `seen`."""
+    if error is not None and id(error) not in seen:
+        seen.add(id(error))
+        inner = error.exceptions if isinstance(error, BaseExceptionGroup) else ()
+        for each in (*inner, error.__cause__ or error.__context__):
+            yield from causes_of(each, seen)
+        yield error
+
+
+def short_path(path: Path, here: Path | None = None) -> str:
+    """Return `path` relative to `here`, by default the current directory, if it is inside it."""
+    here = here or Path.cwd()
     return str(path.relative_to(here) if path.is_relative_to(here) else path)
 
 

@@ -10,6 +10,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
+from happysim.front.reporting.errors_as_text import short_path
 from happysim.spec.verdict import Broken, Holds
 from happysim.trace.file.format import TraceError
 from happysim.trace.file.record import trace_of
@@ -36,8 +37,7 @@ class Origin(NamedTuple):
 
     def shown(self, path: Path) -> str:
         """Return `path` as the user would write it."""
-        here = self.here or Path.cwd()
-        return str(path.relative_to(here) if path.is_relative_to(here) else path)
+        return short_path(path, self.here)
 
     def command(self, path: Path, *verb: str) -> str:
         """Return the shell command `happysim VERB` for the trace at `path`."""

@@ -12,6 +12,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any, NamedTuple
 
+from happysim.content.reachability import reachable_from
 from happysim.front.reproduction import syntax
 from happysim.front.reproduction.expressions import Expressions
 from happysim.sandbox.ownership import Owner, owner_of_file
@@ -98,6 +99,7 @@ def preamble(
     precedes all other imports. `imported` names all modules that the user's files import.
     """
     definitions, parts = expressions.definitions(), list[str]()
+    reads = {name: syntax.names_in(tree) for name, tree in definitions.items()}
     done: set[str] = set()
 
     def add(names: Iterable[str]) -> None:
@@ -123,11 +125,7 @@ def preamble(
     for patch, code in copies:
         # `import os.path` is needed for `os.path`, and a library may act when it is imported.
         earlier = [sys.modules[it] for it in patch.earlier if "." in it or not _is_standard(it)]
-        used, waiting = set[str](), [code]
-        while waiting:
-            names = set(syntax.names_in(waiting.pop())) - used
-            used |= names
-            waiting += [definitions[name] for name in names if name in definitions]  # type: ignore[misc]
+        used = reachable_from(syntax.names_in(code), reads)
         needed = [it for it in sorted(used) if is_ready(it, patch)]
         add([*map(expressions.of, earlier), *needed, *_at_once(code)])
         parts.append("" if isinstance(patch.statement, ast.Pass) else ast.unparse(code))

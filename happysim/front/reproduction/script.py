@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from itertools import product
 
 from happysim.content.plain_text import plain
+from happysim.content.reachability import reachable_from
 from happysim.front.reproduction import helpers
 from happysim.front.reproduction.patches import Patches, preamble
 from happysim.front.reproduction.recording import CLOCKS, DATES, Recorder
@@ -120,11 +121,8 @@ def _assembled(
     # The clock and the draws are replaced first, because a library may bind them on import.
     parts = ["\n".join(patches), *preamble(written.expressions, written.patches, kept.imported)]
     own = "\n\n\n".join(filter(None, [*parts, "\n".join(body)]))
-    used, waiting = set[str](), [own]
-    while waiting:
-        names = definitions.keys() & set(names_in(ast.parse(waiting.pop()))) - used
-        used |= names
-        waiting += [definitions[name] for name in names]
+    reads = {name: names_in(ast.parse(source)) for name, source in definitions.items()}
+    used = reachable_from(names_in(ast.parse(own)), reads)
     prelude = "\n".join(source for name, source in definitions.items() if name in used)
     start = f"{_HEADER}\n\n{prelude}\n\n\n"
     return Script(start + own, start.count("\n"), written)

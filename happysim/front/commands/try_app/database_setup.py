@@ -14,7 +14,7 @@ import re
 import sqlite3
 import stat
 import tempfile
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import closing, redirect_stdout
 from functools import partial
 from hashlib import blake2b
@@ -24,6 +24,7 @@ from typing import Any, NamedTuple
 
 from happysim.errors import HappysimError
 from happysim.front.options import UsageError
+from happysim.front.reporting.errors_as_text import causes_of
 from happysim.programs.config import US_PER_S, in_one_world
 from happysim.programs.errors import StartAgain
 from happysim.programs.net.asgi import server as asgi
@@ -101,7 +102,7 @@ def missing_table(error: BaseException | None, has_setup: bool) -> MissingTable 
 
     Otherwise return None. `has_setup` says whether the user has passed `--setup`.
     """
-    for each in _causes(error, set()):
+    for each in causes_of(error, set()):
         code = getattr(each, "sqlstate", None) or getattr(each, "pgcode", None)
         # SQLite has no code for it.
         is_of_sqlite = isinstance(each, sqlite3.OperationalError) and "no such table" in str(each)
@@ -114,16 +115,6 @@ def missing_table(error: BaseException | None, has_setup: bool) -> MissingTable 
             said = str(each).partition("\n")[0]
             return MissingTable(f"the database is not set up ({said}): {advice}")
     return None
-
-
-def _causes(error: BaseException | None, seen: set[int]) -> Iterator[BaseException]:
-    """Yield the causes of `error`, the innermost first, and then `error`."""
-    if error is not None and id(error) not in seen:
-        seen.add(id(error))
-        inner = error.exceptions if isinstance(error, BaseExceptionGroup) else ()
-        for each in (*inner, error.__cause__ or error.__context__):
-            yield from _causes(each, seen)
-        yield error
 
 
 def _failure(error: Exception) -> UsageError:

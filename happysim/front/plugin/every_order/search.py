@@ -22,6 +22,7 @@ from happysim.front.plugin.every_order.summary import Extent, Result, record
 from happysim.front.plugin.every_order.traces import Traces
 from happysim.front.plugin.terminal import exit_if_interrupted, reporter_of
 from happysim.front.pytest_plugin import FAILURE, MARK
+from happysim.front.reporting.errors_as_text import causes_of
 from happysim.front.reporting.rows import headline_of
 from happysim.model.note import NoteKind
 from happysim.model.program_control import WrongMerge
@@ -224,7 +225,5 @@ class Search:
 
 
 def _finds_no_server(error: BaseException | None) -> bool:
-    if error is None or isinstance(error, ConnectionRefusedError | socket.gaierror):
-        return error is not None
-    inner = error.exceptions if isinstance(error, BaseExceptionGroup) else ()
-    return any(map(_finds_no_server, (*inner, error.__cause__ or error.__context__)))
+    kinds = ConnectionRefusedError, socket.gaierror
+    return any(isinstance(each, kinds) for each in causes_of(error, set()))
