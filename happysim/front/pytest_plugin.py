@@ -223,15 +223,12 @@ def pytest_pycollect_makemodule(
     This applies to a file in a `properties` folder, and to a file that is given explicitly and is
     not named like a test.
     """
-    is_test = _is_test(module_path, parent.config)
-    if _is_among_properties(module_path, parent.config):
-        ours = not is_test or seems_to_define_properties(module_path)
+    is_placed = _is_among_properties(module_path, parent.config)
+    if _is_test(module_path, parent.config):
+        ours = is_placed and seems_to_define_properties(module_path)
     else:
-        ours = (
-            not is_test
-            and has_name_for_properties(module_path)
-            and seems_to_define_properties(module_path)
-        )
+        is_named = has_name_for_properties(module_path)
+        ours = is_placed or (is_named and seems_to_define_properties(module_path))
     return _property_file(module_path, parent, has_tests=True) if ours else None
 
 
@@ -343,9 +340,8 @@ def pytest_configure(config: pytest.Config) -> None:
         "redis=True or postgres=True for a private server",
     )
     if config.getoption("every_order"):
-        _loaded("plugin.every_order.order_options").of_flag(
-            config
-        )  # Reports a wrong option at once.
+        # Reports a wrong option at once.
+        _loaded("plugin.every_order.order_options").of_flag(config)
         if config.getoption("happysim_strict") and not config.getoption("collectonly"):
             config.pluginmanager.register(_loaded("plugin.every_order.summary").StrictSession())
 

@@ -15,7 +15,7 @@ import pytest
 
 from happysim.content.plain_text import plain
 from happysim.errors import HappysimError
-from happysim.front.plugin.failure_reports import FailureReports, Searched, key_of
+from happysim.front.plugin.failure_reports import FailureReports, ReportedTest, Searched, key_of
 from happysim.front.plugin.property_host import origin_of
 from happysim.front.plugin.settings import search_settings, unused_limits
 from happysim.front.plugin.terminal import has_terminal, reporter_of
@@ -44,13 +44,10 @@ from happysim.trace.shared_search import SharedSearch
 _Group = tuple[Scenario, list[Property]]
 
 
-class PropertyTest(Protocol):
+class PropertyTest(ReportedTest, Protocol):
     """The interface of a pytest item that checks a property."""
 
-    name: str
-    prop: Property
     arguments: dict[str, Any]
-    path: Path
     fixturenames: list[str]
 
     @property
@@ -60,10 +57,6 @@ class PropertyTest(Protocol):
     @property
     def has_own_fixtures(self) -> bool:
         """Whether a fixture is set up for this test alone."""
-
-    @property
-    def variant(self) -> frozenset[str]:
-        """The fixtures that may change the property."""
 
     @property
     def nodeid(self) -> str:
@@ -114,10 +107,8 @@ class _GroupSearch:
             for name, value in self.shared.budgets.items()
             if value is not None and getattr(declared, name) is None
         }
-        policy, copy = (
-            self.shared.chosen.for_default(declared.by),
-            replace(self.scenario, errors={}),
-        )
+        policy = self.shared.chosen.for_default(declared.by)
+        copy = replace(self.scenario, errors={})
         return Search(copy, self.properties, policy, options, self.items[0].module)
 
     def advance(self, seconds: float | None) -> Report | None:
@@ -205,7 +196,8 @@ class SharedSearches:
         self.grown: dict[str, str] = {}
         self._scenarios: dict[Path, str] = {}
         self._by_fixtures: dict[frozenset[str], list[_Group]] = {}
-        self.items = {each.prop: each for each in session.items if _is_property_test(each)}
+        self._tests = [each for each in session.items if _is_property_test(each)]
+        self.items = {each.prop: each for each in self._tests}
         # The searches of the current suite, which the workers of `ahead` may make.
         self.for_workers: list[_GroupSearch] = []
         self.ahead = SearchesAhead(*map(self.chosen.given.get, ("workers", "executor")))
@@ -213,9 +205,7 @@ class SharedSearches:
         # Under `--happysim-for`: the end of the current share of the time, and the commands that
         # repeat the failures.
         self._deadline, self.repeat_lines = math.inf, dict[Property, str]()
-        self._others = UnusedCodeWarnings(
-            each.prop for each in session.items if _is_property_test(each)
-        )
+        self._others = UnusedCodeWarnings(each.prop for each in self._tests)
 
     @property
     def seconds_left(self) -> float:
@@ -240,8 +230,8 @@ class SharedSearches:
         The others are searched now, until one has it.
         """
         reports, peers = [report], peers_of(item.prop)
-        for each in self.session.items if peers else ():
-            if not _is_property_test(each) or each.prop is item.prop or _is_left_out(each):
+        for each in self._tests if peers else ():
+            if each.prop is item.prop or _is_left_out(each):
                 continue
             if peers_of(each.prop) is peers and _fixtures(each) == _fixtures(item):
                 self._search(each)
@@ -255,8 +245,8 @@ class SharedSearches:
         self, variant: frozenset[str] = frozenset()
     ) -> Iterator[tuple[Property, Report]]:
         """Yield each property that was searched with the fixtures `variant`, and its report."""
-        for item in self.session.items:
-            if _is_property_test(item) and item.variant == variant:
+        for item in self._tests:
+            if item.variant == variant:
                 report = self.reports.get(id(item.prop))
                 if isinstance(report, Report) and item.prop in report.verdicts:
                     yield item.prop, report
@@ -352,10 +342,8 @@ class SharedSearches:
         if config.getvalue("maxfail"):
             return [(item, None)]  # The test with the diagram must not come after the last to run.
         found: list[Searched] = []
-        for each in self.session.items:
-            if not _is_property_test(each) or key_of(each) != key_of(item):
-                continue
-            if not (_may_fail(each) or _is_left_out(each)):
+        for each in self._tests:
+            if key_of(each) == key_of(item) and not (_may_fail(each) or _is_left_out(each)):
                 is_due = item.prop.is_in_suite and has_terminal(config)
                 if is_due and _fixtures(each) == _fixtures(item):
                     self._search(each)
@@ -368,22 +356,14 @@ class SharedSearches:
         fixtures = _fixtures(item)
         if fixtures not in self._by_fixtures:
             alike = [
-                each.prop
-                for each in self.session.items
-                if _is_property_test(each)
-                and _fixtures(each) == fixtures
-                and not _is_left_out(each)
+                e.prop for e in self._tests if _fixtures(e) == fixtures and not _is_left_out(e)
             ]
-            self._by_fixtures[fixtures] = [*self._groups(alike)]
+            searches = group_by_policy(alike, self.chosen.for_default)
+            self._by_fixtures[fixtures] = [(scenario, some) for scenario, some, _ in searches]
         groups = self._by_fixtures[fixtures]
         if any(item.prop in properties for _, properties in groups):
             return groups
         return [(item.prop.scenario, [item.prop]), *groups]  # It runs in spite of its marks.
-
-    def _groups(self, properties: list[Property]) -> Iterator[tuple[Scenario, list[Property]]]:
-        """Group `properties` into searches, each with one scenario and one policy."""
-        for scenario, alike, _ in group_by_policy(properties, self.chosen.for_default):
-            yield scenario, alike
 
     def policy_note(self, scenario: Scenario) -> str:
         """Return a line that names the policy of `scenario` if a setting changed it, else ""."""
@@ -406,11 +386,7 @@ class SharedSearches:
         An exception in a handler fails all `properties` of its scenario.
         """
         concerned = properties if prop.sort is Sort.NO_RAISE else [prop]
-        failing = [
-            item
-            for item in self.session.items
-            if _is_property_test(item) and item.prop in concerned and not _may_fail(item)
-        ]
+        failing = [item for item in self._tests if item.prop in concerned and not _may_fail(item)]
         config, is_first = self.session.config, not self.announced
         if not failing or self.announced.issuperset(item.prop for item in failing):
             return

@@ -38,6 +38,7 @@ class DiscardedRuns:
     def __init__(self, is_checked: Callable[[pytest.Item], bool]) -> None:
         self._is_checked, self._has_garbage = is_checked, False
 
+    @pytest.hookimpl(wrapper=True, trylast=True)
     def _phase(self, item: pytest.Item) -> Generator[None, None, None]:
         if not self._is_checked(item):
             self._collect()
@@ -46,23 +47,13 @@ class DiscardedRuns:
         with _ignoring_finalizers():
             return (yield)
 
+    pytest_runtest_setup = pytest_runtest_call = pytest_runtest_teardown = _phase
+
     def _collect(self) -> None:
         if self._has_garbage:
             self._has_garbage = False
             with _ignoring_finalizers(), warnings.catch_warnings(action="ignore"):
                 gc.collect()
-
-    @pytest.hookimpl(wrapper=True, trylast=True)
-    def pytest_runtest_setup(self, item: pytest.Item) -> Generator[None, None, None]:
-        return (yield from self._phase(item))
-
-    @pytest.hookimpl(wrapper=True, trylast=True)
-    def pytest_runtest_call(self, item: pytest.Item) -> Generator[None, None, None]:
-        return (yield from self._phase(item))
-
-    @pytest.hookimpl(wrapper=True, trylast=True)
-    def pytest_runtest_teardown(self, item: pytest.Item) -> Generator[None, None, None]:
-        return (yield from self._phase(item))
 
     def pytest_sessionfinish(self) -> None:
         self._collect()

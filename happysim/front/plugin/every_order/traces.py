@@ -56,16 +56,8 @@ class Traces:
         return self.item.config.rootpath / str(self.item.config.getoption("happysim_save"))
 
     @property
-    def _root(self) -> Path:
-        return home_of_test(self.item)
-
-    @property
-    def _test(self) -> str:
-        return id_of(self.item)
-
-    @property
     def _arguments(self) -> dict[str, Any]:
-        found = {"test": self._test, "flag": self.flag, "example": self.example or None}
+        found = {"test": id_of(self.item), "flag": self.flag, "example": self.example or None}
         return {name: each for name, each in found.items() if each is not None}
 
     def still_broken(self, prop: Property) -> tuple[Broken, Path] | None:
@@ -125,11 +117,11 @@ class Traces:
         except TraceError as error:
             flag = [] if self.flag is None else ["--every-order"]
             flag += [f"--every-order-option={each}" for each in self.flag or ()]
-            test = f"{short_path(self.item.path)}::{self._test.partition('::')[2]}"
+            test = f"{short_path(self.item.path)}::{id_of(self.item).partition('::')[2]}"
             words = ["pytest", *needed_options(self.item.config), *flag, test]
             return f"not saved: {error}\nreplay: {shlex.join(words)}"
-        here = self.item.config.invocation_params.dir
-        folder = None if root_of(self._test, path, here) == self._root else self._root
+        here, root = self.item.config.invocation_params.dir, home_of_test(self.item)
+        folder = None if root_of(id_of(self.item), path, here) == root else root
         origin = Origin(here, folder, replay_options(self.item.config))
         return f"saved: {origin.shown(path)}\n{origin.replay_line(path)}"
 
