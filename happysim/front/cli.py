@@ -111,17 +111,11 @@ def _run(options: argparse.Namespace, document: Document) -> int:
         with sigterm_as_ctrl_c():
             code: int = options.run(options, console)
     except KeyboardInterrupt:
-        print("happysim: interrupted", file=sys.stderr)
-        document.interrupted = True
-        return ResultStatus.UNDECIDED.value
+        why = "interrupted"
     except DebuggerQuit:
-        print("happysim: quit in the debugger", file=sys.stderr)
-        document.interrupted = True
-        return ResultStatus.UNDECIDED.value
+        why = "quit in the debugger"
     except MemoryError:
-        print("happysim: out of memory", file=sys.stderr)
-        document.interrupted = True
-        return ResultStatus.UNDECIDED.value
+        why = "out of memory"
     except BrokenPipeError:
         console.on_broken_pipe()
         return BAD_INPUT
@@ -129,7 +123,11 @@ def _run(options: argparse.Namespace, document: Document) -> int:
         print(f"happysim: {error_as_text(error)}", file=sys.stderr)
         document.error(error)
         return BAD_INPUT
-    return code
+    else:
+        return code
+    print(f"happysim: {why}", file=sys.stderr)
+    document.interrupted = True
+    return ResultStatus.UNDECIDED.value
 
 
 class _Console(PlainConsole):

@@ -43,22 +43,15 @@ def show_hazards(
     Returns True if each such property has a saved trace below `root` that replays as recorded.
     `properties` are searched for their counterparts on the correct code.
     """
-    table = Table(box=None, pad_edge=False, header_style="bold")
-    for name in ("", "protocol", "bug", "property", "caught by", "trace"):
-        table.add_column(name)
+    headings = "", "protocol", "bug", "property", "caught by", "trace"
+    table = Table(*headings, box=None, pad_edge=False, header_style="bold")
     complete = True
     for hazard in hazards:
         for at, prop in enumerate(hazard.caught_by):
             state = _replayed(prop, root)
             complete = complete and state == "replayed"
-            row = (
-                hazard.number if not at else "",
-                hazard.protocol if not at else "",
-                hazard.mistake if not at else "",
-                _correct_variant_of(prop, properties),
-                name_of(prop),
-                state,
-            )
+            bug = ("", "", "") if at else (hazard.number, hazard.protocol, hazard.mistake)
+            row = *bug, _correct_variant_of(prop, properties), name_of(prop), state
             table.add_row(*map(cell, row))
     console.print(table)
     return complete

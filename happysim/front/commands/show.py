@@ -68,31 +68,25 @@ def _show_trace(options: argparse.Namespace, console: Console, trace: Trace) -> 
     if replayed.drift:
         console.out(replayed.drift, highlight=False)
     ending = "reached" if replayed.prop.sort is Sort.REACHABLE else "broken"
+    labels: dict[str, Any] = {"title": summary_of(replayed), "ending": ending}
     if options.exports == "python":
         script = import_module("happysim.front.reproduction.script")  # asyncio is slow to load.
         homes = [trace.prop.partition(":")[0]]
-        text = script.python_script(
-            replayed.run,
-            replayed.prop.scenario,
-            title=summary_of(replayed),
-            ending=ending,
-            homes=homes,
-        )
+        text = script.python_script(replayed.run, replayed.prop.scenario, homes=homes, **labels)
         print(text, file=options.stdout)
     elif options.exports is not None:
-        text = _FORMATS[options.exports](replayed.run, title=summary_of(replayed), ending=ending)
-        print(text, file=options.stdout)
+        print(_FORMATS[options.exports](replayed.run, **labels), file=options.stdout)
     elif options.plot is not None:
-        plot(replayed.run, options.plot, title=summary_of(replayed), ending=ending)
+        plot(replayed.run, options.plot, **labels)
         console.out(f"written: {short_path(options.plot)}", highlight=False)
     elif options.html is not None:
         drawn = verdict_of(replayed) if replayed.broken else replayed.run
-        save_page(drawn, options.html, title=summary_of(replayed), ending=ending)
+        save_page(drawn, options.html, **labels)
         console.out(f"written: {short_path(options.html)}; open it in a browser", highlight=False)
     elif options.table:
         console.out(table(replayed.run), highlight=False)
     elif replayed.broken:
         screen.write(show(verdict_of(replayed), fold=False, **screen.look))
     else:
-        screen.write(diagram(replayed.run, title=summary_of(replayed), **screen.look))
+        screen.write(diagram(replayed.run, title=labels["title"], **screen.look))
     return 0

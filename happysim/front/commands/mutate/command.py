@@ -93,11 +93,8 @@ def _mutate(options: argparse.Namespace, console: Console) -> int:
         advice = f"add a property or a scenario, or mark an irrelevant line with `# {PRAGMA}`"
         console.out(advice, highlight=False)
         return ResultStatus.FAILED.value
-    return (
-        ResultStatus.UNDECIDED.value
-        if counts[MutantStatus.UNDECIDED]
-        else ResultStatus.PASSED.value
-    )
+    status = ResultStatus.UNDECIDED if counts[MutantStatus.UNDECIDED] else ResultStatus.PASSED
+    return status.value
 
 
 class _Trials:
@@ -129,10 +126,8 @@ class _Trials:
             for mutant in mutants:
                 while mutant not in outcomes:
                     ended = next(ending)
-                    outcomes[ended.job.key] = ended.result or (
-                        MutantStatus.UNDECIDED,
-                        ended.fault or "",
-                    )
+                    undecided = MutantStatus.UNDECIDED, ended.fault or ""
+                    outcomes[ended.job.key] = ended.result or undecided
                 yield mutant, *outcomes[mutant]
 
     def _job(self, mutant: Mutant) -> Job | None:

@@ -104,10 +104,8 @@ def _result_of(job: Job, child: Any, receiving: Any) -> JobResult:
         return JobResult(job, *receiving.recv())
     except EOFError:
         child.join()
-        out_of_time = child.exitcode in (-signal.SIGXCPU, -signal.SIGKILL)
-        fault = (
-            TIME_RAN_OUT if out_of_time else f"the process ended with exit code {child.exitcode}"
-        )
-        return JobResult(job, fault=fault)
+        if child.exitcode in (-signal.SIGXCPU, -signal.SIGKILL):
+            return JobResult(job, fault=TIME_RAN_OUT)
+        return JobResult(job, fault=f"the process ended with exit code {child.exitcode}")
     finally:
         child.join()

@@ -22,6 +22,7 @@ import hashlib
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
+from itertools import accumulate
 
 _COMPARISONS: dict[type[ast.cmpop], tuple[type[ast.cmpop], ...]] = {
     ast.Lt: (ast.LtE, ast.GtE),
@@ -83,9 +84,7 @@ def mutants(source: str, assignments: bool = False) -> list[Mutant]:
 
     With `assignments`, they include the deletion of each assignment to a field or an item.
     """
-    starts = [0]
-    for line in source.encode().splitlines(keepends=True):
-        starts.append(starts[-1] + len(line))
+    starts = [0, *accumulate(map(len, source.encode().splitlines(keepends=True)))]
     found: dict[tuple[int, int, str], Mutant] = {}
     repeats: Counter[str] = Counter()
     for scope, node, after in _changes(ast.parse(source), _Scope()):
