@@ -113,7 +113,7 @@ class BugSearch:
         if prop.sort is not Sort.REACHABLE and not is_error:
             if trace.is_timed:
                 return self._timed()
-            if trace.loose and is_simulated:
+            if trace.loose and is_simulated and self._has_fixed_runs:
                 return self._simulated_without_times()
         return self._untimed() if self.run.wrong is None else BugSearchResult()
 
@@ -173,8 +173,6 @@ class BugSearch:
 
     def _simulated_without_times(self) -> BugSearchResult:
         """Search for the bug of an older trace of a simulation, which has no times."""
-        if not self._has_fixed_runs:
-            return self._untimed() if self.run.wrong is None else BugSearchResult()
         if self._needs_no_search:
             return BugSearchResult()
         return self._by_scenario(BugSearchResult(), needs_all_runs=True)

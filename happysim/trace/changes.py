@@ -64,6 +64,7 @@ def changes(before: World, after: World, *, repeats: bool = True) -> tuple[Chang
             _texts(before, slot, after), _texts(after, slot, before), fillvalue=("unsynced", "[]")
         )
         old, new = fields_of(before, slot), fields_of(after, slot)
+        is_script = isinstance(before.tables.processes[slot], ScriptProcess)
         skipped = () if repeats else _repeated(after, slot, old, new)
         for (field, was), (_, now) in pairs:
             if field in skipped:
@@ -71,7 +72,7 @@ def changes(before: World, after: World, *, repeats: bool = True) -> tuple[Chang
             if was != now and is_adopted(old.get(field)) and is_adopted(new.get(field)):
                 found += [Change(name, *e) for e in differences(field, old[field], new[field])]
             # A script's calls and answers already show whether it is waiting.
-            elif was != now and not (field == "waiting" and _is_script(before, slot)):
+            elif was != now and not (field == "waiting" and is_script):
                 found.append(Change(name, field, was, now))
     return tuple(found)
 
@@ -122,22 +123,13 @@ def is_adopted(value: Frozen) -> bool:
     return type(value) is tuple and hasattr(value[0], "happysim_parts")
 
 
-def _is_script(world: World, slot: int) -> bool:
-    return isinstance(world.tables.processes[slot], ScriptProcess)
-
-
 def reset_timers(world: World, choice: Choice) -> tuple[str, ...]:
     """Return the pending timers that the delivery `choice` resets in `world`."""
-    tables = world.tables
-    slot = tables.slot_of.get(choice.node, -1)
-    state = tables.states[slot].values[world.state_number(slot)] if slot >= 0 else None
-    process = tables.processes[slot]
-    if (
-        choice.kind is not Kind.DELIVER
-        or not isinstance(state, NodeState)
-        or not isinstance(process, NodeProcess)
-        or not state.timers
-    ):
+    if choice.kind is not Kind.DELIVER:
+        return ()
+    tables, slot = world.tables, world.tables.slot_of[choice.node]
+    process, state = tables.processes[slot], tables.states[slot].values[world.state_number(slot)]
+    if not (isinstance(process, NodeProcess) and isinstance(state, NodeState) and state.timers):
         return ()
     return tuple(
         timer

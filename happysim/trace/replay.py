@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -375,8 +375,9 @@ def _drift_of_step(
     saved = dict(step.changed)
     unlisted = changed.keys() - listed.keys() - saved.keys()
     now = {name: text for name, text in changed.items() if name not in new and name not in unlisted}
-    for name, recorded, found in _differences(saved, now):
-        return f"{at}: {_field(name, recorded, found)}{advice_on(recorded, found)}"
+    for name in saved | now:
+        if (recorded := saved.get(name)) != (found := now.get(name)):
+            return f"{at}: {_field(name, recorded, found)}{advice_on(recorded, found)}"
     sent = ", ".join(f"{what} to {to}" for to, what in _sent(before, after)) or "nothing"
     what = "the messages in flight or the fault budgets"
     if unlisted:
@@ -389,15 +390,6 @@ def _sent(before: World, after: World) -> Iterator[tuple[str, str]]:
     for name in after.tables.names:
         old = set(before.arriving(name))
         yield from ((name, each[1]) for each in after.arriving(name) if each not in old)
-
-
-def _differences(
-    recorded: Mapping[str, str], now: Mapping[str, str]
-) -> Iterator[tuple[str, str | None, str | None]]:
-    """Yield (node.field, recorded text, current text) for each field that differs, in order."""
-    for name in {**recorded, **now}:
-        if recorded.get(name) != now.get(name):
-            yield name, recorded.get(name), now.get(name)
 
 
 def _field(name: str, recorded: str | None, now: str | None) -> str:

@@ -9,7 +9,6 @@ import argparse
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 from rich.console import Console
 
@@ -82,9 +81,9 @@ def realise_trace(
     found = realise_schedule(world, replayed.run.schedule, timing, seconds=seconds, reorder=reorder)
     if not isinstance(found, Realised):
         return RealisedTrace(trace, replayed.prop, found, reordered=reorder)
-    prop = replayed.prop
+    prop, timers = replayed.prop, {name: timing.timer(name, (0, 0)) for name in timing.timers}
     try:
-        run = replay_in_time(world, found.schedule, prop, timers=_ranges(timing))
+        run = replay_in_time(world, found.schedule, prop, timers=timers)
     except PropertyError as error:
         said = f"it can happen, but cannot be checked in virtual time: {error}"
         return RealisedTrace(trace, prop, Undecided(said))
@@ -92,10 +91,6 @@ def realise_trace(
         said = f"it can happen, but the timed run does not violate {prop.name}"
         return RealisedTrace(trace, prop, Undecided(said))
     return RealisedTrace(trace, prop, found, run)
-
-
-def _ranges(timing: Timing) -> dict[str, Any]:
-    return {name: timing.timer(name, (0, 0)) for name in timing.timers}
 
 
 # -- the command line ----------------------------------------------------------------------------
@@ -175,10 +170,7 @@ def _realise_trace(options: argparse.Namespace, console: Console, trace: Trace) 
 def _timing(options: argparse.Namespace, world: World) -> Timing:
     check_timers(dict(options.timer), world)
     declared = world.tables.declared.timing or Timing()
-    bounds: dict[str, Any] = {
-        **vars(declared),
-        "timers": {**declared.timers, **dict(options.timer)},
-    }
+    bounds = vars(declared) | {"timers": {**declared.timers, **dict(options.timer)}}
     for name in ("latency", "offset", "drift"):
         if getattr(options, name) is not None:
             bounds[name] = getattr(options, name)

@@ -122,11 +122,8 @@ def _in_order(tables: Tables) -> Iterator[tuple[Process, list[Any]]]:
     States that only random runs have found are left out.
     """
     for slot, process in enumerate(tables.processes):
-        is_node = isinstance(process, NodeProcess)
-        yield (
-            process,
-            tables.states_seen(slot, _STATES_MAX if is_node else len(tables.states[slot])),
-        )
+        most = _STATES_MAX if isinstance(process, NodeProcess) else len(tables.states[slot])
+        yield process, tables.states_seen(slot, most)
 
 
 def _growing_timers(tables: Tables) -> Iterator[tuple[str, str]]:

@@ -208,11 +208,9 @@ class Expressions:
                 "object, or pass plain data"
             ) from None
         made = self._call(self.of(maker), arguments, {})
-        return (
-            f"build({made}, {self._listed([held, items, pairs])})"
-            if state or items or pairs
-            else made
-        )
+        if state or items or pairs:
+            return f"build({made}, {self._listed([held, items, pairs])})"
+        return made
 
     def _call(self, function: str, arguments: Iterable[Any], keywords: Mapping[str, Any]) -> str:
         named = {name: self.of(each) for name, each in keywords.items()}
@@ -364,10 +362,8 @@ class Expressions:
         signature = inspect.signature(function)
         given = signature.bind(*arguments, **keywords).arguments
         scopes = (ast.Lambda, ast.comprehension, ast.NamedExpr, ast.Yield)
-        is_flat, uses = (
-            not any(isinstance(it, scopes) for it in ast.walk(body)),
-            syntax.names_in(body),
-        )
+        is_flat = not any(isinstance(it, scopes) for it in ast.walk(body))
+        uses = syntax.names_in(body)
         if len(given) != len(signature.parameters) or not all(
             type(each) is str
             and (

@@ -11,6 +11,7 @@ fields that it omits. The new fields are those whose removal restores the sums: 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
+from functools import reduce
 from itertools import combinations
 
 from happysim.content.describe import digest
@@ -52,10 +53,7 @@ def _left_over(fields: Iterable[Field], total: _Sums) -> tuple[str, ...]:
     sets: dict[_Sums, tuple[str, ...]] = {}
     for size in range(_HALF + 1):
         for kinds in combinations(sums, size):
-            found = 0, 0
-            for kind in kinds:
-                found = _plus(found, sums[kind])
-            sets.setdefault(found, kinds)
+            sets.setdefault(reduce(_plus, (sums[kind] for kind in kinds), (0, 0)), kinds)
     for one, kinds in sets.items():
         rest = sets.get(_minus(total, one))
         if rest is not None and not set(rest) & set(kinds):

@@ -270,10 +270,8 @@ class PlanSearch:
     def _confirmed(self, end: Point, is_edited: bool) -> tuple[Property, Run] | None:
         schedule, cycle = end.schedule, self._trace.cycle
         if cycle:
-            stem, points = (
-                len(self._follower.saved.steps) - cycle,
-                [e for e in end.since() if e.match],
-            )
+            stem = len(self._follower.saved.steps) - cycle
+            points = [each for each in end.since() if each.match]
             starts = (at for at, each in enumerate(points) if each.step.id >= stem)
             cycle = len(points) - next(starts, len(points))
         # A stall may depend on the phase between timers, which is costly to vary. The replay has

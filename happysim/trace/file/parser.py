@@ -103,6 +103,11 @@ class _Parser:
         self.at += 1
         raise self.fail(f"the file is truncated: expected {wanted}")
 
+    def peek(self) -> str:
+        """Return the next line that is not empty without consuming it, or "" if there is none."""
+        rest = range(self.at, len(self.lines))
+        return next((self.lines[at] for at in rest if self.lines[at]), "")
+
     def check_characters(self, line: str) -> None:
         """Raise `TraceError` if `line` has an invisible character or an unusual space."""
         odd = odd_character(line)
@@ -210,11 +215,8 @@ class _Parser:
 
     def is_past_headers(self) -> bool:
         """Return whether the next line is empty, and no further header follows it."""
-        rest = range(self.at, len(self.lines))
-        found = next((at for at in rest if self.lines[at]), None)
-        if found in (None, self.at):
-            return False
-        return self.lines[found].partition(":")[0] not in _HEADERS
+        ahead = self.peek()
+        return bool(ahead) and not self.lines[self.at] and ahead.partition(":")[0] not in _HEADERS
 
     def headers(self) -> tuple[dict[str, str], tuple[tuple[str, Any], ...]]:
         found: dict[str, str] = {}
@@ -327,17 +329,10 @@ class _Parser:
 
     def changed(self) -> tuple[tuple[str, str], ...]:
         found = []
-        while self.next_is_indented():
+        while self.peek().startswith(INDENT):
             name, separator, text = self.next("a field").strip().partition(" = ")
             # A choice that was indented may hold ` = ` as well.
             if not separator or " " in name:
                 raise self.fail("expected a changed field: `    node.field = value`")
             found.append((name, text))
         return tuple(found)
-
-    def next_is_indented(self) -> bool:
-        """Return whether the next non-empty line is indented, and so is a changed field."""
-        at = self.at
-        while at < len(self.lines) and not self.lines[at]:
-            at += 1
-        return at < len(self.lines) and self.lines[at].startswith(INDENT)

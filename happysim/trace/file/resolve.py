@@ -61,29 +61,23 @@ def resolve(trace: Trace, root: Path) -> Property:
             f"{trace.where('scenario')}: {name} is now a property of {prop.scenario.name}, "
             f"not of {trace.scenario}; update the line `scenario:`, or {RENAME_ADVICE}"
         )
-    arguments = tuple(
-        (
-            key,
-            class_of(key, value, root, trace.where(f"argument {key}"))
-            if isinstance(value, ClassName)
-            else value,
-        )
-        for key, value in trace.arguments
-    )
-    if trace.test:
-        arguments = tuple((dict(prop.scenario.arguments) | dict(arguments)).items())
+    arguments = dict(prop.scenario.arguments if trace.test else ()) | dict(trace.arguments)
+    for key, value in trace.arguments:
+        if isinstance(value, ClassName):
+            arguments[key] = class_of(key, value, root, trace.where(f"argument {key}"))
     try:
-        inspect.signature(prop.scenario.function).bind(**dict(arguments))
+        inspect.signature(prop.scenario.function).bind(**arguments)
     except TypeError as error:
         raise TraceError(
             f"{trace.where('scenario')}: the arguments do not match the scenario "
             f"{trace.scenario}: {error}"
         ) from None
-    check_commands(trace, module, prop, dict(arguments))
-    if tuple(prop.scenario.arguments) == arguments and not trace.loose:
+    check_commands(trace, module, prop, arguments)
+    pairs = tuple(arguments.items())
+    if tuple(prop.scenario.arguments) == pairs and not trace.loose:
         prop.name = name
         return prop
-    scenario = Scenario(prop.scenario.function, arguments, trace.loose, form=trace.form)
+    scenario = Scenario(prop.scenario.function, pairs, trace.loose, form=trace.form)
     other = prop.over(scenario, name)
     other.must_break, other.case_of = prop.must_break, prop
     return other

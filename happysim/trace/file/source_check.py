@@ -28,12 +28,9 @@ def file_of(root: Path, module_name: str) -> Path | None:
     """Return the file of `module_name` below `root`, or None if there is none."""
     place = root.joinpath(*module_name.split("."))
     try:
-        found = [
-            path for path in (place / "__init__.py", place.with_suffix(".py")) if path.is_file()
-        ]
+        return next(filter(Path.is_file, (place / "__init__.py", place.with_suffix(".py"))), None)
     except (OSError, ValueError):  # not a valid file name
         return None
-    return found[0] if found else None
 
 
 class SourceCheck:

@@ -46,11 +46,9 @@ class Links:
             link = link or self._world.tables.topology.link(source, target)
             assert link is not None
             declared = self._world.tables.declared
-            if degraded:
-                found = seen or self._limits_of(link)
-            else:
-                link = declared.bounded(link, source, target)
-                found = seen or self._limits_of(link)
+            link = link if degraded else declared.bounded(link, source, target)
+            found = seen or self._limits_of(link)
+            if not degraded:
                 low, high = declared.latency_ns(source, target)
                 least, most = (int(min(max(each, low), high)) for each in found[:2])
                 found = found._replace(low=least, high=most)

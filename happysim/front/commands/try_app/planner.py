@@ -164,11 +164,8 @@ class Planner:
 
         def refer(name: str, schema: Any) -> Any:
             if name == "id" and name not in route.parameters and route.method != "POST":
-                name = (
-                    route.parameters[-1]
-                    if route.parameters
-                    else f"{resource_ids.noun_of(route)}_id"
-                )
+                noun = resource_ids.noun_of(route)
+                name = route.parameters[-1] if route.parameters else f"{noun}_id"
             if name not in values and (refers or name in route.parameters):
                 found = self._find(name, schema, route, used)
                 values[name] = found and add(*found)

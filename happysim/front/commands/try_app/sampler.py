@@ -198,7 +198,8 @@ class _RandomRun(ServerRun):
             return
         step = Step("it goes on", is_routine=True)
         if kind == PACKET and what.end.server not in self.servers:
-            step = Step(_packet_text(what), (), what.kind == DATA, what.kind != DATA)
+            text = what.text(is_alone=False).partition(": ")[2]
+            step = Step(text, (), what.kind == DATA, what.kind != DATA)
             self.requests += step.is_request
         elif kind == DUE:
             pending = run.loop.pending[what][0]
@@ -295,7 +296,3 @@ class _RandomRun(ServerRun):
         loop, changed = self.app.loop, self.app.isolation.changed().items()
         changes = [each for at, held in changed for each in at.changes(held)]
         return [*globals_text(changes), *task_texts(loop.tasks), *thread_texts(loop.threads)]
-
-
-def _packet_text(packet: Packet) -> str:
-    return packet.text(is_alone=False).partition(": ")[2]
