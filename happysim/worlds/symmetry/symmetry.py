@@ -16,7 +16,8 @@ symmetry with a type system; we check it at run time.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
+from functools import cache, cached_property, partial
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any
 
@@ -130,6 +131,11 @@ def rename_history(history: History, names: Names) -> History:
     return History(tuple(sorted(lanes, key=lambda entry: entry[0])))
 
 
+def _cached(method: Callable[..., int]) -> cached_property[Callable[..., int]]:
+    """Cache the results of `method` in each instance. `cache` alone would keep that alive."""
+    return cached_property(lambda self: cache(partial(method, self)))
+
+
 class Symmetry:
     """The declared sets of symmetric processes of one `Tables`, and their swaps.
 
@@ -148,13 +154,15 @@ class Symmetry:
             {tables.names[a]: tables.names[b], tables.names[b]: tables.names[a]}
             for a, b in self.swaps
         ]
-        self._known: list[dict[tuple[Any, ...], int]] = [{} for _ in self.swaps]
-        self._seen: dict[tuple[Any, ...], int] = {}
         self._signatures = Numbering()
         for swap in range(len(self.swaps)):
             self._check_kinds(swap)
             for side in tables.fault_budgets.splits:
                 tables.fault_budgets.side_like(frozenset(self.slot(swap, slot) for slot in side))
+
+    def __getstate__(self) -> dict[str, Any]:
+        """Omit the cached methods, which cannot be pickled."""
+        return {name: each for name, each in vars(self).items() if not callable(each)}
 
     def __str__(self) -> str:
         return ", ".join(" ".join(names) for names in self.names)
@@ -183,42 +191,33 @@ class Symmetry:
         one, other = self.swaps[swap]
         return other if slot == one else one if slot == other else slot
 
+    @_cached
     def state(self, swap: int, slot: int, state: int) -> int:
         """Return the number of the local `state` of process `slot` after exchanging two processes.
 
         They are `swaps[swap]`. The result is in the numbering of the process that `slot` becomes.
         """
-        known = self._known[swap].get(("state", slot, state))
-        if known is None:
-            tables = self.tables
-            value = rename_state(tables.states[slot].values[state], self._names[swap])
-            known = tables.states[self.slot(swap, slot)].number(value)
-            self._known[swap]["state", slot, state] = known
-        return known
+        tables = self.tables
+        value = rename_state(tables.states[slot].values[state], self._names[swap])
+        return tables.states[self.slot(swap, slot)].number(value)
 
+    @_cached
     def envelope(self, swap: int, number: int) -> int:
         """Return the number of message `number` after exchanging the processes `swaps[swap]`."""
-        known = self._known[swap].get(("envelope", number))
-        if known is None:
-            names, each = self._names[swap], self.tables.envelopes.values[number]
-            known = self.tables.envelopes.sent(
-                self.slot(swap, each.source),
-                self.slot(swap, each.target),
-                rename(each.message, names),
-                _rename_operation(each.operation, names),
-            )
-            self._known[swap]["envelope", number] = known
-        return known
+        names, each = self._names[swap], self.tables.envelopes.values[number]
+        return self.tables.envelopes.sent(
+            self.slot(swap, each.source),
+            self.slot(swap, each.target),
+            rename(each.message, names),
+            _rename_operation(each.operation, names),
+        )
 
+    @_cached
     def cell(self, swap: int, slot: int, cell: int) -> int:
         """Like `state`, for `cell`: the number of a local state and an inbox of process `slot`."""
-        known = self._known[swap].get(("cell", slot, cell))
-        if known is None:
-            at = self.tables.cells[slot].values[cell]
-            image = Cell(self.state(swap, slot, at.state), self._inbox(swap, at.inbox))
-            known = self.tables.cells[self.slot(swap, slot)].number(image)
-            self._known[swap]["cell", slot, cell] = known
-        return known
+        at = self.tables.cells[slot].values[cell]
+        image = Cell(self.state(swap, slot, at.state), self._inbox(swap, at.inbox))
+        return self.tables.cells[self.slot(swap, slot)].number(image)
 
     def _inbox(self, swap: int, inbox: Inbox) -> Inbox:
         tables, made = self.tables, ()
@@ -248,28 +247,23 @@ class Symmetry:
             for what, client, frozen in self.tables.record_batches.values[number]
         )
 
+    @_cached
     def history(self, swap: int, history: int) -> int:
         """Return the number of the client `history` after exchanging processes `swaps[swap]`."""
-        known = self._known[swap].get(("history", history))
-        if known is None:
-            value = rename_history(self.tables.histories.values[history], self._names[swap])
-            known = self._known[swap]["history", history] = self.tables.histories.number(value)
-        return known
+        value = rename_history(self.tables.histories.values[history], self._names[swap])
+        return self.tables.histories.number(value)
 
+    @_cached
     def ledger(self, swap: int, fault_state: int) -> int:
         """Return the number of `fault_state` after exchanging the processes `swaps[swap]`.
 
         Its partition and cuts change. Raises `ScenarioError` if the new partition is not declared.
         """
-        known = self._known[swap].get(("ledger", fault_state))
-        if known is None:
-            value: FaultState = self.tables.fault_budgets.values[fault_state]
-            side = frozenset(self.slot(swap, slot) for slot in value.cut)
-            links = frozenset((self.slot(swap, a), self.slot(swap, b)) for a, b in value.links)
-            image = value._replace(cut=self.tables.fault_budgets.side_like(side), links=links)
-            known = self.tables.fault_budgets.number(image)
-            self._known[swap]["ledger", fault_state] = known
-        return known
+        value: FaultState = self.tables.fault_budgets.values[fault_state]
+        side = frozenset(self.slot(swap, slot) for slot in value.cut)
+        links = frozenset((self.slot(swap, a), self.slot(swap, b)) for a, b in value.links)
+        image = value._replace(cut=self.tables.fault_budgets.side_like(side), links=links)
+        return self.tables.fault_budgets.number(image)
 
     def world(self, swap: int, numbers: tuple[int, ...]) -> tuple[int, ...]:
         """Return the world with these `World.numbers`, with the processes `swaps[swap]` exchanged.
@@ -285,53 +279,44 @@ class Symmetry:
 
     # -- signatures ------------------------------------------------------------------------------
 
+    @_cached
     def state_signature(self, slot: int, state: int, sought: int) -> int:
         """Return a number for how the local `state` of process `slot` refers to process `sought`.
 
         `sought` is symmetric, and may be `slot` itself. If a permutation maps one pair of a state
         and a process to another, both pairs have the same number. The converse need not be true.
         """
-        known = self._seen.get(("state", slot, state, sought))
-        if known is None:
-            value = rename_state(self.tables.states[slot].values[state], self._view(slot, sought))
-            known = self._signatures.number((self._set_of.get(slot, -1 - slot), value))
-            self._seen["state", slot, state, sought] = known
-        return known
+        value = rename_state(self.tables.states[slot].values[state], self._view(slot, sought))
+        return self._signatures.number((self._set_of.get(slot, -1 - slot), value))
 
+    @_cached
     def envelope_signature(self, number: int, sought: int) -> int:
         """Return a number for how message `number` refers to the symmetric process `sought`.
 
         Like `state_signature`, it is unchanged if the symmetric processes are permuted.
         """
-        known = self._seen.get(("envelope", number, sought))
-        if known is None:
-            each: Envelope = self.tables.envelopes.values[number]
-            view = self._view(each.target, sought)
-            client = each.operation.client if each.operation else ""
-            known = self._signatures.number(
-                (
-                    view.get(self.tables.names[each.source], each.source),
-                    rename(each.message, view),
-                    each.operation and (view.get(client, client), each.operation.number),
-                )
+        each: Envelope = self.tables.envelopes.values[number]
+        view = self._view(each.target, sought)
+        client = each.operation.client if each.operation else ""
+        return self._signatures.number(
+            (
+                view.get(self.tables.names[each.source], each.source),
+                rename(each.message, view),
+                each.operation and (view.get(client, client), each.operation.number),
             )
-            self._seen["envelope", number, sought] = known
-        return known
+        )
 
+    @_cached
     def signature(self, slot: int, cell: int, sought: int) -> int:
         """Return a number for how process `slot` refers to the symmetric process `sought`.
 
         `cell` is the number of its local state and inbox. Like `state_signature`, the result is
         unchanged if the symmetric processes are permuted.
         """
-        known = self._seen.get(("cell", slot, cell, sought))
-        if known is None:
-            at: Cell = self.tables.cells[slot].values[cell]
-            state = self.state_signature(slot, at.state, sought)
-            inbox = self._inbox_signature(at.inbox, sought)
-            known = self._signatures.number(("cell", state, inbox))
-            self._seen["cell", slot, cell, sought] = known
-        return known
+        at: Cell = self.tables.cells[slot].values[cell]
+        state = self.state_signature(slot, at.state, sought)
+        inbox = self._inbox_signature(at.inbox, sought)
+        return self._signatures.number(("cell", state, inbox))
 
     def _inbox_signature(self, inbox: Inbox, sought: int) -> tuple[Any, ...]:
         waiting = [
