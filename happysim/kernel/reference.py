@@ -14,6 +14,7 @@ import time
 from array import array
 from collections import deque
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any
 
 from happysim.kernel.contract import (
@@ -43,64 +44,51 @@ _WORLDS_PER_TICK = 512
 SimpleMove = tuple[int, int, tuple[tuple[int, int], ...]]
 
 
-class _MoveCache(dict[int, tuple[list[SimpleMove], list[Any], list[Any]]]):
-    """Caches the steps of one process by the number of its local state and inbox.
+class _Cache(dict[int, Any]):
+    """A dict that computes its missing entries. A lookup is faster than a call of `cache`."""
 
-    A value has three lists: the steps that need only additions to the packed world; those that
-    raise or need the partition or the history; and the faults.
-    """
-
-    def __init__(self, model: Model, slot: int, partitions: bool) -> None:
+    def __init__(self, compute: Callable[[int], Any]) -> None:
         super().__init__()
-        self.model, self.slot, self.partitions = model, slot, partitions
+        self._compute = compute
 
-    def __missing__(self, cell: int) -> tuple[list[SimpleMove], list[Any], list[Any]]:
-        free, faults = self.model.moves(self.slot, cell)
-        plain, other = [], []
-        for move in free:
-            # A move is not plain if it raises, or needs the fault state or the history.
-            if move.record or move.cell < 0 or (self.partitions and move.source >= 0):
-                other.append((*self.prepare(cell, move), move))
-            else:
-                plain.append(self.prepare(cell, move))
-        made = plain, other, [(*self.prepare(cell, move), move) for move in faults]
-        self[cell] = made
+    def __missing__(self, key: int) -> Any:
+        made = self[key] = self._compute(key)
         return made
 
-    def prepare(self, cell: int, move: Any) -> SimpleMove:
+
+def _moves(
+    model: Model, slot: int, partitions: bool, cell: int
+) -> tuple[list[SimpleMove], list[Any], list[Any]]:
+    """Return the steps of process `slot`, given the number of its local state and inbox.
+
+    There are three lists: the steps that need only additions to the packed world; those that raise
+    or need the partition or the history; and the faults.
+    """
+
+    def prepare(move: Any) -> SimpleMove:
         if move.cell < 0:
             return 0, 0, ()
-        shift = _BITS * self.slot
-        state = self.model.state
-        change = state(self.slot, move.cell) - state(self.slot, cell)
+        shift = _BITS * slot
+        change = model.state(slot, move.cell) - model.state(slot, cell)
         return (move.cell - cell) << shift, change << shift, move.sends
 
+    free, faults = model.moves(slot, cell)
+    plain, other = [], []
+    for move in free:
+        # A move is not plain if it raises, or needs the fault state or the history.
+        if move.record or move.cell < 0 or (partitions and move.source >= 0):
+            other.append((*prepare(move), move))
+        else:
+            plain.append(prepare(move))
+    return plain, other, [(*prepare(move), move) for move in faults]
 
-class _ArrivalCache(dict[int, dict[int, int]]):
-    """Caches what to add to a world, packed in one integer, when messages reach one process.
 
-    The keys are the number of its local state and inbox, and then that of the list of messages.
+def _arrivals(model: Model, slot: int, cell: int) -> _Cache:
+    """Map each list of messages to what it adds to a packed world when it reaches `slot`.
+
+    `cell` is the number of the local state and inbox of that process.
     """
-
-    def __init__(self, model: Model, slot: int) -> None:
-        super().__init__()
-        self.model, self.slot = model, slot
-
-    def __missing__(self, cell: int) -> dict[int, int]:
-        made = self[cell] = _CellArrivals(self, cell)
-        return made
-
-
-class _CellArrivals(dict[int, int]):
-    def __init__(self, owner: _ArrivalCache, cell: int) -> None:
-        super().__init__()
-        self.owner, self.cell = owner, cell
-
-    def __missing__(self, batch: int) -> int:
-        owner = self.owner
-        change = owner.model.put(owner.slot, self.cell, batch) - self.cell
-        made = self[batch] = change << (_BITS * owner.slot)
-        return made
+    return _Cache(lambda batch: (model.put(slot, cell, batch) - cell) << (_BITS * slot))
 
 
 class _SeenOrbits(set[int]):
@@ -143,8 +131,8 @@ class ReferenceSearch:
         self.model, self.checker, self.plan, self.progress = model, checker, plan, progress
         slots = self.slots = len(starts[0]) - 2
         self.fault_state_shift, self.history_shift = _BITS * slots, _BITS * (slots + 1)
-        self.rows = [_MoveCache(model, slot, plan.partitions) for slot in range(slots)]
-        self.puts = [_ArrivalCache(model, slot) for slot in range(slots)]
+        self.rows = [_Cache(partial(_moves, model, slot, plan.partitions)) for slot in range(slots)]
+        self.puts = [_Cache(partial(_arrivals, model, slot)) for slot in range(slots)]
         self.shifts = [_BITS * slot for slot in range(slots)]
         self.found = Exploration(path=self.path)
         self.seen: set[int] = set()
