@@ -118,9 +118,8 @@ def tracing_handlers(
         with tracing(is_wanted, traced):
             return method(*arguments)
 
-    nodes = [each for each in tables.processes if isinstance(each, NodeProcess)]
     try:
-        for node in nodes:
+        for node in tables.nodes:
             # Shadow the methods on the instance, so that other searches are not slowed down.
             vars(node).update(
                 {name: partial(traced_call, getattr(node, name)) for name in _RUNNING}
@@ -130,5 +129,5 @@ def tracing_handlers(
                 node.run(node.initial(), Event("start"))
         yield
     finally:
-        for node, name in product(nodes, _RUNNING):
+        for node, name in product(tables.nodes, _RUNNING):
             vars(node).pop(name, None)

@@ -12,7 +12,6 @@ from happysim.model.clock import Clock, ClockText, read_clock
 from happysim.sim.faults import exactly
 from happysim.sim.faults.network import Bridge, Partition, Ring
 from happysim.sim.runtime.event_queue import NS, seconds_text
-from happysim.step.process import NodeProcess
 from happysim.worlds.world import World
 
 Seconds = int | float | Fraction
@@ -51,7 +50,7 @@ def clocks_of(
     They come from `rates` (seconds per true second) and `offsets` (seconds), unless `schedule` sets
     that node's initial clock.
     """
-    nodes = [each.name for each in world.tables.processes if isinstance(each, NodeProcess)]
+    nodes = [each.name for each in world.tables.nodes]
     right = ClockText(True, Fraction(0), Fraction(0), False)
     clocks = {name: right._replace(ahead=exactly(each)) for name, each in offsets.items()}
     for name, rate in rates.items():

@@ -163,7 +163,7 @@ class _AbstractModel:
         if scenario.function.__name__ not in ("<lambda>", "given"):
             self.name += f" {scenario.function.__name__}"
         tables = scenario.tables
-        self.nodes = [each for each in tables.processes if isinstance(each, NodeProcess)]
+        self.nodes = tables.nodes
         if len(self.nodes) < len(tables.processes) or tables.has_programs or any(tables.budgets):
             raise self._unsupported("has clients, programs or faults")
         self.initial = dict.fromkeys(map(self._initial, scenario.worlds.values()))

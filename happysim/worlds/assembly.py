@@ -102,11 +102,10 @@ def _implied_timing(programs: list[Any]) -> Timing:
 
 
 def _timer_names(tables: Tables) -> set[str]:
-    nodes = [each for each in tables.processes if isinstance(each, NodeProcess)]
-    kinds = [later.kind for each in nodes for later in (each, *each.upgrades)]
+    kinds = [later.kind for each in tables.nodes for later in (each, *each.upgrades)]
     kinds = [kind for kind in kinds if not is_program(kind)]
     timers = {name for kind in kinds for name in kind.happysim_handlers.timers}
-    return timers | ({"sleep", "timeout"} if len(nodes) < len(tables.names) else set())
+    return timers | ({"sleep", "timeout"} if len(tables.nodes) < len(tables.names) else set())
 
 
 def require_timer(tables: Tables, name: str, where: str) -> None:
@@ -127,11 +126,10 @@ def _declare_timing(tables: Tables, timing: Timing) -> None:
             "shift the range, because only the differences between clocks matter"
         )
     is_shared = timing is SHARED_TIMING.get()
-    nodes = [each for each in tables.processes if isinstance(each, NodeProcess)]
     timers = _timer_names(tables)
     for what, given, known in (
         ("links", timing.links, list(product(tables.names, repeat=2))),
-        ("drifts", timing.drifts, [each.name for each in nodes]),
+        ("drifts", timing.drifts, [each.name for each in tables.nodes]),
         ("timers", () if ANY_TIMER in timers else timing.timers, sorted(timers)),
     ):
         unknown = [each for each in given if each not in known]
@@ -143,7 +141,7 @@ def _declare_timing(tables: Tables, timing: Timing) -> None:
             raise ScenarioError(
                 f"Timing({what}=...): this world has no {unknown[0]!r}; it has {has}"
             )
-    for each in nodes:
+    for each in tables.nodes:
         for version in (each, *each.upgrades):
             version.site.has_timing = True
     tables.declared = replace(tables.declared, timing=timing)

@@ -40,7 +40,6 @@ from happysim.model.script import Operation, Request, Script
 from happysim.model.timing import Timing
 from happysim.model.topology import Network
 from happysim.step.local_step import NEW, NodeState
-from happysim.step.process import NodeProcess
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.assembly import tables_of
 from happysim.worlds.client_history.history import History
@@ -329,11 +328,8 @@ class World(WorldParts, NodesByName):
     @property
     def node_classes(self) -> dict[str, tuple[type[Node], ...]]:
         """For the engine: for each node, its first class and those it may be upgraded to."""
-        return {
-            each.name: (each.kind, *(later.kind for later in each.upgrades))
-            for each in self.tables.processes
-            if isinstance(each, NodeProcess)
-        }
+        nodes = self.tables.nodes
+        return {each.name: (each.kind, *(later.kind for later in each.upgrades)) for each in nodes}
 
     @overload
     def nodes(self) -> tuple[NodeView, ...]: ...
@@ -358,9 +354,7 @@ class World(WorldParts, NodesByName):
         fixed = self.tables.slots_of(kind)
         if fixed is not None:
             return views_of(self, fixed)
-        slots = tuple(
-            slot for slot, each in enumerate(self.tables.processes) if isinstance(each, NodeProcess)
-        )
+        slots = tuple(self.tables.slot_of[each.name] for each in self.tables.nodes)
         return tuple(view for view in views_of(self, slots) if isinstance(view, kind))
 
     @property

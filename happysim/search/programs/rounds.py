@@ -37,7 +37,6 @@ from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Broken, Unknown, Verdict
-from happysim.step.process import NodeProcess
 
 # The states of the first two searches. Each later one has `_GROWTH` times as many as the last.
 _FIRST_WORLDS, _SECOND_WORLDS, _GROWTH = 16, 128, 4
@@ -76,12 +75,7 @@ _RUNS_WITHOUT = {
 
 def has_programs(scenario: Scenario) -> bool:
     """Return whether `scenario` has a node that runs programs, as `ProgramRounds` needs."""
-    return any(is_searched_program(each.kind) for each in _nodes(scenario))
-
-
-def _nodes(scenario: Scenario) -> list[NodeProcess]:
-    processes = scenario.tables.processes
-    return [each for each in processes if isinstance(each, NodeProcess)]
+    return any(is_searched_program(each.kind) for each in scenario.tables.nodes)
 
 
 class ProgramRounds:
@@ -152,7 +146,7 @@ class ProgramRounds:
                 return replace(report, worlds=last.worlds, steps=last.steps, depth=last.depth)
         is_early = narrows and self.narrows and worlds < _EARLY_WORLDS
         self._adversarial_runs(worlds, _EARLY_TIMED_STEPS if is_early else math.inf)
-        is_large = any(len(members_of(each.kind)) > 2 for each in _nodes(self.scenario))
+        is_large = any(len(members_of(each.kind)) > 2 for each in self.scenario.tables.nodes)
         if narrows and worlds < _SECOND_WORLDS and is_large:
             return report  # In a larger cluster, the first narrowed search pays best.
         if has_live_runs(self.tables):

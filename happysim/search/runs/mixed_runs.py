@@ -27,7 +27,6 @@ from happysim.search.strategies.uniform import uniform
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.verdict import Verdict
-from happysim.step.process import NodeProcess
 
 _STRATEGIES: dict[str, Callable[..., RandomRuns]] = {
     "delays": delays,
@@ -63,8 +62,7 @@ class MixedRuns:
         self._spent = dict.fromkeys(_STRATEGIES, 0)
         self._stale_runs = 0
         self._swarms: dict[str, Any] = {}
-        nodes = [each for each in search.tables.processes if isinstance(each, NodeProcess)]
-        has_timers = any(each.kind.happysim_handlers.timers for each in nodes)
+        has_timers = any(each.kind.happysim_handlers.timers for each in search.tables.nodes)
         # A simulated run would soon leave any bound.
         self._wants_simulation = has_timers and search.bounds.within is None
         # A simulated run of programs is not a run of their search.

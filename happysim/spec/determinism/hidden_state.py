@@ -18,7 +18,6 @@ from happysim.sandbox.open_files import reject_unguarded
 from happysim.sandbox.ownership import Ownership
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
-from happysim.step.process import NodeProcess
 from happysim.worlds.tables.tables import Tables
 
 # For each scenario whose handlers changed hidden state: its node classes, and the change.
@@ -33,8 +32,7 @@ def ownership_of(scenario: Scenario, tables: Tables, properties: Iterable[Proper
 
 
 def _node_classes(tables: Tables) -> tuple[type, ...]:
-    nodes = [each for each in tables.processes if isinstance(each, NodeProcess)]
-    return tuple(dict.fromkeys(each.kind for node in nodes for each in (node, *node.upgrades)))
+    return tuple(dict.fromkeys(e.kind for node in tables.nodes for e in (node, *node.upgrades)))
 
 
 def record_hidden_state(
@@ -49,8 +47,7 @@ def record_hidden_state(
     reuses the snapshot. That of an `earlier` run is reused if it covers the same classes.
     """
     if tables.hidden_state is None and "state" not in tables.allows:
-        nodes = [each for each in tables.processes if isinstance(each, NodeProcess)]
-        kinds = _node_classes(tables) + classes_in(tuple(node.made_with for node in nodes))
+        kinds = _node_classes(tables) + classes_in(tuple(node.made_with for node in tables.nodes))
         if earlier is None or earlier.kinds != kinds:
             earlier = HiddenState(kinds, ownership_of(scenario, tables, properties))
             if "files" not in tables.allows:

@@ -112,9 +112,7 @@ def moved_on(run: Continuation, counters: list[Counter], rounds: int) -> Start:
         states.append(tables.states[slot].number(state))
     for each in map(old.envelopes.values.__getitem__, run.in_flight):
         message = moved(_route(each), each.message)
-        number = tables.envelopes.sent(each.source, each.target, message, each.operation)
-        number = number if each.stamp is None else tables.envelopes.stamped(number, each.stamp)
-        messages.append(number)
+        messages.append(tables.envelopes.imported(each._replace(message=message)))
     fault_state = tables.fault_budgets.number(old.fault_budgets.values[run.fault_state])
     history = run.history
     if history >= 0:

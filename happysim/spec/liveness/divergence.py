@@ -17,9 +17,9 @@ from contextlib import suppress
 from functools import cache, partial
 from typing import Any
 
-from happysim.content.freeze import Frozen, freeze
-from happysim.content.snapshots.snapshot import Snapshot
-from happysim.errors import FreezeError, HappysimError, ScenarioError
+from happysim.content.freeze import Frozen
+from happysim.content.json_form import frozen_form
+from happysim.errors import HappysimError, ScenarioError
 from happysim.model.choice import Choice
 from happysim.spec.liveness.continuation import Ending, Start
 from happysim.spec.liveness.dead_states import DeadStates, Trial
@@ -94,7 +94,7 @@ def settled_check(prop: Property, tables: Tables) -> Callable[[World], str | Non
 
 def is_eligible(tables: Tables) -> bool:
     """Return whether `tables` have replicas that can keep busy, and whose steps can be repeated."""
-    kinds = [each.kind for each in tables.processes if isinstance(each, NodeProcess)]
+    kinds = [each.kind for each in tables.nodes]
     is_busy = any(each.happysim_handlers.timers or each.happysim_handlers.actions for each in kinds)
     return is_busy and len(kinds) > 1 and not (tables.has_programs or tables.externals)
 
@@ -134,7 +134,7 @@ class _Futures:
         numbers = [each.number(state) for each, state in zip(tables.states, plain, strict=True)]
         if not any(dead.steps.events(slot, state) for slot, state in enumerate(numbers)):
             return False
-        sent = [*map(self._number, messages)]
+        sent = [*map(tables.envelopes.imported, messages)]
         values = tuple([self._value(slot, state) for slot, state in enumerate(numbers)])
         if may_skip and self._debts[values]:
             self._debts[values] -= 1
@@ -157,18 +157,13 @@ class _Futures:
         if self._dead is None or self._dead.steps.calls > _CALLS_MAX:
             tables = self._tables = with_faults(self.source, self.source.faults)
             tables.pasts = None
-            nodes = {each.name for each in tables.processes if isinstance(each, NodeProcess)}
+            nodes = {each.name for each in tables.nodes}
 
             def duty(choice: Choice) -> Duty:
                 return Duty(is_owed=not self.is_live or choice.node in nodes)
 
             self._dead, self._value = DeadStates(tables, "once", duty), cache(self._value_of)
         return self._dead
-
-    def _number(self, envelope: Envelope) -> int:
-        known = self._tables.envelopes
-        number = known.sent(envelope.source, envelope.target, envelope.message, envelope.operation)
-        return number if envelope.stamp is None else known.stamped(number, envelope.stamp)
 
     def _value_of(self, slot: int, state: int) -> Frozen:
         tables = self._tables
@@ -179,10 +174,7 @@ class _Futures:
         """Return the value of the process at index `slot`, or None if that is not a replica."""
         process = world.tables.processes[slot]
         value = self._read(world[process.name]) if isinstance(process, NodeProcess) else None
-        try:
-            return freeze(value)
-        except FreezeError:
-            return Snapshot.of(value)
+        return frozen_form(value)
 
     def _closure_keeps(
         self, values: Sequence[Frozen], first: Sequence[int], sent: Iterable[int]

@@ -29,8 +29,7 @@ def _durations(tables: Tables) -> Iterator[float]:
     if timing := tables.declared.timing:
         for low, high in (timing.latency, *timing.links.values(), *timing.timers.values()):
             yield float(exact(low if high is None else high, "Timing"))
-    for process in tables.processes:
-        kind = getattr(process, "kind", None)
-        if kind is not None and issubclass(kind, Connected):
-            for timeout, _ in kind.connection.timers.values():
+    for node in tables.nodes:
+        if issubclass(node.kind, Connected):
+            for timeout, _ in node.kind.connection.timers.values():
                 yield seconds_pair(timeout.seconds, "connect: Timeout")[1]

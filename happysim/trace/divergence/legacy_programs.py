@@ -9,7 +9,6 @@ from happysim.model.node import BY_HASH, ONE_NODE
 from happysim.model.program_node import is_searched_program
 from happysim.spec.property import Property
 from happysim.spec.suite import is_of_suite
-from happysim.step.process import NodeProcess
 from happysim.trace.file.format import Trace
 from happysim.worlds.world import World
 
@@ -20,8 +19,7 @@ _DATE = re.compile(r"\(clock\)|\b1\.?70[45]\d{4}")
 
 def programs_of(world: World) -> frozenset[str]:
     """Return the names of the nodes that run a program, whose events appear as timer firings."""
-    nodes = [each for each in world.tables.processes if isinstance(each, NodeProcess)]
-    return frozenset(each.name for each in nodes if is_searched_program(each.kind))
+    return frozenset(each.name for each in world.tables.nodes if is_searched_program(each.kind))
 
 
 def as_saved(prop: Property, trace: Trace) -> Property:

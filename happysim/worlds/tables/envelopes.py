@@ -54,6 +54,11 @@ class Envelopes(Numbering):
         self.rank[made] = envelope.source, f"{stamp.number:012} {stamp.sent} {envelope.text}"
         return made
 
+    def imported(self, envelope: Envelope) -> int:
+        """Return the number for `envelope`, which comes from other tables of the same nodes."""
+        number = self.sent(envelope.source, envelope.target, envelope.message, envelope.operation)
+        return number if envelope.stamp is None else self.stamped(number, envelope.stamp)
+
     def with_text(self, source: int, target: int, text: str) -> int:
         """Return the number of the message with `text` from process `source` to `target`.
 

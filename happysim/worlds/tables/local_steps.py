@@ -71,6 +71,8 @@ class LocalSteps:
 
     def __init__(self, processes: Sequence[Process], network: Delivery, faults: Faults) -> None:
         self.processes = tuple(processes)
+        # The processes other than client scripts.
+        self.nodes = [each for each in processes if isinstance(each, NodeProcess)]
         # The object that computes the steps of each process.
         self._runners: list[Process | FieldCache | NumberedSteps] = list(processes)
         self.names = tuple(process.name for process in processes)
@@ -118,9 +120,8 @@ class LocalSteps:
     @property
     def assumptions(self) -> tuple[str, ...]:
         """The assumptions, for a verdict, of the node classes and the objects they adopt."""
-        nodes = [each for each in self.processes if isinstance(each, NodeProcess)]
-        adopted = sorted({text for each in nodes for text in each.assumed})
-        return (*filter(None, (each.kind.happysim_assumption() for each in nodes)), *adopted)
+        adopted = sorted({text for each in self.nodes for text in each.assumed})
+        return (*filter(None, (each.kind.happysim_assumption() for each in self.nodes)), *adopted)
 
     @property
     def held_fixed(self) -> tuple[str, ...]:
@@ -156,8 +157,7 @@ class LocalSteps:
         return joined(kind.happysim_gap() for kind in self._program_kinds())
 
     def _program_kinds(self) -> list[type[ProgramNode]]:
-        kinds = (each.kind for each in self.processes if isinstance(each, NodeProcess))
-        return [kind for kind in kinds if issubclass(kind, ProgramNode)]
+        return [each.kind for each in self.nodes if issubclass(each.kind, ProgramNode)]
 
     @property
     def allows(self) -> tuple[str, ...]:

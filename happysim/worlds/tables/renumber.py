@@ -31,10 +31,7 @@ def renumber(world: World, tables: Tables, loose: bool = False) -> World:
             "timing and faults; only field values may differ (and if nodes can crash, not the "
             "constructor values of fields that are not durable, because a crash restores those)"
         )
-    numbers = {}
-    for number, (source, target, message, operation, _, stamp) in enumerate(own.envelopes.values):
-        plain = tables.envelopes.sent(source, target, message, operation)
-        numbers[number] = plain if stamp is None else tables.envelopes.stamped(plain, stamp)
+    numbers = [tables.envelopes.imported(each) for each in own.envelopes.values]
     cells = []
     for slot in range(len(world.cells)):
         state = own.states[slot].values[world._cell(slot).state]

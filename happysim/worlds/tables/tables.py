@@ -161,10 +161,9 @@ class Tables(LocalSteps):
         """Return the indexes of the nodes of class `kind`, or None if any node can be upgraded."""
         known = self._slots_of.get(kind, ())
         if known == ():
-            nodes = [(n, p) for n, p in enumerate(self.processes) if isinstance(p, NodeProcess)]
-            if any(process.upgrades for _, process in nodes):
+            if any(each.upgrades for each in self.nodes):
                 return None
-            found = tuple(slot for slot, process in nodes if issubclass(process.kind, kind))
+            found = tuple(self.slot_of[e.name] for e in self.nodes if issubclass(e.kind, kind))
             known = self._slots_of[kind] = found
         return known
 
