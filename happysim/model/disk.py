@@ -197,16 +197,10 @@ def still_bad(
     )
 
 
-def _in_order(
-    names: Sequence[str], bad_records: Iterator[BadRecord] | list[BadRecord]
-) -> tuple[BadRecord, ...]:
+def _in_order(names: Sequence[str], bad_records: list[BadRecord]) -> tuple[BadRecord, ...]:
     """Sort `bad_records` by address, keeping only the last one for each address."""
     last = {bad.address: bad for bad in bad_records}
-    places = {address: place_of(address) for address in last}
-    return tuple(
-        last[address]
-        for address in sorted(last, key=lambda a: (names.index(places[a][0]), places[a][1]))
-    )
+    return tuple(sorted(last.values(), key=lambda bad: _position(names, bad.address)))
 
 
 # -- older images --------------------------------------------------------------------------------
@@ -291,10 +285,8 @@ def _torn(names: Sequence[str], older: Image, newer: Image, address: str) -> Ima
     name, index = place_of(address)
     at = names.index(name)
     old, new = older.values[at], newer.values[at]
-    bad_records = [bad for bad in newer.bad_records if _is_before(names, bad.address, at, index)]
-    bad_records += [
-        bad for bad in older.bad_records if not _is_before(names, bad.address, at, index)
-    ]
+    bad_records = [bad for bad in newer.bad_records if _position(names, bad.address) < (at, index)]
+    bad_records += [e for e in older.bad_records if _position(names, e.address) >= (at, index)]
     if index < 0:
         middle = old
     else:
@@ -306,9 +298,10 @@ def _torn(names: Sequence[str], older: Image, newer: Image, address: str) -> Ima
     return Image(values, _in_order(names, bad_records))
 
 
-def _is_before(names: Sequence[str], address: str, at: int, index: int) -> bool:
-    name, other = place_of(address)
-    return (names.index(name), other) < (at, index)
+def _position(names: Sequence[str], address: str) -> tuple[int, int]:
+    """Return a key that sorts the records of the fields `names` in the order of their writes."""
+    name, index = place_of(address)
+    return names.index(name), index
 
 
 def restarts(
@@ -367,11 +360,10 @@ def restarted(
         return made
     if fault.budget == "stales":
         return synced[-2]
+    (record,) = _record(names, now.values, fault.address)
     if fault.budget == "rots":
-        name, index = place_of(fault.address)
-        return _damaged(names, now, fault.address, corrupted(_at(names, now, name, index)))
+        return _damaged(names, now, fault.address, corrupted(record))
     name, index = place_of(fault.address)
-    landed = _at(names, now, name, index)
     at, old = names.index(name), synced[-2].values[names.index(name)]
     new: tuple[Any, ...] = now.values[at]  # type: ignore[assignment]
     if is_list(old) and index + 1 < len(old):  # type: ignore[arg-type]
@@ -379,12 +371,7 @@ def restarted(
     else:
         value = new[: index + 1]
     image = now._replace(values=(*now.values[:at], value, *now.values[at + 1 :]))
-    return _damaged(names, image, fault.other, landed)
-
-
-def _at(names: Sequence[str], image: Image, name: str, index: int) -> Frozen:
-    value: Any = image.values[names.index(name)]
-    return value if index < 0 else value[index + 1]  # type: ignore[no-any-return]
+    return _damaged(names, image, fault.other, record)
 
 
 def _damaged(names: Sequence[str], image: Image, address: str, content: Frozen) -> Image:

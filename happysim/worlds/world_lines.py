@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from happysim.model.choice import BUDGETS, NAMED_BUDGETS
-from happysim.worlds.tables.rows import Cell, FaultState
+from happysim.worlds.tables.rows import FaultState
 from happysim.worlds.tables.tables import Tables
 
 IN_FLIGHT, FAULTS_LEFT = "in flight", "faults left"
@@ -31,22 +31,15 @@ def lines_of(tables: Tables, cell_numbers: Sequence[int], fault_state_number: in
     The world is given by numbers in `tables`: one for each process's local state and inbox, and one
     for the fault state.
     """
-    cells: list[Cell] = [
-        each.values[at] for each, at in zip(tables.cells, cell_numbers, strict=True)
-    ]
+    cells = [each.values[at] for each, at in zip(tables.cells, cell_numbers, strict=True)]
     found = []
     for slot, name in enumerate(tables.names):
         for field, text in tables.state_text(slot, cells[slot].state):
             found.append(f"{name}.{field} = {text}")
     for slot, cell in enumerate(cells):
         found += map(tables.in_flight_lines[slot].__getitem__, tables.network.waiting(cell.inbox))
-    found += (f"{label}: {text}" for label, text in tables.network_facts(cells))
-    fault_state: FaultState = tables.fault_budgets.values[fault_state_number]
-    found.append(f"faults left: {_budgets_text(tables.faults.budgets, fault_state.budgets)}")
-    if fault_state.cut:
-        found.append(f"partition: {tables.fault_budgets.cut_text(fault_state.cut)}")
-    if fault_state.links:
-        found.append(f"cut links: {_links_text(tables, fault_state)}")
+    facts = *tables.network_facts(cells), *_fault_facts(tables, fault_state_number)
+    found += (f"{label}: {text}" for label, text in facts)
     return found
 
 
@@ -64,16 +57,18 @@ def facts_of(
         waiting = tables.network.waiting(cell.inbox)
         yield from (Fact(None, IN_FLIGHT, lines.text(each)) for each in waiting)
     yield from (Fact(None, *each) for each in tables.network_facts(cells))
-    fault_state: FaultState = tables.fault_budgets.values[fault_state_number]
-    yield Fact(None, FAULTS_LEFT, _budgets_text(tables.faults.budgets, fault_state.budgets))
+    yield from (Fact(None, *each) for each in _fault_facts(tables, fault_state_number))
+
+
+def _fault_facts(tables: Tables, number: int) -> Iterator[tuple[str, str]]:
+    """Yield the label and the text of each line about the fault state with this `number`."""
+    budgets = tables.fault_budgets
+    fault_state: FaultState = budgets.values[number]
+    yield FAULTS_LEFT, _budgets_text(tables.faults.budgets, fault_state.budgets)
     if fault_state.cut:
-        yield Fact(None, "partition", tables.fault_budgets.cut_text(fault_state.cut))
+        yield "partition", budgets.cut_text(fault_state.cut)
     if fault_state.links:
-        yield Fact(None, "cut links", _links_text(tables, fault_state))
-
-
-def _links_text(tables: Tables, fault_state: FaultState) -> str:
-    return ", ".join(map(" -> ".join, tables.fault_budgets.named_links(fault_state.links)))
+        yield "cut links", ", ".join(map(" -> ".join, budgets.named_links(fault_state.links)))
 
 
 def _budgets_text(declared: Sequence[float], left: Sequence[float]) -> str:
