@@ -63,9 +63,7 @@ def field_names(kind: type) -> tuple[str, ...]:
 
 def held_fields(kind: type) -> frozenset[str]:
     """Return the fields of the dataclass `kind` that are stored in `__dict__`, not in slots."""
-    found: dict[str, object] = {}
-    for base in reversed(kind.__mro__):
-        found.update(vars(base))
+    found = {name: each for base in reversed(kind.__mro__) for name, each in vars(base).items()}
     return frozenset(
         name for name in field_names(kind) if type(found.get(name)) is not MemberDescriptorType
     )

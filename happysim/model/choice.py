@@ -380,12 +380,9 @@ class Faults:
         self._check_pause_max()
         if self.restarts is None:
             object.__setattr__(self, "restarts", self.crashes + self.fills)
-        if self.heals is None:
-            object.__setattr__(self, "heals", self.partitions)
-        if self.mends is None:
-            object.__setattr__(self, "mends", self.cuts)
-        if self.frees is None:
-            object.__setattr__(self, "frees", self.fills)
+        for repair, fault in (("heals", "partitions"), ("mends", "cuts"), ("frees", "fills")):
+            if getattr(self, repair) is None:
+                object.__setattr__(self, repair, getattr(self, fault))
         for name in (*BUDGETS, "down_max"):
             self._check_budget(name)
         for name, base in (*DISK_BUDGETS.items(), ("partial_sends", "crashes")):

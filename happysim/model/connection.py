@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import enum
 import inspect
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass
 from functools import lru_cache
 from operator import attrgetter
@@ -290,14 +290,10 @@ def attribute(option: str, made: Any, path: str) -> Any:
         except AttributeError as error:
             if error.obj is not made or error.name != name:
                 raise
-            known = ", ".join(_public(dir(made))) or "none"
+            known = ", ".join(each for each in dir(made) if not each.startswith("_")) or "none"
             problem = f"{type(made).__name__} has no attribute `{name}`; it has {known}"
             raise _bad(option, path, problem) from None
     return made
-
-
-def _public(names: Iterable[str]) -> Iterator[str]:
-    return (name for name in names if not name.startswith("_"))
 
 
 def invoke(made: Any, member: Member, *arguments: Any) -> Any:

@@ -78,11 +78,9 @@ def ghost(default: Any = dataclasses.MISSING, *, factory: Any = dataclasses.MISS
 def _marked_field(mark: str, default: Any, factory: Any) -> Any:
     if default is not dataclasses.MISSING and factory is not dataclasses.MISSING:
         raise ProtocolError(f"{mark}() takes a default or a factory, not both")
-    if factory is not dataclasses.MISSING:
-        return field(default_factory=factory, metadata={mark: True})
     if _is_mutable(default):
-        return field(default_factory=_copier(default), metadata={mark: True})
-    return field(default=default, metadata={mark: True})
+        default, factory = dataclasses.MISSING, _copier(default)
+    return field(default=default, default_factory=factory, metadata={mark: True})
 
 
 def optional() -> Any:

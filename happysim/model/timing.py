@@ -146,11 +146,10 @@ def _latencies(link: Link | None) -> Range:
     """Return the minimum and maximum latency of `link`."""
     if link is None:
         return 0, None
-    parts = [link.latency]
-    parts += [] if link.jitter is None else [link.jitter]
+    parts = [link.latency] if link.jitter is None else [link.latency, link.jitter]
     most = sum(part.max_ns for part in parts)
     if link.reorder:
-        most += (link.reorder_by or link.latency).max_ns
+        most += link.held_back.max_ns
     low = Fraction(sum(part.min_ns for part in parts), NS_PER_S)
     return low, None if link.bandwidth_bytes_per_s else Fraction(most, NS_PER_S)
 

@@ -7,6 +7,7 @@ the links. A search is untimed, and uses only the delivery model.
 from __future__ import annotations
 
 from collections.abc import Iterable
+from itertools import permutations
 from typing import TypeVar
 
 from happysim.errors import ScenarioError
@@ -102,10 +103,8 @@ class Network:
         if isinstance(nodes, str):
             raise ScenarioError(f"{self}: connect_all({nodes!r}): give a list of nodes or names")
         names = list(dict.fromkeys(self._name_of(node) for node in nodes))
-        for source in names:
-            for target in names:
-                if source != target:
-                    self.add_link(source, target, link)
+        for source, target in permutations(names, 2):
+            self.add_link(source, target, link)
 
     def link(self, source: Node | Script | str, target: Node | Script | str) -> Link | None:
         """Return the link from `source` to `target`, or None if there is no route.

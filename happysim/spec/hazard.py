@@ -30,13 +30,7 @@ class Hazard:
     caught_by: tuple[Property, ...]
 
     def __init__(self, number: int, protocol: str, mistake: str, *caught_by: Property) -> None:
-        for name, value in (
-            ("number", number),
-            ("protocol", protocol),
-            ("mistake", mistake),
-            ("caught_by", caught_by),
-        ):
-            object.__setattr__(self, name, value)
+        vars(self).update(number=number, protocol=protocol, mistake=mistake, caught_by=caught_by)
         if not caught_by:
             raise PropertyError(f"hazard {number}: nothing catches it; name a property")
         for prop in caught_by:

@@ -181,7 +181,7 @@ def hidden_timer_resets(
     A search omits such deliveries, but they affect timing. With `in_any_order`, any message of the
     run may arrive in any state that its receiver passes through.
     """
-    found, taken = set(), set()
+    taken = set()
     states: dict[int, set[int]] = {}
     envelopes: dict[int, set[int]] = {}
     for wanted in [*schedule, None]:
@@ -198,9 +198,7 @@ def hidden_timer_resets(
         taken = {
             (slot, *each) for slot in states for each in product(states[slot], envelopes[slot])
         }
-    for each in sorted(taken):
-        found |= set(timers_reset_by(world.tables, *each))
-    return found
+    return {timer for each in sorted(taken) for timer in timers_reset_by(world.tables, *each)}
 
 
 def timers_reset_by(

@@ -35,6 +35,7 @@ import heapq
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from happysim.spec.linearizability.commands import as_commands
@@ -170,7 +171,7 @@ def linearize(
             events = history.events
         events, object = determinized(events, object)
         moments = None if late_effects else Deadlines(history)
-        ends = moments.ends(history.spans()) if moments else None
+        ends = partial(moments.ends, history.spans()) if moments else None
         parts = _first_turns(parts_of(events, object, ends), limits)
 
     def found(

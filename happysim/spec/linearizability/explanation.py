@@ -34,10 +34,8 @@ def violation_text(part: Partition, violation: Violation) -> str:
 
 def progress(part: Partition) -> str:
     """Describe how many completed calls of one key, `part`, its longest valid order has."""
-    placed = part.count(part.longest())
-    return f"the longest order found has {placed} of {len(part.completed)} completed calls" + _of(
-        part
-    )
+    placed, total = part.count(part.longest()), len(part.completed)
+    return f"the longest order found has {placed} of {total} completed calls{_of(part)}"
 
 
 def _of(part: Partition) -> str:

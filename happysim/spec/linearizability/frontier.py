@@ -203,9 +203,5 @@ def _seen(lanes: Any, client: str, index: int) -> bool:
 
     `lanes` is `History.lanes`: each client with its calls.
     """
-    for other, calls in lanes:
-        if other != client:
-            for name, last in calls[-1].after:
-                if name == client and last >= index:
-                    return True
-    return False
+    others = (calls[-1] for other, calls in lanes if other != client)
+    return any(name == client and last >= index for call in others for name, last in call.after)

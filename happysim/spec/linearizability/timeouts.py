@@ -7,7 +7,7 @@ returned in between. No correct history is rejected because of that.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import Any
 
 from happysim.worlds.client_history.history import Call, History, Span
@@ -37,19 +37,9 @@ class Deadlines:
     def __bool__(self) -> bool:
         return bool(self._next)
 
-    def ends(
-        self, spans: Sequence[Span]
-    ) -> Callable[[int, Sequence[int], Sequence[int]], tuple[list[int], list[int]]]:
-        """Return a function that finds the calls which a timed-out call must precede.
-
-        It is `too_late` for the search: it takes calls as indexes into `spans`.
-        """
-
-        def ends(call: int, *others: Sequence[int]) -> Any:
-            span = spans[call]
-            return tuple([self.too_late(span, [spans[at] for at in each]) for each in others])
-
-        return ends
+    def ends(self, spans: Sequence[Span], call: int, *others: Sequence[int]) -> Any:
+        """Return `too_late` for `call` and each list of `others`, all as indexes into `spans`."""
+        return tuple([self.too_late(spans[call], [spans[at] for at in each]) for each in others])
 
     def too_late(self, span: Span, others: Sequence[Span]) -> list[int]:
         """Return the indexes of the calls in `others` that the timed-out `span` must precede."""

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterator
-from itertools import pairwise
+from itertools import chain, pairwise
 from typing import NamedTuple
 
 from happysim.spec.linearizability.calls import READ, WRITE, Calls
@@ -126,19 +126,12 @@ def unique_values(calls: Calls) -> tuple[list[int], list[int]] | None:
     if calls.ends or any(step[0] not in (READ, WRITE) for step in calls.steps):
         return None
     writers = dict[int, int]()
-    columns = (
-        (calls.operations, range(len(calls.operations))),
-        (
-            calls.open_operations,
-            (~call for call in range(len(calls.open_operations))),
-        ),
-    )
-    for operations, names in columns:
-        for operation, call in zip(operations, names, strict=True):
-            step, value, _ = calls.steps[operation]
-            if step == WRITE:
-                if value in writers or value == calls.initial:
-                    return None
-                writers[value] = call
+    opened = ((~call, operation) for call, operation in enumerate(calls.open_operations))
+    for call, operation in chain(enumerate(calls.operations), opened):
+        step, value, _ = calls.steps[operation]
+        if step == WRITE:
+            if value in writers or value == calls.initial:
+                return None
+            writers[value] = call
     result = _UniqueValues(calls, writers)
     return [*result.wrong], [] if result.wrong else result.order()

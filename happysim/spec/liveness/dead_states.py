@@ -82,9 +82,37 @@ class DeadStates:
         self.suspicion: Suspicion | None = None
         self._recovering: set[Hashable] = set()
 
-    def run(self, start: Start, trial: Trial, seed: int, rounds: int = ROUNDS) -> Continuation:
-        """Return the continuation number `seed` from `start`, after at most `rounds` rounds."""
-        return self._made(start, trial, seed, rounds, is_long=False)
+    def run(
+        self, start: Start, trial: Trial, seed: int, rounds: int = ROUNDS, is_long: bool = False
+    ) -> Continuation:
+        """Return the continuation number `seed` from `start`, after at most `rounds` rounds.
+
+        If `is_long`, it goes on while rounds are cheap, and to outlast the declared durations.
+        """
+        lasting = _FOR_LONG if trial.is_strict else _BRIEFLY
+        demand = Demand(
+            after=_TRIGGER_ROUNDS if self.goal == "recurring" else 0,
+            lasting=lasting if self.goal == "lasting" else 0,
+        )
+        phase = seed if trial.phase is None else trial.phase
+        run = (start.kind or Continuation)(self.steps, start, demand, phase, seed)
+        run.recovering = self._recovering if trial.is_hasty else ()
+        try:
+            if is_long:
+                _advance_far(run, rounds)
+                _outlast(run, OUTLASTS * self.duration)
+            else:
+                run.advance(rounds, _WORK_PER_ROUND * (rounds + demand.lasting))
+        except MessagesRead:
+            self.steps.needs_inboxes = True
+            return self.run(start, trial, seed, rounds, is_long)
+        self.steps_taken += len(run.taken)
+        if run.ending in (Ending.STOPPED, Ending.VIOLATED):
+            self.disproof = run
+        if run.ending is Ending.RECOVERED:
+            self.slowest = max(self.slowest, run.rounds - demand.lasting)
+            self._recovering.update(run.quiet_states)
+        return run
 
     def has_failed(self, run: Continuation, rounds: int = ROUNDS) -> bool:
         """Return whether `run` was fair, and still waits after `rounds` rounds."""
@@ -108,7 +136,7 @@ class DeadStates:
         others = (self.run(start, trial, seed) for seed in range(1, RUNS - 1))
         if first.ending or not self.has_failed(first) or not all(map(self.has_failed, others)):
             return None
-        longest = self._made(start, trial, RUNS - 1, _LONG_ROUNDS, is_long=True)
+        longest = self.run(start, trial, RUNS - 1, _LONG_ROUNDS, is_long=True)
         if longest.ending or not self.has_failed(longest):
             return None
         if longest.seconds < OUTLASTS * self.duration:
@@ -158,34 +186,6 @@ class DeadStates:
         """Note that `run` decides nothing, and `why`. The run `short` shows what repeats."""
         changing = () if short is None else stall_of(short, run, RUNS, False).changing
         self.suspicion = Suspicion(why, run.observer.unmet, len(run.taken), changing)
-
-    def _made(
-        self, start: Start, trial: Trial, seed: int, rounds: int, is_long: bool
-    ) -> Continuation:
-        lasting = _FOR_LONG if trial.is_strict else _BRIEFLY
-        demand = Demand(
-            after=_TRIGGER_ROUNDS if self.goal == "recurring" else 0,
-            lasting=lasting if self.goal == "lasting" else 0,
-        )
-        phase = seed if trial.phase is None else trial.phase
-        run = (start.kind or Continuation)(self.steps, start, demand, phase, seed)
-        run.recovering = self._recovering if trial.is_hasty else ()
-        try:
-            if is_long:
-                _advance_far(run, rounds)
-                _outlast(run, OUTLASTS * self.duration)
-            else:
-                run.advance(rounds, _WORK_PER_ROUND * (rounds + demand.lasting))
-        except MessagesRead:
-            self.steps.needs_inboxes = True
-            return self._made(start, trial, seed, rounds, is_long)
-        self.steps_taken += len(run.taken)
-        if run.ending in (Ending.STOPPED, Ending.VIOLATED):
-            self.disproof = run
-        if run.ending is Ending.RECOVERED:
-            self.slowest = max(self.slowest, run.rounds - demand.lasting)
-            self._recovering.update(run.quiet_states)
-        return run
 
 
 def repairs(world: World) -> list[Choice]:

@@ -13,7 +13,7 @@ from __future__ import annotations
 import math
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import pairwise
+from itertools import islice, pairwise
 from operator import itemgetter
 
 from happysim.spec.transactions.level import Level, Order, Rules
@@ -160,7 +160,7 @@ class Dependencies:
     def _extend(
         block: list[int], begin: int, waiting: dict[int, None], readers: dict[int, list[int]]
     ) -> None:
-        for writer in _growing(block, begin):
+        for writer in islice(block, begin, None):  # It also visits those that are appended.
             for reader in readers.get(writer, ()):
                 if reader in waiting:
                     del waiting[reader]
@@ -237,11 +237,3 @@ def _reordered(order: list[int], pairs: Sequence[tuple[int, int]]) -> list[int]:
         found.append(following)
         del left[following]
     return found
-
-
-def _growing(block: list[int], begin: int) -> Iterator[int]:
-    """Yield the items of `block` from index `begin`, including those appended meanwhile."""
-    at = begin
-    while at < len(block):
-        yield block[at]
-        at += 1

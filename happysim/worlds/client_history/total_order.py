@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import count
 from operator import itemgetter
 from typing import Any
 
@@ -32,7 +33,7 @@ def events_of(lanes: tuple[tuple[str, tuple[Any, ...]], ...]) -> Events:
                 f"no order of events fits this history: {client}[{index}] {call} is after "
                 f"{call.after!r}; build histories with invoke() and complete()"
             )
-        timing.invoked[client].append(timing.tick())
+        timing.invoked[client].append(next(timing.clock))
     for client, calls in lanes:
         timing.return_up_to(client, len(calls) - 1)
     contents = [call.content for *_, call in ranked]
@@ -59,7 +60,7 @@ class _Timing:
         self.lanes = lanes
         self.invoked: dict[str, list[int]] = {client: [] for client in lanes}
         self.returned: dict[str, list[int]] = {client: [] for client in lanes}
-        self.events = self.returns = 0
+        self.clock, self.returns = count(), 0
 
     def return_up_to(self, client: str, last: int) -> None:
         """Give event numbers to the returns of the calls of `client`, up to its call index `last`.
@@ -71,10 +72,5 @@ class _Timing:
             index = len(returned)
             if index >= len(self.invoked.get(client, ())) or not self.lanes[client][index].done:
                 return
-            returned.append(self.tick())
+            returned.append(next(self.clock))
             self.returns += 1
-
-    def tick(self) -> int:
-        """Return the next event number."""
-        self.events += 1
-        return self.events - 1

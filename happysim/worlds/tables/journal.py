@@ -44,7 +44,6 @@ def redo(tables: Tables, entries: Sequence[Entry], digests: Sequence[str]) -> No
         )
     for entry, digest in zip(entries, digests, strict=True):
         try:
-            _compute(tables, entry)
             again = digest_of(tables, entry)
         except (IndexError, KeyError):
             again = ""
@@ -68,15 +67,11 @@ def _effects(tables: Tables, entry: Entry) -> Iterable[Effect]:
     return [*own, *faults]
 
 
-def _compute(tables: Tables, entry: Entry) -> None:
-    if entry[0] == RECORD:
-        tables.record(*entry[1:3])
-    else:
-        _effects(tables, entry)
-
-
 def digest_of(tables: Tables, entry: Entry) -> str:
-    """Return a short hash of what the recorded step `entry` does: its values and their numbers."""
+    """Return a short hash of what the recorded step `entry` does: its values and their numbers.
+
+    The step is computed, unless `tables` has it already.
+    """
     what, one, other, _ = entry
     made = blake2b(repr(entry).encode(), digest_size=_DIGEST_BYTES)
     if what == RECORD:
