@@ -40,9 +40,9 @@ class Variant(NamedTuple):
 class Scheduler(Protocol):
     """Makes a program's nondeterministic decisions, and answers queries about other programs."""
 
-    @abstractmethod
     def choose(self, options: Sequence[_T]) -> _T:
         """Return one of `options`. A search tries each of them."""
+        return options[self.sample(len(options))]
 
     @abstractmethod
     def sample(self, outcomes: int) -> int:
@@ -52,13 +52,13 @@ class Scheduler(Protocol):
         """Return a seed for a generator whose draws are not branched on, or 0 for the default."""
         return 0
 
-    @abstractmethod
     def is_disk_full(self) -> bool:
         """Return whether the write that the program is about to make fails with ENOSPC."""
+        return False
 
-    @abstractmethod
     def boots(self) -> int:
         """Return a number that differs after each restart of the program."""
+        return 0
 
     @abstractmethod
     def clock(self, is_exact: bool) -> int:
@@ -98,16 +98,7 @@ class Scheduler(Protocol):
 class Unscheduled(Scheduler):
     """Fixed answers for code that runs outside any step, such as cleanup after a run."""
 
-    def choose(self, options: Sequence[_T]) -> _T:
-        return options[0]
-
     def sample(self, outcomes: int) -> int:
-        return 0
-
-    def is_disk_full(self) -> bool:
-        return False
-
-    def boots(self) -> int:
         return 0
 
     def clock(self, is_exact: bool) -> int:

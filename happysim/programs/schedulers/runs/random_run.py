@@ -8,10 +8,9 @@ from __future__ import annotations
 import heapq
 import math
 from collections import defaultdict
-from collections.abc import Sequence
 from itertools import count
 from random import Random  # noqa: TID251 - it is seeded, and `random()` is the same in all versions
-from typing import Any, TypeVar
+from typing import Any
 
 from happysim.programs import packets
 from happysim.programs.net import os_rules
@@ -23,8 +22,6 @@ from happysim.programs.states.deadlock import deadlock_of
 from happysim.programs.states.instance import BEGIN, DUE, GO_ON, PACKET, Instance
 from happysim.programs.states.replay import raised_in
 from happysim.sandbox.intercept import sandboxed
-
-_T = TypeVar("_T")
 
 
 class RandomRun(Scheduler):
@@ -167,17 +164,8 @@ class RandomRun(Scheduler):
 
     # -- Scheduler -------------------------------------------------------------------------------
 
-    def choose(self, options: Sequence[_T]) -> _T:
-        return options[self.sample(len(options))]
-
     def sample(self, outcomes: int) -> int:
         return outcomes * int(self.random() * 2**53) >> 53
-
-    def is_disk_full(self) -> bool:
-        return False
-
-    def boots(self) -> int:
-        return 0
 
     def clock(self, is_exact: bool) -> int:
         self.epoch = self.now if self.epoch < 0 else self.epoch

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import field
-from typing import Any, ClassVar, TypeVar
+from typing import Any, ClassVar
 
 from happysim.content.freeze import freeze
 from happysim.content.prng import splitmix64
@@ -41,7 +41,6 @@ from happysim.programs.states.local_state import LocalState
 from happysim.programs.states.replay import Step
 from happysim.programs.states.simulated_steps import SimulatedSteps
 
-_T = TypeVar("_T")
 _US, _MS = 1_000, 1_000_000
 # Packets that notify the other programs of a restart, and of an opened port.
 _IS_BACK, _LISTENS = "is back", "listens"
@@ -486,9 +485,6 @@ class _HandlerScheduler(Scheduler):
             self.plan(*latency, PACKET, packet)
 
     # -- Scheduler -------------------------------------------------------------------------------
-
-    def choose(self, options: Sequence[_T]) -> _T:
-        return options[self.sample(len(options))]
 
     def sample(self, outcomes: int) -> int:
         self.node.chance, drawn = splitmix64(self.node.chance)
