@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import weakref
-from collections.abc import Callable
-from functools import partial
 from typing import Any
 
 from happysim.programs.library import Library
@@ -15,13 +12,12 @@ def _init_connection(
     sandbox: ProgramSandbox, real: Any, connection: Any, *args: Any, **kwargs: Any
 ) -> None:
     real(connection, *args, **kwargs)
-    sandbox.at_end.append(partial(_forget_database, weakref.ref(connection)))
+    sandbox.at_end_if_alive(connection, _forget_database)
 
 
-def _forget_database(reference: Callable[[], Any]) -> None:
+def _forget_database(connection: Any) -> None:
     """Keep the finalizer of a discarded run's connection from warning that it was not closed."""
-    if (connection := reference()) is not None:
-        connection._connection = None
+    connection._connection = None
 
 
 DECLARED = [

@@ -7,7 +7,7 @@ from collections.abc import Callable, Container
 from hashlib import shake_128
 from types import FrameType
 from typing import Any, NoReturn
-from weakref import WeakSet
+from weakref import WeakSet, ref
 
 from happysim.errors import DeterminismError
 from happysim.model.note import UNIQUE_DRAWS, approximation, assumption, sampled
@@ -117,6 +117,16 @@ class ProgramSandbox(VirtualSystem, Sandbox):
             f"uses the thread {thread.name!r}, which was started before it",
             "start the thread inside the program, or in an async fixture",
         )
+
+    def at_end_if_alive(self, target: Any, clean_up: Callable[[Any], object]) -> None:
+        """Call `clean_up(target)` when the run is discarded, unless `target` has been freed."""
+        reference = ref(target)
+
+        def call() -> None:
+            if (found := reference()) is not None:
+                clean_up(found)
+
+        self.at_end.append(call)
 
     def elapsed_ns(self, caller: FrameType) -> int:
         return self.loop.clock.read_us(caller) * 1000

@@ -8,8 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import sys
-import weakref
-from collections.abc import Callable, Generator
+from collections.abc import Generator
 from functools import partial, update_wrapper
 from typing import Any
 
@@ -156,24 +155,22 @@ async def _attempts_async(sandbox: ProgramSandbox, real: Any, parameters: dict[s
 
 def _connected(sandbox: ProgramSandbox, real: Any, connection: Any, pgconn: Any) -> None:
     real(connection, pgconn)
-    sandbox.at_end.append(partial(_finish, weakref.ref(pgconn)))
+    sandbox.at_end_if_alive(pgconn, _finish)
 
 
-def _finish(reference: Callable[[], Any]) -> None:
-    """Close a finished run's connection, `reference()`, because later runs reuse its descriptor."""
-    if (pgconn := reference()) is not None:
-        pgconn.finish()
+def _finish(pgconn: Any) -> None:
+    """Close a finished run's connection, because later runs reuse its descriptor."""
+    pgconn.finish()
 
 
 def _declared(sandbox: ProgramSandbox, real: Any, cursor: Any, *args: Any, **kwargs: Any) -> None:
     real(cursor, *args, **kwargs)
-    sandbox.at_end.append(partial(_abandon, weakref.ref(cursor)))
+    sandbox.at_end_if_alive(cursor, _abandon)
 
 
-def _abandon(reference: Callable[[], Any]) -> None:
+def _abandon(cursor: Any) -> None:
     """Keep the finalizer of a discarded run's named cursor from warning that it was not closed."""
-    if (cursor := reference()) is not None:
-        cursor._closed = True
+    cursor._closed = True
 
 
 # -- fingerprints --------------------------------------------------------------------------------

@@ -8,8 +8,6 @@ from __future__ import annotations
 
 import ctypes
 import sys
-import weakref
-from collections.abc import Callable
 from functools import cache, partial, update_wrapper
 from typing import Any, cast
 
@@ -115,14 +113,9 @@ def _connect(
         made = real(dsn, _closing_itself(kind) if isinstance(kind, type) else kind, **kwargs)
     finally:
         libpq.raise_caught()
-    sandbox.at_end.append(partial(_close, weakref.ref(made)))
+    # Later runs reuse its descriptor.
+    sandbox.at_end_if_alive(made, _base("connection").close)
     return made
-
-
-def _close(reference: Callable[[], Any]) -> None:
-    """Close a finished run's connection, `reference()`, because later runs reuse its descriptor."""
-    if (connection := reference()) is not None:
-        _base("connection").close(connection)
 
 
 # -- fingerprints --------------------------------------------------------------------------------

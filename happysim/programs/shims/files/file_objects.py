@@ -9,10 +9,8 @@ from __future__ import annotations
 import importlib
 import io
 import os
-import weakref
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from functools import partial
 from typing import Any
 
 from happysim.content.overriding import overriding
@@ -119,11 +117,6 @@ def forgetting(forget: Callable[[Any], object]) -> Callable[..., None]:
     def init(sandbox: ProgramSandbox, real: Any, made: Any, *args: Any, **kwargs: Any) -> None:
         real(made, *args, **kwargs)
         if not is_aside():
-            sandbox.at_end.append(partial(_if_alive, forget, weakref.ref(made)))
+            sandbox.at_end_if_alive(made, forget)
 
     return init
-
-
-def _if_alive(forget: Callable[[Any], object], reference: Callable[[], Any]) -> None:
-    if (made := reference()) is not None:
-        forget(made)
