@@ -30,7 +30,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from types import FrameType, TracebackType
+from types import FrameType
 from typing import Any, NamedTuple, NoReturn
 
 from happysim.errors import memory_error_in
@@ -57,7 +57,13 @@ _RESERVE_BYTES = 16 << 20
 # Seconds until the first warning about a long call.
 _WARNING_SECONDS = 10.0
 _LOG = logging.getLogger("happysim")
-_HERE = threading.local()
+
+
+class _Here(threading.local):
+    watch: Watchdog | None = None
+
+
+_HERE = _Here()
 
 
 class OutOfBudget(KeyboardInterrupt):
@@ -142,7 +148,7 @@ class Watchdog:
         return time.perf_counter() - self.began
 
     def __enter__(self) -> Watchdog:
-        if getattr(_HERE, "watch", None) is None:
+        if _HERE.watch is None:
             self._prepare_memory()
             _HERE.watch = self
             self._home = sys._getframe(1)
@@ -161,12 +167,7 @@ class Watchdog:
             self._spare_min = min(0.0, spare_mib() - _GRACE_MIB)
         self._poll_memory()
 
-    def __exit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
+    def __exit__(self, *error: object) -> None:
         if self._timer is not None:
             _HERE.watch = None
             self._timer.stop()
@@ -244,8 +245,7 @@ def interruptible(patience: float = 0.0, place: Callable[[], str] = str) -> Iter
     It is for code that checks no budget itself. `place()` describes its progress at that moment.
     An exception for lack of memory leaves the block as `OutOfBudget` too.
     """
-    watch: Watchdog | None = getattr(_HERE, "watch", None)
-    if watch is None:
+    if (watch := _HERE.watch) is None:
         yield
         return
     before = watch._grace_seconds, watch._place, watch._is_interruptible
@@ -266,8 +266,7 @@ def end_if_out_of_memory(error: BaseException) -> None:
     """
     if (cause := memory_error_in(error)) is None:
         return
-    watch: Watchdog | None = getattr(_HERE, "watch", None)
-    if watch is None:
+    if (watch := _HERE.watch) is None:
         raise cause
     watch._reserve = None
     raiser = raiser_of(cause)
@@ -276,8 +275,7 @@ def end_if_out_of_memory(error: BaseException) -> None:
 
 def budget_left() -> Budget:
     """Return the budgets for a worker that this thread's search starts now."""
-    watch: Watchdog | None = getattr(_HERE, "watch", None)
-    if watch is None:
+    if (watch := _HERE.watch) is None:
         return Budget(None, None)
     left = None if watch.deadline is None else max(0.0, watch.deadline - time.perf_counter())
     return Budget(left, watch.memory_mib)
@@ -285,14 +283,12 @@ def budget_left() -> Budget:
 
 def failed_attempts() -> set[str]:
     """Return the set in which this thread's search records what it need not try again."""
-    watch: Watchdog | None = getattr(_HERE, "watch", None)
-    return set() if watch is None else watch._failed_attempts
+    return set() if _HERE.watch is None else _HERE.watch._failed_attempts
 
 
 def end_if_late() -> None:
     """End a search whose time is up, at a point where no user code can swallow the exception."""
-    watch: Watchdog | None = getattr(_HERE, "watch", None)
-    if watch is None or watch.deadline is None or watch._grace_seconds == math.inf:
+    if (watch := _HERE.watch) is None or watch.deadline is None or watch._grace_seconds == math.inf:
         return
     if time.perf_counter() >= watch.deadline:
         end_with("seconds", watch._place())
@@ -303,8 +299,7 @@ def end_with(ended: str, during: str) -> NoReturn:
 
     `ended` and `during` are as for `Watchdog`.
     """
-    watch: Watchdog | None = getattr(_HERE, "watch", None)
-    if watch is not None:
+    if (watch := _HERE.watch) is not None:
         watch.ended, watch.during = ended, during
     raise OutOfBudget
 
@@ -312,8 +307,7 @@ def end_with(ended: str, during: str) -> NoReturn:
 @contextmanager
 def without_thread() -> Iterator[None]:
     """Stop the watchdog's helper thread, if it has one, during the block: for example, to fork."""
-    watch: Watchdog | None = getattr(_HERE, "watch", None)
-    if watch is None or not isinstance(watch._timer, _ThreadTimer):
+    if (watch := _HERE.watch) is None or not isinstance(watch._timer, _ThreadTimer):
         yield
         return
     watch._timer.stop()
@@ -327,8 +321,7 @@ def without_thread() -> Iterator[None]:
 @contextmanager
 def suspended_watchdog() -> Iterator[None]:
     """Turn off this thread's watchdog, for work with its own budget in the middle of a search."""
-    watch: Watchdog | None = getattr(_HERE, "watch", None)
-    if watch is None or watch._timer is None:
+    if (watch := _HERE.watch) is None or watch._timer is None:
         yield
         return
     watch._timer.stop()
@@ -341,7 +334,7 @@ def suspended_watchdog() -> Iterator[None]:
 
 def forget_watchdog() -> None:
     """Drop the watchdog in a forked process, which does not inherit its parent's timers."""
-    if getattr(_HERE, "watch", None) is not None:
+    if _HERE.watch is not None:
         if isinstance(_HERE.watch._timer, _SystemTimer):
             signal.signal(signal.SIGALRM, signal.SIG_DFL)
         _HERE.watch = None
