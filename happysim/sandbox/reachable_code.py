@@ -7,7 +7,6 @@ the result is an over-approximation. Computed names, as in `getattr(x, text)`, a
 
 from __future__ import annotations
 
-import dis
 import sys
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
@@ -17,13 +16,12 @@ from importlib.util import find_spec, resolve_name
 from types import CodeType, FunctionType, MethodType, ModuleType
 from typing import Any
 
-from happysim.sandbox.cpython import closure_of, names_in
+from happysim.sandbox.cpython import closure_of, imports_in, names_in
 from happysim.sandbox.ownership import Owner, Ownership
 
 _FOLLOWED = (Owner.USER, Owner.GENERATED)
 # A larger container is data, and not a table of functions.
 _ITEMS_MAX = 256
-_IMPORT_NAME = dis.opmap["IMPORT_NAME"]
 
 
 class ReachableCode:
@@ -55,10 +53,7 @@ class ReachableCode:
 
     def _is_users(self, kind: type) -> bool:
         module = sys.modules.get(kind.__module__)
-        return module is None or self._is_users_module(module)
-
-    def _is_users_module(self, module: ModuleType) -> bool:
-        return self._ownership.of_module(module.__name__) in _FOLLOWED
+        return module is None or self._ownership.of_module(module.__name__) in _FOLLOWED
 
     def _held_by(self, value: Any) -> Iterable[object]:
         kind = type(value)
@@ -98,20 +93,14 @@ class ReachableCode:
     def _imported_by(self, code: CodeType, package: str | None) -> list[ModuleType]:
         """Import the user's modules that `code` imports, which it may not have done yet."""
         found = []
-        for inner in code.co_consts:
-            found += self._imported_by(inner, package) if type(inner) is CodeType else []
-        if _IMPORT_NAME not in code.co_code[::2]:
-            return found
-        steps = [each for each in dis.get_instructions(code) if each.opname != "EXTENDED_ARG"]
-        for level, each in zip(steps, steps[2:], strict=False):
-            if each.opcode == _IMPORT_NAME:
-                # An import that fails raises again in the function, if that gets there.
-                with suppress(Exception):
-                    name = resolve_name("." * level.argval + each.argval, package)
-                    spec = find_spec(name.partition(".")[0])
-                    places = [spec.origin, *(spec.submodule_search_locations or ())] if spec else []
-                    if any(at and self._ownership.of_file(at) is Owner.USER for at in places):
-                        found.append(import_module(name))
+        for relative, _, level in imports_in(code):
+            # An import that fails raises again in the function, if that gets there.
+            with suppress(Exception):
+                name = resolve_name("." * level + relative, package)
+                spec = find_spec(name.partition(".")[0])
+                places = [spec.origin, *(spec.submodule_search_locations or ())] if spec else []
+                if any(at and self._ownership.of_file(at) is Owner.USER for at in places):
+                    found.append(import_module(name))
         return found
 
     def _of_object(self, value: Any) -> list[object]:

@@ -16,6 +16,7 @@ from collections.abc import Mapping
 from hashlib import blake2b
 from typing import Any, NamedTuple, TypeVar
 
+from happysim.content.overriding import overriding
 from happysim.programs.heap.addresses import without_addresses
 from happysim.sandbox.cpython import ATOMS, base_in_c, dict_of, suspended_state
 
@@ -255,12 +256,9 @@ class HeapEncoder:
         counts = Counter(outlines)
         if len(counts) == len(held) or self.sorting == _SORTING_MAX:
             return outlines
-        self.sorting += 1
-        try:
+        with overriding(self, "sorting", self.sorting + 1):
             pairs = zip(outlines, held, strict=True)
             return [text + self.alone(each) if counts[text] > 1 else text for text, each in pairs]
-        finally:
-            self.sorting -= 1
 
     def _named(self, held: Mapping[str, Any]) -> None:
         for name, each in sorted(held.items()):

@@ -5,11 +5,12 @@ from __future__ import annotations
 import sys
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from functools import partial
 from types import FrameType
 from typing import Any
 
+from happysim.content.overriding import overriding
 from happysim.errors import HappysimError
 from happysim.model.program_step import Activity, Cause, Observation, Slice
 from happysim.programs.observing.actors import Actors
@@ -28,13 +29,9 @@ def observing(programs: Iterable[TransitionCache]) -> Iterator[Observation]:
 
     The programs' breakpoints are skipped meanwhile.
     """
-    observation, may_stop = _Observation([*programs]), PROMPT.may_stop
-    PROMPT.may_stop = lambda: False
-    try:
+    observation = _Observation([*programs])
+    with overriding(PROMPT, "may_stop", lambda: False), closing(observation.instances):
         yield observation
-    finally:
-        observation.instances.close()
-        PROMPT.may_stop = may_stop
 
 
 class _Observation:

@@ -9,10 +9,11 @@ from __future__ import annotations
 
 import gc
 import sys
-from functools import partial, partialmethod
+from functools import partialmethod
 from typing import Any
 
 from happysim.programs.heap.fingerprint import Opaque, register_rules
+from happysim.programs.heap.fingerprint_rules import attributes_except, constant
 from happysim.programs.libraries.postgres.link import Link, install_postgres_shim, server_at
 from happysim.programs.library import Library, check_version, is_tested_version
 from happysim.programs.net.server_link import ServerEndpoint
@@ -89,13 +90,10 @@ def _of_holder(holder: Any) -> Any:
     return sorted(attributes_of(holder).items()), count
 
 
-def _without(name: str, value: Any) -> Any:
-    return sorted(each for each in attributes_of(value).items() if each[0] != name)
-
-
 def _of_pool(pool: Any) -> Any:
     """Return the state of `pool` without its queue's count of unfinished items, which is unused."""
-    return _without("_queue", pool), pool._queue and _without("_unfinished_tasks", pool._queue)
+    queue = pool._queue and attributes_except("_unfinished_tasks")(pool._queue)
+    return attributes_except("_queue")(pool), queue
 
 
 def _of_resource(resource: Any) -> Any:
@@ -110,10 +108,6 @@ def _of_resource(resource: Any) -> Any:
 
 def _of_record(record: Any) -> Any:
     return tuple(record.items())
-
-
-def _nothing(value: Any) -> None:
-    """Leave the buffer `value` out of fingerprints: its connection's traffic is hashed instead."""
 
 
 def _install() -> None:
@@ -137,14 +131,15 @@ def _install() -> None:
     rules |= {
         f"{_PROTOCOL}.{x}": _referents for x in ("ConnectionSettings", "DataCodecConfig", "Codec")
     }
-    rules |= {f"asyncpg.pgproto.pgproto.{each}": _nothing for each in ("ReadBuffer", "WriteBuffer")}
+    # The connection's traffic is hashed instead of its buffers.
+    rules |= {f"asyncpg.pgproto.pgproto.{each}": constant for each in ("ReadBuffer", "WriteBuffer")}
     rules["builtins.iterable_coroutine"] = _of_coroutine  # as Cython 0.29 names it
     record = sys.modules["asyncpg"].Record
     rules |= {
         f"{_PROTOCOL}.BaseProtocol": _of_protocol,
         f"{_PROTOCOL}.PreparedStatementState": _of_statement,
         f"{record.__module__}.{record.__name__}": _of_record,
-        "asyncpg.connection.Connection": partial(_without, "_pool_release_ctr"),
+        "asyncpg.connection.Connection": attributes_except("_pool_release_ctr"),
         "asyncpg.pool.Pool": _of_pool,
         "asyncpg.connresource.ConnectionResource": _of_resource,
         "asyncpg.pool.PoolConnectionHolder": _of_holder,

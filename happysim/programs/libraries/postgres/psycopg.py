@@ -13,6 +13,7 @@ from functools import partial, update_wrapper
 from typing import Any
 
 from happysim.programs.heap.fingerprint import Opaque, register_rules
+from happysim.programs.heap.fingerprint_rules import constant
 from happysim.programs.libraries.postgres import libpq
 from happysim.programs.libraries.postgres.link import install_postgres_shim
 from happysim.programs.library import Library, is_tested_version
@@ -226,10 +227,6 @@ def _of_types(types: Any) -> Any:
     return sorted(((str(key), each) for key, each in added), key=lambda each: each[0])
 
 
-def _nothing(value: Any) -> None:
-    """Return None, so that a fingerprint includes only the class of `value`."""
-
-
 def _install_shims() -> None:
     """Install the shims and hashing rules. An untested version is rejected when it connects."""
     if not is_tested_version("psycopg"):
@@ -252,12 +249,9 @@ def _install_shims() -> None:
         for name, each in list(vars(module).items()):
             if each is not None and id(each) in shims:
                 install_postgres_shim(module, name, shims[id(each)])
-    install_postgres_shim(
-        modules["psycopg._connection_base"].BaseConnection, "__init__", _connected
-    )
-    install_postgres_shim(
-        modules["psycopg._connection_base"].BaseConnection, "_start_query", _start_query
-    )
+    base = modules["psycopg._connection_base"].BaseConnection
+    install_postgres_shim(base, "__init__", _connected)
+    install_postgres_shim(base, "_start_query", _start_query)
     for each in sys.modules["psycopg"].ServerCursor, sys.modules["psycopg"].AsyncServerCursor:
         install_postgres_shim(each, "__init__", _declared)
     install_postgres_shim(modules["psycopg.connection"], "conninfo_attempts", _attempts)
@@ -272,11 +266,11 @@ def _install_shims() -> None:
     for package in ("psycopg.pq.pq_ctypes", "psycopg_binary.pq", "psycopg_c.pq"):
         rules |= {f"{package}.PGconn": _of_connection, f"{package}.PGresult": _of_result}
         rules |= {
-            f"{package}.{each}": _nothing for each in ("PGcancel", "PGcancelConn", "Escaping")
+            f"{package}.{each}": constant for each in ("PGcancel", "PGcancelConn", "Escaping")
         }
     for package in ("psycopg_binary._psycopg", "psycopg_c._psycopg"):
         rules |= {f"{package}.Transformer": _of_transformer}
-        rules |= {f"{package}.{each}": _nothing for each in ("CDumper", "CLoader")}
+        rules |= {f"{package}.{each}": constant for each in ("CDumper", "CLoader")}
     register_rules(rules)
 
 

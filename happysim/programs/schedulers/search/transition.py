@@ -10,6 +10,7 @@ from hashlib import blake2b
 from operator import attrgetter
 from typing import Any, Self
 
+from happysim.content.overriding import overriding
 from happysim.model.note import TIMERS_LEFT, Note, NoteKind
 from happysim.model.program_runs import PickKind
 from happysim.programs import packets
@@ -87,15 +88,13 @@ class Transition(SearchScheduler):
         trial.spent, trial.held, trial.records = [*self.spent], [*self.held], []
         trial.picks = Picks(Branch([]), Mode())
         trial.picks.drawn = self.picks.drawn
-        taken, cache.taken = cache.taken, None
         try:
-            take(trial)
+            with overriding(cache, "taken", None):
+                take(trial)
         except Exception as error:
             # An exception of the program is raised again when it really takes the step.
             if not hasattr(error, "happysim_place"):
                 raise
-        finally:
-            cache.taken = taken
         return trial
 
     def go_on(self, name: str) -> None:

@@ -12,6 +12,7 @@ from collections import defaultdict
 from contextlib import suppress
 from typing import NamedTuple
 
+from happysim.content.reachability import reachable_from
 from happysim.programs.fidelity.postgres import CACHED_SEQUENCE, CONNECTIONS
 from happysim.programs.server_engine import ServerError
 from happysim.programs.servers.postgres.backend import Backend, QueryError
@@ -182,10 +183,8 @@ class Catalog:
         Return the new checksums, as `marks` does.
         """
         count = len(self._tables)
-        emptied = {self._tables[at].name for at in stale if at < count}
-        size = 0
-        while size < (size := len(emptied)):
-            emptied.update(*(each.referrers for each in self._tables if each.name in emptied))
+        referrers = {each.name: each.referrers for each in self._tables}
+        emptied = reachable_from([self._tables[at].name for at in stale if at < count], referrers)
         pairs = [
             each for each in zip(self._tables, contents, strict=False) if each[0].name in emptied
         ]

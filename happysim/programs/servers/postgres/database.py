@@ -10,6 +10,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Any, cast
 
+from happysim.content.reachability import reachable_from
 from happysim.model.note import assumption, sampled
 from happysim.programs.fidelity import postgres as rows
 from happysim.programs.net import postgres_wire as wire
@@ -365,7 +366,8 @@ class Database:
                 session.row_locks.wait_for(holder.row_locks)
         for pid, session in waiters.items():
             has_timer = any(name == DEADLOCK for name, _ in session.deadlines)
-            if session.waits_since is not None and not has_timer and _is_in_cycle(pid, edges):
+            is_in_cycle = pid in reachable_from(edges[pid], edges)
+            if session.waits_since is not None and not has_timer and is_in_cycle:
                 due = {
                     each
                     for each in session.due(DEADLOCK, session.waits_since)
@@ -429,10 +431,3 @@ def _sent(
 
 def _ends_transaction(messages: list[wire.Message]) -> bool:
     return any((wire.COMPLETE, tag) in messages for tag in (b"COMMIT\0", b"ROLLBACK\0"))
-
-
-def _is_in_cycle(start: int, edges: dict[int, list[int]]) -> bool:
-    reached = list(edges[start])
-    for pid in reached:
-        reached += [each for each in edges.get(pid, ()) if each not in reached]
-    return start in reached
