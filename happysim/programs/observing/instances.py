@@ -107,8 +107,7 @@ class Instances:
 
     def _close(self, cache: TransitionCache) -> None:
         if cache in self._instances:
-            with self._instances.pop(cache)[0] as instance:
-                instance.close()
+            self._instances.pop(cache)[0].discard()
 
     def close(self) -> None:
         """Discard all instances."""

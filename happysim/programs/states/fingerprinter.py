@@ -65,20 +65,17 @@ class Fingerprinter:
         self.held: list[Any] = loop.tasks
         self.numbering: Numbering = {}
         self.incidentals: Any = None
-        self._has_lost_lock, self.size_bytes = False, 0
+        self._has_lost_lock = False
         self._unreachable: set[End] = set()
         # The bytes that were hashed, for `first_difference`.
         self.encoding = b""
-
-    def _pending(self, key: int) -> Pending:
-        return self.instance.loop.pending[key][0]
 
     def _rank(self, key: int) -> tuple[int, Pending]:
         """Return the sort key of the pending event `key`.
 
         Events sort by value, but timers sort by age if `reorder_timers` is off.
         """
-        what = self._pending(key)
+        what = self.instance.loop.pending[key][0]
         return key if what.is_timer and not self.instance.config.reorders_timers else 0, what
 
     def name(self) -> str:
@@ -152,7 +149,6 @@ class Fingerprinter:
             self.keys, self.numbering = keys, numbering
         self._note_incidentals(walk)
         self.encoding = walk.encoding()
-        self.size_bytes = len(self.encoding)
         return hashed(self.encoding)
 
     def _note_incidentals(self, walk: HeapEncoder) -> None:
@@ -263,7 +259,6 @@ class Fingerprinter:
             return
         fill_running(local, instance, self.keys)
         local.incidentals = self.incidentals
-        local.pending = tuple(map(self._pending, self.keys))
         ends = loop.network.ends.items()
         local.ends = {end: len(sock.buffer) for end, sock in ends if end not in self._unreachable}
         for task in () if local.is_busy else instance.failed:
@@ -284,6 +279,7 @@ def fill_running(local: LocalState, instance: Instance, keys: list[int]) -> None
     local.is_up, local.is_busy = True, instance.is_busy
     local.has_fired_timer = loop.has_fired_timer
     local.keys = tuple(range(len(keys)))
+    local.pending = tuple([loop.pending[key][0] for key in keys])
     local.twins = tuple(twins(loop, keys)) if loop.threads.all else ()
     local.ports = frozenset(loop.network.bound)
     if loop.mail is not None:

@@ -440,6 +440,11 @@ class Instance:
         errors = [each._exception for each in (*self.failed, *self.loop.threads.failed)]
         return next((with_location(self.loop, each) for each in errors if is_assertion(each)), None)
 
+    def discard(self) -> None:
+        """Like `close`, from outside `with instance:`."""
+        with self:
+            self.close()
+
     def close(self) -> None:
         """Discard this run. Its `finally` blocks have no lasting effect.
 

@@ -70,5 +70,4 @@ class InstancePool:
         while len(self._states) > but:
             oldest = self.take(next(iter(self._states.values())))
             assert oldest is not None
-            with oldest:
-                oldest.close()
+            oldest.discard()

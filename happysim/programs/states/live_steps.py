@@ -20,7 +20,15 @@ from happysim.programs.states.instance import Instance
 from happysim.programs.states.isolation import Isolation
 from happysim.programs.states.local_state import LocalState, Move
 from happysim.programs.states.recording_scheduler import Answer
-from happysim.programs.states.replay import Diverged, Recorded, Step, happen, recorder, replay
+from happysim.programs.states.replay import (
+    Diverged,
+    Recorded,
+    Step,
+    catch_up,
+    happen,
+    recorder,
+    replay,
+)
 from happysim.programs.states.waiters import waiter_of
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.watchdog import end_if_late
@@ -121,14 +129,7 @@ class LiveSteps:
         """Return an instance in the state `local`, for a property to read."""
         while local not in self._instances:
             instance, path = self._nearest(local)
-            try:
-                with instance:
-                    replay(instance, path)
-            except (StartAgain, Diverged) as error:
-                _close(instance)
-                if type(error) is Diverged:
-                    raise self._cache.divergence(str(error)) from None
-            else:
+            if catch_up(instance, path, self._cache.divergence):
                 self._keep(local, instance)
         return self._instances[local]
 
@@ -141,7 +142,7 @@ class LiveSteps:
     def close_instances(self) -> None:
         """Discard the instances. A later step or read rebuilds one."""
         while self._instances:
-            _close(self._instances.popitem()[1])
+            self._instances.popitem()[1].discard()
 
     def _nearest(self, local: LocalState) -> tuple[Instance, list[Move]]:
         """Remove the instance nearest before the state `local`; return it and the steps to replay.
@@ -160,7 +161,7 @@ class LiveSteps:
     def _keep(self, local: LocalState, instance: Instance) -> None:
         self._instances[local] = instance
         if len(self._instances) > _INSTANCES_MAX:
-            _close(self._instances.pop(next(iter(self._instances))))
+            self._instances.pop(next(iter(self._instances))).discard()
 
     def _attempt(
         self, local: LocalState, step_input: tuple[Any, ...], answers: list[Answer], live: Scheduler
@@ -247,14 +248,7 @@ class LiveSteps:
         local.disk = () if sandbox.disk is None else sandbox.disk.image()
         if local.is_done:
             return
-        keys = instance.keys
-        fill_running(local, instance, keys)
-        local.pending = tuple([loop.pending[key][0] for key in keys])
+        fill_running(local, instance, instance.keys)
         local.ends = {end: len(sock.buffer) for end, sock in loop.network.ends.items()}
         if self._shows_tasks:
             local.tasks = (*task_texts(loop.tasks), *thread_texts(loop.threads))
-
-
-def _close(instance: Instance) -> None:
-    with instance:
-        instance.close()

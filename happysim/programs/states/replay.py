@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from hashlib import blake2b
 from itertools import zip_longest
@@ -11,6 +11,7 @@ from typing import Any, NamedTuple, NoReturn, cast
 
 from happysim.errors import HappysimError
 from happysim.programs.caught_assertions import note_caught_assertions
+from happysim.programs.errors import StartAgain
 from happysim.programs.internal_errors import own_error, rejection
 from happysim.programs.net.connection_numbers import Numbering, renumber
 from happysim.programs.packets import Packet
@@ -122,6 +123,24 @@ def replay(instance: Instance, path: Sequence[Move]) -> None:
         if path and not instance.is_done:
             _compare_waits(instance, path[-1].after)
     instance.sandbox.is_replayed = False
+
+
+def catch_up(
+    instance: Instance, path: Sequence[Move], divergence: Callable[[str], HappysimError]
+) -> bool:
+    """Replay `path` on the paused `instance`. Discard it and return False if it has to start again.
+
+    If the replay differs, raise the error that `divergence` returns for the difference.
+    """
+    try:
+        with instance:
+            replay(instance, path)
+    except (StartAgain, Diverged) as error:
+        instance.discard()
+        if type(error) is Diverged:
+            raise divergence(str(error)) from None
+        return False
+    return True
 
 
 def _compare_waits(instance: Instance, local: LocalState) -> None:

@@ -34,6 +34,7 @@ from happysim.programs.states.replay import (
     Recorded,
     Step,
     by_history,
+    catch_up,
     happen,
     mark_threads,
     put_in_order,
@@ -207,7 +208,7 @@ class TransitionCache:
             after = self.known.get(after.name, after)
         else:
             name = self._name(fingerprinter, before, step_input, answers)
-            if not 0 < fingerprinter.size_bytes <= _SMALL_BYTES or instance.loop.lists_tasks:
+            if not 0 < len(fingerprinter.encoding) <= _SMALL_BYTES or instance.loop.lists_tasks:
                 self._paused.limit()
             if threads := len(instance.loop.threads.all):
                 self.has_threads = True
@@ -353,16 +354,8 @@ class TransitionCache:
         while (instance := self._paused.instance_at(local)) is None:
             spare, path = self._paused.nearest(local, is_for_read=True)
             instance = spare or Instance(self.isolation)
-            try:
-                if path or spare is None or instance.is_stale:
-                    with instance:
-                        replay(instance, path)
-            except (StartAgain, Diverged) as error:
-                with instance:
-                    instance.close()
-                if type(error) is Diverged:
-                    raise self.divergence(str(error)) from None
-            else:
+            is_there = spare is not None and not path and not instance.is_stale
+            if is_there or catch_up(instance, path, self.divergence):
                 self._paused.keep_for_read(local, instance)
         return instance
 
