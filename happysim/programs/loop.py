@@ -23,7 +23,6 @@ from happysim.model.note import Note, NoteKind, approximation
 from happysim.model.raised import Stack, error_stack
 from happysim.model.stack_text import stack_lines
 from happysim.model.uncaught import UNCAUGHT, Fate, Uncaught
-from happysim.programs.additional_loop import AdditionalLoop
 from happysim.programs.caught_assertions import watch_assertions
 from happysim.programs.config import ProgramConfig
 from happysim.programs.errors import ProgramError, is_assertion
@@ -284,17 +283,6 @@ class Loop(TimedLoop):
                 self.note_uncaught(future._exception, Fate.JOB)
 
     # -- a loop that a plain function runs -------------------------------------------------------
-
-    def lend(self) -> asyncio.AbstractEventLoop:
-        """Emulate `asyncio.new_event_loop`.
-
-        The first call in a synchronous program gets this loop. Any other gets a new
-        `AdditionalLoop`.
-        """
-        if self.is_lent or not self.config.is_plain:
-            return AdditionalLoop(self)
-        self.is_lent = True
-        return self
 
     def is_running(self) -> bool:
         return not self.config.is_plain or self.threads.host is not None

@@ -289,7 +289,15 @@ class ProgramLoop(SocketMethods, Loop):
         self.reject("uses the selector of its event loop", "happysim's loop has no selector")
 
     def lend(self) -> asyncio.AbstractEventLoop:
-        return self if super().lend() is self else _FurtherLoop(self)
+        """Emulate `asyncio.new_event_loop`.
+
+        The first call in a synchronous program gets this loop. Any other gets a new
+        `AdditionalLoop`.
+        """
+        if self.is_lent or not self.config.is_plain:
+            return _FurtherLoop(self)
+        self.is_lent = True
+        return self
 
 
 class _FurtherLoop(SocketMethods, AdditionalLoop):

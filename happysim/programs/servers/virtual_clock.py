@@ -18,8 +18,7 @@ from collections.abc import Callable, Mapping
 
 from happysim.programs.server_engine import ServerError
 
-# Machine code, given the distance in bytes from its start to the data: a `struct timeval`, and
-# then the bytes of `VirtualClock.write`.
+# Machine code, given the distance in bytes from its start to the data: a `struct timeval`.
 Code = Callable[[int], bytes]
 
 _CODE_AT, _FUNCTION_BYTES, _DATA_AT, _DYNAMIC_AT, _FILE_BYTES = 0x400, 0x80, 0xC00, 0xF00, 0x1000
@@ -154,11 +153,6 @@ class VirtualClock:
         if now != self.now:
             self.now = now
             os.pwrite(self.descriptor, _TIMEVAL.pack(*divmod(now, 10**6)), _DATA_AT)
-
-    def write(self, data: bytes) -> None:
-        """Store `data` after the time in the library's memory, for its extra functions to read."""
-        assert _DATA_AT + _TIMEVAL.size + len(data) <= _DYNAMIC_AT
-        os.pwrite(self.descriptor, data, _DATA_AT + _TIMEVAL.size)
 
     def close(self) -> None:
         os.close(self.descriptor)

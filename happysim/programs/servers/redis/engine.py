@@ -219,7 +219,7 @@ class Redis(RedisProtocol):
         if name in commands.UNSUBSCRIBES and not command[1:]:
             kind = name.replace(b"UN", b"")
             command += tuple(sorted(each for how, each in session.channels if how == kind))
-        script = self._script_of(command, session)
+        script = self._script_of(command)
         output.notes += fidelity.notes_on(commands.name_of(command), script)
         self._note_randomness(session, command, script)
         data = resp.encoded(*commands.repeatable(command, script, pick))
@@ -241,7 +241,7 @@ class Redis(RedisProtocol):
             session.blocked_on = hashlib.sha1(repr(self._read_keys()).encode()).digest()
             output.reads_clock |= name == b"XREADGROUP"
 
-    def _script_of(self, command: Command, session: Session) -> bytes:
+    def _script_of(self, command: Command) -> bytes:
         if command[0] not in commands.SCRIPTS or not command[1:]:
             return b""
         if b"SHA" in command[0]:
@@ -340,7 +340,7 @@ class Redis(RedisProtocol):
             self._output.replies[end] += frame.encoded()
         else:
             session.blocked = session.deadline = session.blocked_on = None
-            self._answer(end, command, self._script_of(command, session), frame)
+            self._answer(end, command, self._script_of(command), frame)
 
     # -- states ----------------------------------------------------------------------------------
 
@@ -412,7 +412,7 @@ class Redis(RedisProtocol):
         if not set(self._scripts.values()) <= set(scripts):
             steps.append(("SCRIPT", "FLUSH"))
             self._scripts.clear()
-        self._ask(*steps, *keyspace.restoring(keys, now))
+        self._ask(*steps, *keyspace.restoring(keys))
         for script in scripts:
             self._load(script)
         self._keys = keys

@@ -64,7 +64,7 @@ def read(control: Connection, now: int) -> tuple[Key, ...]:
     )
 
 
-def restoring(keys: tuple[Key, ...], now: int) -> Iterator[tuple[Any, ...]]:
+def restoring(keys: tuple[Key, ...]) -> Iterator[tuple[Any, ...]]:
     """Yield the commands that create `keys` on an empty server."""
     db = 0
     for key in keys:
