@@ -32,7 +32,7 @@ class Library(NamedTuple):
 
     name: str
     # The oldest and the newest release series whose internals its shims were tested with.
-    versions: tuple[tuple[int, int], tuple[int, int]] | None = None
+    versions: tuple[tuple[int, int], ...] = ()
 
     # Neither its globals nor its objects are part of a program's state, as with a logger.
     is_tool: bool = False
@@ -89,27 +89,22 @@ def _version(package: str) -> str:
     return str(getattr(sys.modules[package], "__version__", "without a version")).split(" (")[0]
 
 
-def _tested_series(package: str) -> tuple[tuple[int, int], ...]:
-    return library_of(package).versions or ()
-
-
 def has_tested_versions(package: str) -> bool:
     """Return whether `package` declares the versions that its shims were tested with."""
-    return bool(_tested_series(package))
+    return bool(library_of(package).versions)
 
 
 def is_tested_version(package: str) -> bool:
     """Return whether the shims were tested with the imported version of the driver `package`."""
-    oldest, newest = _tested_series(package)
+    oldest, newest = library_of(package).versions
     return oldest <= tuple(map(int, re.findall(r"\d+", _version(package))[:2])) <= newest
 
 
 def check_version(loop: Any, package: str) -> None:
     """Reject the program on `loop` unless its version of the driver `package` is a tested one."""
     if not is_tested_version(package):
-        series = " to ".join(
-            dict.fromkeys("{}.{}".format(*each) for each in _tested_series(package))
-        )
+        tested = ("{}.{}".format(*each) for each in library_of(package).versions)
+        series = " to ".join(dict.fromkeys(tested))
         loop.reject(
             f"uses {package} {_version(package)}",
             f"it may wait or keep state outside the scheduler; install {package} {series}",

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from builtins import id
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from importlib.machinery import ModuleSpec, PathFinder
 from types import ModuleType
 from typing import Any
@@ -41,11 +41,9 @@ def is_time_faked() -> bool:
     return freezes() > 0 or any(getattr(machine, each, None) for each in stacks)
 
 
-@contextmanager
-def real_clocks() -> Iterator[None]:
+def real_clocks() -> AbstractContextManager[None]:
     """Suspend freezegun, which would stop the time limits and hide a program's virtual clock."""
-    with _swapped(_frozen_globals() if freezes() else ()):
-        yield
+    return _swapped(_frozen_globals() if freezes() else ())
 
 
 def _frozen_globals() -> Iterator[_Swap]:

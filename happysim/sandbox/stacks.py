@@ -257,9 +257,8 @@ def _sites(code: CodeType) -> dict[int, _Site]:
     """
     steps = list(dis.get_instructions(code))
     ends = [*(each.offset for each in steps[1:]), len(code.co_code)]
-    places = {each.offset: place for place, each in enumerate(steps)}
     found: dict[int, _Site] = {}
-    for place, before, after in _depths(code, steps, places):
+    for place, before, after in _depths(code, steps):
         step, offset = steps[place], steps[place].offset
         name = step.opname
         if name == "PRECALL":  # Python 3.11 makes the call here or in the next one, as it warms up.
@@ -282,9 +281,8 @@ def _tops(code: CodeType) -> dict[int, int]:
     From Python 3.12 on, a frame does not store that number while an instruction is traced.
     """
     steps, names = list(dis.get_instructions(code)), len(_slot_names(code))
-    places = {each.offset: place for place, each in enumerate(steps)}
     with suppress(Unreadable):
-        return {steps[at].offset: names + depth for at, depth, _ in _depths(code, steps, places)}
+        return {steps[at].offset: names + depth for at, depth, _ in _depths(code, steps)}
     return {}
 
 
@@ -294,13 +292,12 @@ def _two_after(code: CodeType, offset: int) -> tuple[dis.Instruction, dis.Instru
     return later[0], later[-1]
 
 
-def _depths(
-    code: CodeType, steps: list[dis.Instruction], places: dict[int, int]
-) -> Iterator[tuple[int, int, int]]:
+def _depths(code: CodeType, steps: list[dis.Instruction]) -> Iterator[tuple[int, int, int]]:
     """Yield each reachable instruction's index, and the stack depth before and after it.
 
-    `steps` are the instructions of `code`, and `places` maps a byte offset to an index in them.
+    `steps` are the instructions of `code`.
     """
+    places = {each.offset: place for place, each in enumerate(steps)}
     handlers = dis.Bytecode(code).exception_entries  # type: ignore[attr-defined]
     waiting = [(places[each.target], each.depth + 1 + each.lasti) for each in handlers] + [(0, 0)]
     depths: dict[int, int] = {}

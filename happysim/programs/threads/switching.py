@@ -20,7 +20,7 @@ from contextvars import copy_context
 from functools import partial
 from itertools import count
 from types import CodeType, FrameType
-from typing import Any, NoReturn
+from typing import Any
 
 from happysim.model.note import assumption
 from happysim.programs.config import seconds
@@ -391,12 +391,9 @@ class ThreadScheduler:
         if is_aside():
             loop.reject("blocks in an import or a log handler", "move the blocking call elsewhere")
         if me is None:
-            self._restart_with_loop_thread()
+            loop.aborted_by = NeedsThread()
+            raise Gone
         return me
-
-    def _restart_with_loop_thread(self) -> NoReturn:
-        self.loop.aborted_by = NeedsThread()
-        raise Gone
 
     def _is_in_own_code(self) -> bool:
         return any(is_own(self.loop.config.ownership, each) for each in callers())

@@ -8,7 +8,7 @@ because the pause may have come just before it was sent.
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 from happysim.model.note import assumption, unexplored
@@ -175,11 +175,7 @@ class PausingSearch(ProgramSearch):
     """A search of programs that may also inject a pause (a stall) just before each event."""
 
     transition_class: type[Transition] = PausingTransition
-
-    def __init__(self, configs: Sequence[ProgramConfig], renumbers: bool = False) -> None:
-        super().__init__(configs, renumbers)
-        self._world = configs[0]
-        self._was_cut_short = False
+    _was_cut_short = False
 
     def _options(self, state: GlobalState) -> list[Option]:
         found = super()._options(state)

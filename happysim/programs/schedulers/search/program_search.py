@@ -68,7 +68,8 @@ class ProgramSearch(Control):
         `Transition` takes every step; see `net/connection_numbers.py`.
         """
         super().__init__({each.name: self._cache_of(each, renumbers) for each in configs})
-        self.faults, self.notes = configs[0].faults, configs[0].notes
+        self._world = configs[0]
+        self.faults, self.notes = self._world.faults, self._world.notes
         self.first = tuple(
             self.caches[each.name].down(first_disk(each.folder) if each.folder else ())
             for each in configs

@@ -127,13 +127,10 @@ def statements_of(request: bytes, most: int = sys.maxsize) -> list[str]:
             texts.append(_statement(statement.sql, most) + (shown and f" [{shown}]"))
     texts = texts or [f"prepare {_statement(each.sql, most)}" for each in parsed.values()]
     if any(kind == wire.COPY_DONE for kind, _ in found):
-        texts.append(f"COPY data, {_copied(found)} bytes")
+        size = sum(len(body) for kind, body in found if kind == wire.COPY_DATA)
+        texts.append(f"COPY data, {size} bytes")
     others = (_WITHOUT_SQL[kind] for kind, _ in found if kind in _WITHOUT_SQL)
     return texts or [next(others, "sync")]
-
-
-def _copied(found: list[wire.Message]) -> int:
-    return sum(len(body) for kind, body in found if kind == wire.COPY_DATA)
 
 
 def of_reply(reply: bytes) -> str:

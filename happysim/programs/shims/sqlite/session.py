@@ -171,11 +171,8 @@ class Session:
         """Return whether `connection` may hold a lock."""
         if self.is_closed:
             return False
-        return bool(self.history and connection.in_transaction) or self.is_reading
-
-    @property
-    def is_reading(self) -> bool:
-        return any(map(has_rows_left, self.cursors))
+        has_transaction = bool(self.history and connection.in_transaction)
+        return has_transaction or any(map(has_rows_left, self.cursors))
 
     def view(self, connection: Any) -> Any:
         """Return the values that determine the result of the next statement on `connection`."""
