@@ -14,6 +14,7 @@ from typing import Any
 from happysim.model.raised import Place, Stack, error_stack
 from happysim.programs.library import library_of
 from happysim.sandbox.ownership import Owner, Ownership
+from happysim.sandbox.ownership import package_of as package_of  # noqa: PLC0414 - a re-export
 from happysim.sandbox.rejecting_sandbox import is_free, is_free_module
 
 # Python 3.11 is slow to look up a member of an enum.
@@ -21,11 +22,6 @@ _USER, _LIBRARY = Owner.USER, Owner.LIBRARY
 # The module that calls into a program.
 _RUNNER = "happysim.programs.states.instance"
 _BELOW_DRIVERS = sys.stdlib_module_names | {"happysim"}
-
-
-def package_of(frame: FrameType) -> str:
-    """Return the top-level package of the code in `frame`."""
-    return str(frame.f_globals.get("__name__", "")).partition(".")[0]
 
 
 def nearest_own(inner_first: Iterable[FrameType], ownership: Ownership) -> FrameType | None:

@@ -8,7 +8,7 @@ from pathlib import Path
 from types import FrameType
 from typing import NamedTuple
 
-from happysim.sandbox.ownership import Owner, owner_of_file
+from happysim.sandbox.ownership import Owner, owner_of_file, package_of
 
 # Frames called from these modules run a program, or hold its objects to hash its state.
 _OF_PROGRAMS = ("happysim.programs.states.instance", "happysim.programs.states.transition_cache")
@@ -67,8 +67,7 @@ def _is_user_code(frame: FrameType) -> bool:
     if owner is Owner.GENERATED:  # The `__init__` of a dataclass has the globals of its module.
         owner = owner_of_file(frame.f_globals.get("__file__") or "<string>")
     # Holding a frame of the solver would keep its terms alive, and change its results.
-    is_solver = str(frame.f_globals.get("__name__")).partition(".")[0] == "z3"
-    return owner not in (Owner.ENGINE, Owner.PYTHON) and not is_solver
+    return owner not in (Owner.ENGINE, Owner.PYTHON) and package_of(frame) != "z3"
 
 
 def node_name_in(frame: FrameType) -> str:

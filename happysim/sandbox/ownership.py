@@ -54,6 +54,11 @@ def owner_of_file(file: str) -> Owner:
     return Owner.PYTHON if file.startswith(_STDLIB) else Owner.USER
 
 
+def package_of(frame: FrameType) -> str:
+    """Return the top-level package of the code in `frame`."""
+    return str(frame.f_globals.get("__name__", "")).partition(".")[0]
+
+
 def is_installed(file: str) -> bool:
     """Return whether `file` belongs to Python, happysim or a library, rather than to the user."""
     return owner_of_file(file) not in (Owner.USER, Owner.GENERATED)

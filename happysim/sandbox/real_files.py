@@ -21,7 +21,7 @@ from happysim.sandbox.cpython import locals_of, nested_code
 from happysim.sandbox.finalizers import FINALIZERS
 from happysim.sandbox.intercept import BEFORE_CHANGES, here, sandboxed
 from happysim.sandbox.open_files import OPEN_FILES
-from happysim.sandbox.ownership import Owner, is_installed, owner_of_file
+from happysim.sandbox.ownership import Owner, is_installed, owner_of_file, package_of
 from happysim.sandbox.patching import PATCHES
 
 _T = TypeVar("_T")
@@ -66,7 +66,7 @@ class _CheckedCode:
         code = finalizer.f_code
         owner = owner_of_file(code.co_filename)
         # A run cancels the cleanup of its temporary files.
-        if owner is Owner.ENGINE or _package_of(finalizer) == "tempfile":
+        if owner is Owner.ENGINE or package_of(finalizer) == "tempfile":
             return False
         if owner is not Owner.USER and not self.writers.isdisjoint(packages - {"happysim"}):
             return True
@@ -95,7 +95,7 @@ def _check_finalizers() -> None:
         # pytest changes files several times for each test, and no finalizer runs a test.
         if not is_cut_off and frame.f_globals.get("__name__") == "_pytest.runner":
             return
-        packages.add(_package_of(frame))
+        packages.add(package_of(frame))
         if packages & _LOGGERS:
             return
         is_dropped = not is_in_step and _is_finalizer(frame) and CHECKED.has(frame, packages)
@@ -136,7 +136,3 @@ def _is_own(finalizer: FrameType) -> bool:
     if caller is None or PATCHES.is_checking or here.sandbox or FINALIZERS.is_cut_off():
         return False
     return not is_installed(caller.f_code.co_filename)
-
-
-def _package_of(frame: FrameType) -> str:
-    return str(frame.f_globals.get("__name__")).partition(".")[0]

@@ -15,7 +15,7 @@ from happysim.sandbox.current_handler import node_name_in, place_of
 from happysim.sandbox.debugger import DebuggerQuit
 from happysim.sandbox.finalizers import FINALIZERS, ON_COLLECTION
 from happysim.sandbox.intercept import KINDS, InterceptedCall, Sandbox, apply_patches, here
-from happysim.sandbox.ownership import Owner, owner_of_file
+from happysim.sandbox.ownership import Owner, owner_of_file, package_of
 from happysim.sandbox.patching import CALLS, PATCHES
 
 _T = TypeVar("_T")
@@ -166,7 +166,7 @@ def _is_sandbox_frame(frame: FrameType) -> bool:
 
 def _lines(callers: list[FrameType]) -> str:
     """Describe the calling line, and also the handler's line if that is in another file."""
-    own = [each for each in callers if _top(each) not in sys.stdlib_module_names] or callers
+    own = [each for each in callers if package_of(each) not in sys.stdlib_module_names] or callers
     if not own:
         return ""
     near, handler = own[0], own[-1]
@@ -212,7 +212,3 @@ def is_free(frame: FrameType, is_write: bool = False) -> bool:
         if each is not ON_COLLECTION and getattr(each, "__code__", None) is frame.f_code:
             return True
     return False
-
-
-def _top(frame: FrameType) -> str:
-    return str(frame.f_globals.get("__name__", "")).partition(".")[0]

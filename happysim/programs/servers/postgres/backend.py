@@ -64,6 +64,11 @@ class Backend:
         self.greeting = self._run()
         self.pid = int.from_bytes(dict(self.greeting).get(wire.KEY, b"")[:4])
 
+    @property
+    def is_free(self) -> bool:
+        """True if it has answered all requests, and waits for the next."""
+        return self.wait_state is WaitState.READING and self.is_synced
+
     def send(self, request: bytes, kinds: bytes) -> list[wire.Message]:
         """Send `request`, and return the backend's replies until it is idle or blocked.
 

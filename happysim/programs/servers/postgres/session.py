@@ -103,12 +103,7 @@ class Session:
     @property
     def is_idle(self) -> bool:
         """Whether the session is open, and between two transactions."""
-        backend = self.backend
-        return (
-            backend.wait_state is WaitState.READING
-            and backend.is_synced
-            and backend.status == wire.IDLE
-        )
+        return self.backend.is_free and self.backend.status == wire.IDLE
 
     @property
     def is_stateless(self) -> bool:
@@ -170,11 +165,8 @@ class Session:
 
     def read_timeouts(self) -> None:
         """Replace the guessed values of the timeouts by the real ones, if the backend is free."""
-        backend = self.backend
-        is_free = (
-            backend.wait_state is WaitState.READING and backend.is_synced and self.late is None
-        )
-        if self.may_have_state and is_free and backend.status != wire.FAILED:
+        is_free = self.backend.is_free and self.late is None
+        if self.may_have_state and is_free and self.backend.status != wire.FAILED:
             self.timeouts = self._shown()
 
     def due(self, name: str, start: int) -> Timeouts:
