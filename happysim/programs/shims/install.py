@@ -33,6 +33,15 @@ def install_shim(owner: Any, name: str, instead: Callable[..., Any]) -> None:
     PATCHES.replace(owner, name, partial(_shim, owner, name, instead))
 
 
+def install_shim_at(owner: Any, path: str, instead: Callable[..., Any]) -> None:
+    """Like `install_shim`, for a dotted `path`, which another version of a library may lack."""
+    *owners, name = path.split(".")
+    for each in owners:
+        owner = getattr(owner, each, None)
+    if owner is not None and hasattr(owner, name):
+        install_shim(owner, name, instead)
+
+
 def _shim(owner: Any, name: str, instead: Callable[..., Any], real: Any) -> Any:
     if isinstance(real, staticmethod | classmethod):
         real = real.__get__(None, owner)

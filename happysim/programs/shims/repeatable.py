@@ -9,7 +9,7 @@ from functools import cache, lru_cache
 from typing import Any
 
 from happysim.programs.library import LIBRARIES, Shim
-from happysim.programs.shims.install import install_shim
+from happysim.programs.shims.install import install_shim_at
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.cpython import ATOMS
 
@@ -62,8 +62,4 @@ def _pending() -> dict[tuple[str, ...], Shim]:
 def install() -> None:
     """Install this module's shims and each library's `lazy_shims`, in the modules loaded so far."""
     for module, path in [each for each in _pending() if each[0] in sys.modules]:
-        shim, (kind, _, name) = _pending().pop((module, path)), path.rpartition(".")
-        owner = getattr(sys.modules[module], kind, None) if kind else sys.modules[module]
-        # Another version of a library may not have it.
-        if owner is not None and hasattr(owner, name):
-            install_shim(owner, name, shim)
+        install_shim_at(sys.modules[module], path, _pending().pop((module, path)))

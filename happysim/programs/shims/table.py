@@ -21,7 +21,7 @@ from happysim.programs.shims import (
     sockets,
     threads,
 )
-from happysim.programs.shims.install import install_shim
+from happysim.programs.shims.install import install_shim_at
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.intercept import apply_patches
 from happysim.sandbox.other_tools import real_modules
@@ -103,12 +103,6 @@ def _add_shims(packages: list[str]) -> None:
                 importlib.import_module(module)
         for path, instead in _pending().pop(package).items():
             module, _, inside = path.partition(":")
-            *owners, name = inside.split(".")
-            # Another version of a library may not have it.
-            owner: Any = importlib.import_module(module)
-            for each in owners:
-                owner = getattr(owner, each, None)
-            if hasattr(owner, name):
-                install_shim(owner, name, instead)
+            install_shim_at(importlib.import_module(module), inside, instead)
         if package == "asyncio":
             sockets.install()
