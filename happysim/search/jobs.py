@@ -19,6 +19,7 @@ from happysim.search.initial_states import initial_violations
 from happysim.search.liveness.dispatch import Job, jobs_for, merged, sharing_time
 from happysim.search.liveness.recovery_runs import with_undecided_recoveries
 from happysim.search.programs.adversarial import adversarial
+from happysim.search.programs.cut_off import WithoutCutOff, unless_cut_off
 from happysim.search.programs.sampling import with_samples
 from happysim.search.strategies.guided import as_asked
 from happysim.search.timing.strategy import under_timing
@@ -114,6 +115,7 @@ def run_job(scenario: Scenario, job: Job, progress: Progress | None) -> Report:
     deadline = time.perf_counter() + (bounds.seconds or 0)
     if properties and "worlds" in vars(scenario) and scenario.tables.has_programs:
         scenario = scenario.with_endless_daemons(all(p.scenario.is_endless for p in properties))
+    progress = WithoutCutOff(progress, scenario) if hasattr(progress, "found") else progress
     while True:
         try:
             counted = counted_by(seen := RunsSeen(), bounds)
@@ -125,7 +127,8 @@ def run_job(scenario: Scenario, job: Job, progress: Progress | None) -> Report:
             for verdict in report.verdicts.values():
                 if isinstance(verdict, Broken):
                     validate(verdict, bounds.by, scenario)
-            return report
+            verdicts = {p: unless_cut_off(each, scenario) for p, each in report.verdicts.items()}
+            return replace(report, verdicts=verdicts)
         except WrongMerge as error:
             name, how = error.args
             if name in scenario.kept_apart:

@@ -319,5 +319,48 @@ def test_a_job_that_is_too_long_to_wait_for_is_named_in_the_verdict() -> None:
 
     passed = check(always(world)(lambda world: not world["worker"].app.is_done))
     assert any(e.kind is NoteKind.APPROXIMATION and "a long timer" in e for e in passed.notes)
-    accused = check(quiescent(world)(lambda world: world["worker"].app.is_done))
+    accused = check(quiescent(world)(lambda world: world["worker"].app.is_done == "never"))
     assert any("possible cause" in each and "daemon worker" in each for each in accused.notes)
+
+
+SLOW_JOB = """
+import asyncio
+from happysim import World, program, quiescent, rpc
+
+class Worker:
+    is_done = False
+
+    async def run(self):
+        rpc.serve(self)
+        await asyncio.Event().wait()
+
+    async def work(self):
+        for _ in range({sleeps}):
+            await asyncio.sleep({seconds})
+        self.is_done = {is_done}
+
+async def client():
+    rpc.send("worker", "work")
+
+def jobs():
+    return World.of(program("worker", Worker(), daemon=True), program("client", client))
+
+@quiescent(jobs)
+def done(world):
+    return world["worker"].app.is_done
+"""
+
+
+@pytest.mark.slow_except("1-11-True")
+@pytest.mark.parametrize(
+    ("sleeps", "seconds", "is_done", "code"),
+    [(1, 11, True, 3), (40, 1, True, 3), (1, 11, False, 1)],
+)
+def test_a_daemon_that_is_stopped_in_a_job_is_accused_only_if_it_would_not_finish(
+    sleeps, seconds, is_done, code, tmp_path
+) -> None:
+    source = SLOW_JOB.format(sleeps=sleeps, seconds=seconds, is_done=is_done)
+    (tmp_path / "jobs.py").write_text(source)
+    with commands(dict(os.environ), 120) as run:
+        assert run(tmp_path, ["check", "jobs.py", "--workers", "1"])[0] == code
+    assert any(tmp_path.rglob("*.trace")) is not is_done
