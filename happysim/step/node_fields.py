@@ -51,4 +51,7 @@ def _check_names(kind: type[Node], values: dict[str, Any], name: str, where: str
             f"declare it in the class with a type: `{extra}: ... = ...`"
         )
     for missing in sorted(set(kind.happysim_fields) - set(values)):
-        raise ProtocolError(f"{where}: {name}.{missing} was deleted; set it to None instead")
+        raise ProtocolError(
+            f"{where}: {name}.{missing} was deleted, or an `__init__` did not set it; set it to "
+            f"None instead, or drop `__init__` and pass fields as in {kind.__name__}(name, x=1)"
+        )

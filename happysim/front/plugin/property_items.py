@@ -229,7 +229,7 @@ class PropertyItem(pytest.Function):
             self.user_properties.append(("policy", note))
         if left_out := left_out_of(self.prop.scenario):
             listed = "; ".join(f"{name}, which needs {needs}" for name, needs in left_out.items())
-            suite = invariant_of(self.prop.name).rpartition(".")[0]
+            suite = invariant_of(self.prop.name).rpartition(".")[0] or f"of {self.name}"
             self.user_properties.append(("left_out", f"the suite {suite} leaves out {listed}"))
         passes, verdict = result.status is ResultStatus.PASSED, result.verdict
         text = ""

@@ -105,7 +105,8 @@ def _pair(
             raise FileError.at(
                 records.lines[row],
                 f"client {client!r} gets a result ({kind}), but has no call in progress; "
-                "the start of the file may be missing",
+                "the start of the file may be missing; if each row is a whole call, name the "
+                "column of its start with --column invoked=NAME",
             )
     return begins, ends, aside
 
