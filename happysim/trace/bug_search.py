@@ -138,6 +138,12 @@ class BugSearch:
     def _share(self) -> float:
         return self.shared.share(self.trace, self.prop)
 
+    @property
+    def _is_proved(self) -> bool:
+        """Whether the property's own test has searched the whole scenario, and found nothing."""
+        checked = self._of_check(is_simulated=False) if self.effort is Effort.FULL else None
+        return bool(checked and checked.is_complete and not (checked.bounds or checked.found))
+
     def _untimed(self) -> BugSearchResult:
         if self._needs_no_search:
             return BugSearchResult()
@@ -155,7 +161,10 @@ class BugSearch:
             # Plans cannot follow a renamed node, or the loss of a message that takes a new route.
             return found or nearby.run(int(along + states * fraction))
 
-        found = (plans and plans.follow()) or near(_FIRST)
+        found = plans.follow() if plans else None
+        # With a proof, the nearby search could only find a run that matches more saved steps.
+        if found is None and not (plans and plans.followed == len(trace.steps) and self._is_proved):
+            found = near(_FIRST)
         scenario, runs = ScenarioSearchResult(), 0
         if found is None and self.effort is Effort.FULL:
             scenario = self._scenario_of_simulation() if trace.loose else self._scenario()

@@ -186,3 +186,20 @@ def test_a_file_with_the_header_anywhere_is_replayed_or_is_an_error(
     result.assert_outcomes(failed=len(replayed) + len(rejected))
     assert result.stdout.str().count("\nreplay: happysim replay traces/") == len(replayed)
     result.stdout.fnmatch_lines(["*prose.trace, line 3: a trace must begin with *"])
+
+
+@pytest.mark.parametrize(
+    ("targets", "searches_near"), [("traces", True), ("bank.py traces", False)]
+)
+def test_a_proof_by_the_propertys_own_test_spares_the_search_near_its_trace(
+    pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch, targets, searches_near
+) -> None:
+    page = (Path(__file__).parents[3] / "README.md").read_text(encoding="utf-8")
+    bank = page.split("```python\n")[1].split("```")[0]
+    pytester.makepyfile(bank=bank)
+    pytester.runpytest("bank.py", "--happysim-save=traces").assert_outcomes(failed=1)
+    pytester.makepyfile(bank=bank.replace("= set()", "= durable(set())"))
+    calls, run = [], bug_search.PlanSearch.run
+    monkeypatch.setattr(bug_search.PlanSearch, "run", lambda *each: calls.append(1) or run(*each))
+    pytester.runpytest(*targets.split()).assert_outcomes(passed=len(targets.split()))
+    assert bool(calls) is searches_near
