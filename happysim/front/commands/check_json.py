@@ -63,11 +63,12 @@ def add_unchecked(
     file: Path,
     why: Unchecked,
     mark: Expectation | None,
+    verdict: Fields | None = None,
 ) -> None:
-    """Add `prop` to the JSON `document` without a verdict; `why` says why it has none."""
+    """Add `prop` to the JSON `document` without a search; `why` says why it has had none."""
     status = ResultStatus.UNDECIDED if why == "interrupted" else why
     text = str(mark) if mark is not None and mark.is_skipped else f"not checked: {why}"
-    document.add(prop.name, status, text, file=file, details=_details(prop, mark))
+    document.add(prop.name, status, text, file=file, verdict=verdict, details=_details(prop, mark))
 
 
 def _details(prop: Property, mark: Expectation | None) -> Fields:

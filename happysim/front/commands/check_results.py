@@ -22,7 +22,7 @@ from happysim.front.reporting import search_listener
 from happysim.front.reporting.coverage_text import coverage_text, never_ran
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.failure_group import Failure, FailureGroup, suite_listing
-from happysim.front.reporting.json_output import run_of_verdict
+from happysim.front.reporting.json_output import run_of_verdict, verdict_record
 from happysim.front.reporting.progress import ProgressLog
 from happysim.front.reporting.property_locations import place_of
 from happysim.front.reporting.reporter import Reporter, Shown, not_checked, warned
@@ -384,9 +384,12 @@ class CheckResults:
     def _add_unchecked(self, search: ScenarioSearch) -> None:
         why: Unchecked = "error" if search.has_failed else "interrupted"
         why = "skipped" if search.is_skipped else why
+        # Readers of the JSON expect a verdict on each member of a suite that has found a bug.
+        is_spared = search.is_skipped and search.group in self.later_work
+        verdict = verdict_record("unknown", reason="its suite has failed") if is_spared else None
         for prop in search.properties:
             mark = self.expected.get(prop)
-            add_unchecked(self.options.document, prop, self.homes[prop], why, mark)
+            add_unchecked(self.options.document, prop, self.homes[prop], why, mark, verdict)
 
     def _add_to_document(self, report: Report, results: Sequence[PropertyResult]) -> None:
         for result in results if self.options.json else ():

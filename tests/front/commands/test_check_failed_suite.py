@@ -29,6 +29,8 @@ def test_the_scenarios_beyond_the_limit_are_skipped_and_named(suites):
     said = suites.run("check", "p.py", "--json")
     skipped = [e["name"] for e in json.loads(said.out)["results"] if e["status"] == "skipped"]
     assert skipped == ["broken.small[later]", "broken.small[last]"]
+    kinds = {e["name"]: e["verdict"]["kind"] for e in json.loads(said.out)["results"]}
+    assert {kinds[name] for name in skipped} == {"unknown"}
     assert "broken has failed, so it skipped later, last; --full checks them" in said.err
     assert "7 passed, 1 failed" in said.err
     assert said.code == 1
