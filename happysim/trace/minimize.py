@@ -9,6 +9,7 @@ from collections.abc import Callable
 from typing import Any
 
 from happysim.model.choice import Choice
+from happysim.search.programs.cut_off import unless_cut_off
 from happysim.search.schedule import initial_world
 from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.shrink import shrink
@@ -48,7 +49,9 @@ def shrink_and_prove(
             found.append(shrink_in_time(verdict, **limits | {"seconds": deadline.seconds_left}))
         return min(found, key=lambda each: len(each.schedule))
     if initial_world(verdict.of.scenario, verdict.start).tables.has_programs:
-        return shrink(verdict, prove_worlds=_WORLDS_OF_PROGRAMS, **limits)
+        shrunk = shrink(verdict, prove_worlds=_WORLDS_OF_PROGRAMS, **limits)
+        # Without a fault, a run may fail only because its daemons are stopped.
+        return shrunk if unless_cut_off(shrunk, verdict.of.scenario).broken else verdict
     return shrink(verdict, effort_max=_EFFORT, **limits)
 
 

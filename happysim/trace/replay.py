@@ -14,10 +14,12 @@ from happysim.model.external_control import children_stopped
 from happysim.sandbox.intercept import patched
 from happysim.search.liveness.lassos import follow_lasso, follow_stall, stuttering_step
 from happysim.search.liveness.piled_messages import can_pile_up
+from happysim.search.programs.cut_off import unless_cut_off
 from happysim.search.schedule import Run, follow
 from happysim.search.timing.liveness import stuck_run
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Property, PropertyError, Sort
+from happysim.spec.verdict import Broken, Unknown
 from happysim.trace.bug_search import BugSearch, BugSearchResult, Effort
 from happysim.trace.changes import changes, raised
 from happysim.trace.divergence.extra_clock_reads import find_with_extra_reads
@@ -56,6 +58,7 @@ class Replayed:
 
     `stuttering` is a step of the saved cycle that changes nothing, if that makes the cycle unfair.
     `hash_seed_doubt` says why the hash seed of this process may have hidden the bug.
+    `cut_off` says why a violation was withdrawn, if the daemons would have repaired it.
     """
 
     trace: Trace
@@ -67,6 +70,7 @@ class Replayed:
     searched: BugSearchResult = field(default_factory=BugSearchResult)
     stuttering: Choice | None = None
     hash_seed_doubt: str = ""
+    cut_off: str = ""
 
     @property
     def broken(self) -> bool:
@@ -103,7 +107,7 @@ class Replayed:
         """
         if self.broken or self.prop.sort is Sort.REACHABLE:
             return False
-        if self.hash_seed_doubt:
+        if self.hash_seed_doubt or self.cut_off:
             return True
         steps, accepted = len(self.trace.steps), self.trace.accepted
         if accepted is not None:
@@ -176,7 +180,12 @@ def _searched(replayed: Replayed, effort: Effort, shared: SharedSearch) -> Repla
             f"{replayed.stale}; no violation was found near the schedule either. If it was "
             "renamed, rename it in the trace; if it was removed, delete the trace or its lines"
         )
-    return replace(replayed, prop=prop, run=run, searched=searched)
+    made = replace(replayed, prop=prop, run=run, searched=searched)
+    if made.broken:
+        verdict = unless_cut_off(Broken(prop, "", run.schedule, made.start), prop.scenario)
+        if isinstance(verdict, Unknown):
+            return replace(replayed, run=replace(replayed.run, wrong=None), cut_off=verdict.reason)
+    return made
 
 
 def _replay(trace: Trace, prop: Property) -> Replayed:

@@ -10,6 +10,7 @@ import time
 import pytest
 
 from happysim import (
+    Faults,
     Node,
     Timing,
     World,
@@ -28,6 +29,7 @@ from happysim import (
     uniform,
 )
 from happysim.notes import NoteKind
+from happysim.trace.minimize import shrink_and_prove
 from tests.support.commands import commands
 from tests.support.redis import connect, needs_redis
 from tests.support.tables import combinations
@@ -364,3 +366,30 @@ def test_a_daemon_that_is_stopped_in_a_job_is_accused_only_if_it_would_not_finis
     with commands(dict(os.environ), 120) as run:
         assert run(tmp_path, ["check", "jobs.py", "--workers", "1"])[0] == code
     assert any(tmp_path.rglob("*.trace")) is not is_done
+
+
+@pytest.mark.slow
+def test_the_trace_of_a_job_that_a_daemon_would_now_finish_is_not_violated(tmp_path) -> None:
+    with commands(dict(os.environ), 120) as run:
+        (tmp_path / "jobs.py").write_text(SLOW_JOB.format(sleeps=1, seconds=11, is_done=False))
+        assert run(tmp_path, ["check", "jobs.py", "--workers", "1", "--save", "traces"])[0] == 1
+        assert run(tmp_path, ["replay", "traces"])[0] == 1
+        (tmp_path / "jobs.py").write_text(SLOW_JOB.format(sleeps=1, seconds=11, is_done=True))
+        code, said = run(tmp_path, ["replay", "traces"])
+    assert code == 0
+    assert "but true 1 step later" in " ".join(said.split())
+
+
+@pytest.mark.slow
+def test_shrinking_keeps_the_crash_without_which_a_daemon_would_finish() -> None:
+    module = {}
+    exec(SLOW_JOB.format(sleeps=1, seconds=11, is_done=True), module)
+
+    def world():
+        worker = program("worker", module["Worker"](), daemon=True)
+        return World.of(worker, program("client", module["client"]), faults=Faults(crashes=1))
+
+    done = quiescent(world)(lambda world: world["worker"].app.is_done)
+    verdicts = (check(done, by=uniform(seed=seed, runs=1)) for seed in range(200))
+    lost = next(each for each in verdicts if each.broken)
+    assert any("crash worker" in str(each) for each in shrink_and_prove(lost).schedule)
