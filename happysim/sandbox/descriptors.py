@@ -14,6 +14,7 @@ _SYSTEM: Any = importlib.import_module(os.name)
 _FCNTL: dict[str, Any] = {}
 with suppress(ImportError):  # Windows lacks it.
     _FCNTL = dict(vars(importlib.import_module("fcntl")))
+_WRITES = os.O_WRONLY | os.O_RDWR
 # The folders that hold the copies of virtual disks.
 SCRATCH: set[str] = set()
 
@@ -23,7 +24,7 @@ def is_real_file(descriptor: int) -> bool:
     with suppress(OSError, OverflowError):
         status = _SYSTEM.fstat(descriptor)
         if descriptor > 2 and stat.S_ISREG(status.st_mode) and status.st_nlink:
-            return not _FCNTL or bool(_FCNTL["fcntl"](descriptor, _FCNTL["F_GETFL"]) & os.O_ACCMODE)
+            return not _FCNTL or bool(_FCNTL["fcntl"](descriptor, _FCNTL["F_GETFL"]) & _WRITES)
     return False
 
 
