@@ -10,9 +10,9 @@ from happysim import check, explore, suites
 from happysim.search.validation import forbidden_step
 from happysim.spec.property import Sort
 from happysim.spec.suite import idle_in, optional_clients, with_idle
-from happysim.trace import minimize
 from happysim.trace.minimize import shrink_and_prove
 from happysim.trace.shared_search import scenario_key
+from happysim.trace.timed import other_runs
 from tests.support.project import Project
 
 TALLY = """
@@ -102,8 +102,8 @@ def test_a_run_with_other_arguments_replaces_a_long_one(mine):
 @pytest.mark.slow
 def test_the_first_run_is_kept_if_it_shrinks_further(mine, monkeypatch):
     first, other = (check(mine[f"zero[{each}]"]) for each in ("busy", "fixed"))
-    monkeypatch.setattr(minimize, "failing_sooner", lambda *_: other)
-    monkeypatch.setattr(minimize, "SHORT_ENOUGH", 10)
+    monkeypatch.setattr(other_runs, "failing_sooner", lambda *_: other)
+    monkeypatch.setattr(other_runs, "SHORT_ENOUGH", 10)
     assert len(shrink_and_prove(first).schedule) == 3
 
 

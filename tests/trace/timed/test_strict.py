@@ -56,7 +56,12 @@ def test_a_saved_trace_replays_in_virtual_time(path: Path) -> None:
         return
     replayed = replay_trace(trace, ROOT)
     assert replayed.broken
-    assert [str(choice) for choice in replayed.run.schedule] == list(trace.schedule)
+    taken = [str(choice) for choice in replayed.run.schedule]
+    if taken[-1] == "wait" != trace.schedule[-1]:
+        # A property that reads the time is also checked just before each step.
+        assert replayed.run.schedule[-1].at == trace.steps[-1].at - 1
+        taken[-1] = trace.schedule[-1]
+    assert taken == list(trace.schedule)
     if replayed.prop.sort is not Sort.EVENTUALLY:
         # Saved reasons of linearizability keep the wording of an earlier version.
         now, saved = (each.reason.partition("The state is then")[0] for each in (replayed, trace))
