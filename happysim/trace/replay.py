@@ -107,7 +107,7 @@ class Replayed:
         """
         if self.broken or self.prop.sort is Sort.REACHABLE:
             return False
-        if self.hash_seed_doubt or self.cut_off:
+        if self.hash_seed_doubt or (self.cut_off and self.trace.accepted is None):
             return True
         steps, accepted = len(self.trace.steps), self.trace.accepted
         if accepted is not None:

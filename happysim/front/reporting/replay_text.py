@@ -55,7 +55,9 @@ def details_of(replayed: Replayed) -> list[str]:
 
 def warning_of(replayed: Replayed) -> str:
     """Return the warning for a pass that has not repeated the recorded run, or ""."""
-    if replayed.cut_off or not replayed.is_doubtful:
+    if not replayed.is_doubtful:
+        return ""
+    if replayed.cut_off:
         return replayed.cut_off
     steps = count_of(len(replayed.trace.steps), "step")
     why = f"the replay could follow only {replayed.followed} of {steps}"

@@ -376,6 +376,8 @@ def test_the_trace_of_a_job_that_a_daemon_would_now_finish_is_not_violated(tmp_p
         assert run(tmp_path, ["replay", "traces"])[0] == 1
         (tmp_path / "jobs.py").write_text(SLOW_JOB.format(sleeps=1, seconds=11, is_done=True))
         code, said = run(tmp_path, ["replay", "traces"])
+        assert run(tmp_path, ["shrink", "--update", str(next(tmp_path.rglob("*.trace")))])[0] == 0
+        assert "warning" not in run(tmp_path, ["replay", "traces"])[1]
     assert code == 0
     assert "but true 1 step later" in " ".join(said.split())
 
