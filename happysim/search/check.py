@@ -327,16 +327,16 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
                 Report.empty(subject, properties, "interrupt"), seconds=watchdog.lasted
             )
     if can.uses_tables and report.worlds:
-        tables = subject.tables
-        covered = coverage_of(tables, traced) if coverage else None
+        covered = coverage_of(subject.tables, traced) if coverage else None
         # Workers have tables of their own.
         ran = {name: True for name, has_run in report.handlers.items() if has_run}
-        report = replace(report, handlers=handlers_run(tables) | ran, coverage=covered)
+        report = replace(report, handlers=handlers_run(subject.tables) | ran, coverage=covered)
     report = _with_stop_cause(with_vacuity_notes(report, properties, bounds, starts), watchdog)
     clocks.finish()
     report = _with_clocks_checked(report, vars(subject).get("worlds"))
     if report.stopped == "memory":
         _FILLED_MEMORY.append(subject)
+        _release(starts)
     kept = {e: getattr(bounds, e) for e in ("max_worlds", "memory_mib", "within", "history")}
     report = after_memory(report, bounds, partial(explore, subject, progress=progress, **kept))
     _warn_if_dropped(report.verdicts.values())
@@ -351,6 +351,13 @@ def _with_clocks_checked(report: Report, worlds: dict[str, World] | None) -> Rep
             raise PropertyError(f"{prop.name} seems violated, but {STALE_CLOCK}", of=prop)
     noted = {prop: with_timer_note(each, worlds) for prop, each in report.verdicts.items()}
     return replace(report, verdicts=noted)
+
+
+def _release(starts: list[World]) -> None:
+    """Close the paused programs of `starts` and empty the list, so that their memory is freed."""
+    if starts and (programs := starts[0].tables.programs):
+        programs.close()
+    starts.clear()
 
 
 def _renew(*scenarios: Scenario) -> None:

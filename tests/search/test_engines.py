@@ -1,6 +1,7 @@
 """Every option either has its effect or gets a note, for every kind of subject and property."""
 
 import asyncio
+import gc
 from inspect import signature
 from itertools import product
 
@@ -29,6 +30,7 @@ from happysim.spec.policy import POLICIES
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds
 from happysim.spec.verdict import Unknown
+from happysim.worlds.tables.tables import Tables
 from properties.support.sizes import sized
 
 
@@ -182,3 +184,19 @@ def test_guided_runs_without_a_number_take_all_of_the_time(subject, kind, monkey
     monkeypatch.setattr(uniform, "__defaults__", (1, 2, 100))
     prop = property_of(subject, kind)
     assert explore(prop.scenario, prop, by=guided(workers=1), seconds=0.2).stopped == "seconds"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["portfolio", "guided", "uniform", "swarm"])
+@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("subject", ["nodes", "timed_nodes"])
+def test_a_search_frees_its_states(subject, kind, name):
+    def alive():
+        gc.collect()
+        return {id(each) for each in gc.get_objects() if type(each) is Tables}
+
+    before, prop = alive(), property_of(subject, kind)
+    runs = {} if name == "portfolio" else {"runs": 5}
+    check(prop, by=POLICIES[name](workers=1, **runs), max_worlds=300)
+    prop.scenario.renew()
+    assert alive() <= before

@@ -183,7 +183,7 @@ prop = {
     "liveness": monitor(counters)(Content),
     "programs": always(World.of(program("a", Hoarder())))(lambda world: True),
 }[sys.argv[1]]
-limits = {"by": portfolio(workers=1), "memory_mib": used_mib() + 60}
+limits = {"by": portfolio(workers=1), "memory_mib": used_mib() + 40}
 first = explore(prop.scenario, prop, **limits)
 assert first.stopped == "memory", first[prop]
 report = explore(prop.scenario, prop, seconds=2 * first.seconds + 3, **limits)
@@ -193,6 +193,7 @@ assert any("the memory budget ran out" in note for note in report[prop].notes), 
 
 
 @pytest.mark.slow
+@one_kernel
 @pytest.mark.parametrize("kind", ["safety", "liveness", "programs"])
 def test_the_runs_go_on_until_the_time_limit_if_the_search_fills_the_memory(kind, tmp_path):
     (script := tmp_path / "filling.py").write_text(FILLING)

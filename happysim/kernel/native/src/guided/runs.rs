@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use pyo3::prelude::*;
+use pyo3::{PyTraverseError, PyVisit};
 
 use super::archive::Snapshot;
 use super::bursts::{is_event, GuidedRuns, EVENT, FAULT};
@@ -68,6 +69,11 @@ impl GuidedRuns {
             self.run_from_archive(py)?;
         }
         Ok(self.stepper.at.depth as i64)
+    }
+
+    fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {
+        visit.call(&self.stepper.model)?;
+        visit.call(&self.stepper.checker)
     }
 }
 

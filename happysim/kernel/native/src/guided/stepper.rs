@@ -205,7 +205,7 @@ struct Caches {
 
 pub struct Stepper {
     pub model: Py<PyAny>,
-    checker: Py<PyAny>,
+    pub checker: Py<PyAny>,
     pub setup: Arc<Setup>,
     pub steps: u64,
     pub calls: u64,
