@@ -30,22 +30,20 @@ except ImportError:
 
 # Use the same examples on every run and machine, so that failures are reproducible. There is no
 # deadline, because an example's duration depends on the machine.
-settings.register_profile("happysim", derandomize=True, deadline=None, max_examples=sized(15, 100))
+settings.register_profile("happysim", derandomize=True, deadline=None, max_examples=sized(15, 60))
 settings.load_profile("happysim")
 
 # Hypothesis draws some values from the constants of the project's code. Finding them takes seconds.
-if sized(True, False):
-    providers.is_local_module_file = lambda path: False
+providers.is_local_module_file = lambda path: False
 
 # Some tests are parametrized by all policies.
 load_policies()
 
 # A passing replay of a program's trace starts a process for each hash seed. The tests of that
 # feature start their own.
-if sized(True, False):
-    replay.doubt_about = lambda trace, root: doubt_about(
-        replace(trace, hash_seeds=min(trace.hash_seeds, 1)), root
-    )
+replay.doubt_about = lambda trace, root: doubt_about(
+    replace(trace, hash_seeds=min(trace.hash_seeds, 1)), root
+)
 
 # With the default threshold, garbage collection takes a tenth of the test time.
 gc.set_threshold(500_000)

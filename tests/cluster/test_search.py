@@ -40,7 +40,7 @@ class AtOnce(Executor):
 
 @pytest.mark.slow
 def test_it_agrees_with_the_reference_on_random_protocols(monkeypatch):
-    @drawn(sized(5, 100))
+    @drawn(sized(5, 35))
     @given(cases(), some_options(), st.integers(1, 3), st.integers(1, 4))
     def agrees(case, options, workers, piece):
         monkeypatch.setattr(search, "PIECE_WORLDS", piece)

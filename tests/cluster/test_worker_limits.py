@@ -109,7 +109,7 @@ def test_trouble_in_a_forked_worker_gives_unknown(trouble, kind, tmp_path, monke
 @slow
 @pytest.mark.parametrize("trouble", TROUBLES)
 def test_trouble_in_a_new_interpreter_gives_unknown(trouble, tmp_path, another_thread) -> None:
-    check_trouble(trouble, simulated(runs=4, until=5.0, workers=2), tmp_path, seconds=30)
+    check_trouble(trouble, simulated(runs=4, until=5.0, workers=2), tmp_path, seconds=15)
 
 
 @slow
@@ -117,7 +117,7 @@ def test_trouble_in_a_new_interpreter_gives_unknown(trouble, tmp_path, another_t
 def test_trouble_on_an_executor_gives_unknown(trouble, tmp_path, monkeypatch) -> None:
     monkeypatch.setattr(guided_search, "_WORK_ALONE", 0)
     with ProcessPoolExecutor(1, get_context("spawn")) as pool:
-        check_trouble(trouble, guided(executor=pool), tmp_path, seconds=30)
+        check_trouble(trouble, guided(executor=pool), tmp_path, seconds=15)
 
 
 @slow

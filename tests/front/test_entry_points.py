@@ -88,7 +88,7 @@ VALUES = {
     "max_depth": "20", "max_worlds": "2", "seconds": "30", "memory_mib": "9000",
 }  # fmt: skip
 # `make soak` has every option with every policy; `make test` has a sample.
-STRIDE = sized(19, 1)
+STRIDE = sized(19, 4)
 FLAGS = ("--strict", "--coverage", "--show")
 LAYOUTS = ("src", "site-packages")
 

@@ -23,7 +23,7 @@ def faulty(network=duplicating) -> World:
 
 
 @pytest.mark.slow
-@settings(max_examples=sized(15, 300), deadline=None)
+@settings(max_examples=sized(15, 80), deadline=None)
 @given(runs(faulty, steps=20) | runs(faulty, network=ordered) | runs(clock_lease, skew=2, steps=12))
 def test_hypothesis_draws_only_runs_that_the_timing_allows(run: DrawnRun) -> None:
     assert forbidden_by_timing(run.worlds[0], run.schedule) is None

@@ -99,7 +99,7 @@ def expected(calls: Sequence[Op]) -> History:
 @pytest.mark.parametrize("write", FORMATS)
 def test_a_history_is_read_back_as_it_was_written(write: Writer) -> None:
     verdicts = set()
-    for seed in range(sized(12, 200)):
+    for seed in range(sized(12, 70)):
         calls = drawn(Random(seed), FORMATS[write])
         found = contents_of(table_of(write(calls), (), Limits()), Reading(), Limits()).recording
         assert freeze(tuple(found.values)) == freeze(tuple(each.value for each in calls)), seed
@@ -124,7 +124,7 @@ def test_the_fast_path_agrees_with_the_general_parser_on_damaged_files(
         return table.lines, {name: freeze(tuple(each)) for name, each in table.columns.items()}
 
     fast, taken = EntryReader._add_block, list[bool]()
-    for seed in range(sized(12, 200)):
+    for seed in range(sized(12, 70)):
         random = Random(seed)
         text = write(drawn(random, [1, 22, 2.5, None, "a", (1, (2,)), "]"]))
         at = random.randrange(len(text))

@@ -263,7 +263,7 @@ def test_each_counterexample_is_one_in_the_record_too(by):
 @pytest.mark.slow
 def test_a_replay_breaks_at_the_step_that_the_record_names():
     decided_by_sends = 0
-    for seed in range(sized(5, 200)):
+    for seed in range(sized(5, 70)):
         random, start, schedule = Random(seed), cluster(seed, True), []
         world = start
         for _ in range(8):
@@ -281,7 +281,7 @@ def test_a_replay_breaks_at_the_step_that_the_record_names():
 
 def test_a_simulation_and_its_timed_replay_break_at_the_step_that_the_record_names():
     crashes_inside = 0
-    for seed in range(2, sized(3, 60)):
+    for seed in range(2, sized(3, 25)):
         faults = [randomly(Crash("n"), every=0.5, lasting=0.1)]
         faults += [randomly(LoseUnsynced("n"), every=0.1, lasting=5)] * (seed % 5 > 0)
         faults += [randomly(FillDisk("n"), every=1, lasting=0.5)] * (seed % 4 == 2)

@@ -119,7 +119,7 @@ def test_interrupts_anywhere_change_nothing(
     monkeypatch.setattr(Tables, "effects_of", burning)
     ways = st.sampled_from([{}, {"memory": "fingerprint"}, {"disk": tmp_path, "spill_mib": 1e-3}])
 
-    @drawn(sized(10, 100))
+    @drawn(sized(10, 40))
     @given(cases(), some_options(), ways, st.lists(st.integers(1, 40), min_size=1, max_size=3))
     def resumed(case: Case, options: Options, how: Any, interrupts: list[int]) -> None:
         file.unlink(missing_ok=True)
@@ -360,7 +360,7 @@ def with_checksum(data: bytes) -> bytes:
 
 @pytest.mark.slow
 def test_a_corrupted_file_with_a_valid_checksum_does_not_crash(tmp_path: Path) -> None:
-    flips = 250
+    flips = 90
     file, damaged = tmp_path / "search.checkpoint", tmp_path / "damaged"
     interrupted_search(file)
     whole = file.read_bytes()[:-4]

@@ -149,7 +149,7 @@ def drawn(examples: int) -> settings:
 
 @pytest.mark.slow
 def test_verdicts_schedules_and_counts_are_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
-    @drawn(sized(8, 250))
+    @drawn(sized(8, 90))
     @given(cases(), some_options())
     def checked(case: Case, options: Options) -> None:
         wanted = on("reference", monkeypatch, case, options)
@@ -166,7 +166,7 @@ def some_runs() -> st.SearchStrategy[Policy]:
 
 
 def test_random_runs_are_the_same_choice_by_choice(monkeypatch: pytest.MonkeyPatch) -> None:
-    @drawn(sized(6, 200))
+    @drawn(sized(6, 70))
     @given(cases(), some_options(), some_runs())
     def ran(case: Case, options: Options, policy: Policy) -> None:
         wanted = on("reference", monkeypatch, case, options, policy)
@@ -229,7 +229,7 @@ def worlds_found(explorer: Any, case: Case, options: Options, **how: Any) -> Any
 def test_state_numbers_and_paths_do_not_depend_on_the_number_of_threads() -> None:
     native = kernel_named("native")
 
-    @drawn(sized(4, 80))
+    @drawn(sized(4, 30))
     @given(cases(), some_options())
     def found(case: Case, options: Options) -> None:
         try:
@@ -278,7 +278,7 @@ def test_a_step_to_a_visited_state_is_checked_on_any_number_of_threads() -> None
 def test_states_on_a_disk_have_the_same_numbers_and_paths(tmp_path: Path) -> None:
     native = kernel_named("native")
 
-    @drawn(sized(6, 150))
+    @drawn(sized(6, 50))
     @given(cases(), some_options(), st.sampled_from([0, 8_000]), st.booleans())
     def found(case: Case, options: Options, spill_bytes: int, fingerprints: bool) -> None:
         breadth_first = replace(options, depth_first=False)

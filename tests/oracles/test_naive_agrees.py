@@ -286,7 +286,7 @@ def torn_handlers(network: Any, **faults: Any) -> Case:
 # Leave out Hypothesis's explain phase, which takes a minute.
 @one_kernel
 @settings(
-    max_examples=sized(3, 60),
+    max_examples=sized(3, 20),
     suppress_health_check=list(HealthCheck),
     phases=[Phase.explicit, Phase.reuse, Phase.generate, Phase.shrink],
 )

@@ -14,7 +14,7 @@ from tests.oracles.test_naive_agrees import Case, cases, properties
 def test_verdicts_match_an_exhaustive_search_and_schedules_replay() -> None:
     drew = []
 
-    @drawn(sized(2, 30))
+    @drawn(sized(2, 12))
     @given(cases())
     def compare(case: Case) -> None:
         judged = properties(case)

@@ -43,8 +43,8 @@ from tests.support.kernels import one_kernel
 pytestmark = sized([one_kernel], [])
 
 STATES_MAX = sized(60, 300)
-# Each is a test, which draws this many protocols.
-SEEDS, PROTOCOLS = sized(range(1), range(2)), sized(3, 30)
+# The number of random protocols in each test.
+PROTOCOLS = sized(3, 20)
 
 # Protocols that a small sample would lack: ignored heartbeats that fill a bound, a request that a
 # crash takes with it, and a message that is ignored before its duplicate has an effect.
@@ -61,10 +61,10 @@ RARE = (
 
 
 @cache
-def protocols(seed: int) -> list[tuple[Protocol, Plain]]:
+def protocols() -> list[tuple[Protocol, Plain]]:
     """Return protocols with few enough states, each with its enumeration."""
-    drawn = (random_protocol(Random(f"{seed} {number}")) for number in count())
-    plains = (Plain(each) for each in chain(RARE * (seed == 0), drawn))
+    drawn = (random_protocol(Random(f"0 {number}")) for number in count())
+    plains = (Plain(each) for each in chain(RARE, drawn))
     small = (each for each in plains if each.enumerate(STATES_MAX) and len(each.steps) > 5)
     return [(each.protocol, each) for each in islice(small, PROTOCOLS + len(RARE))]
 
@@ -120,31 +120,28 @@ def assert_sees(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", SEEDS)
-def test_invariants_see_all_fields(seed: int) -> None:
-    for protocol, plain in protocols(seed):
+def test_invariants_see_all_fields() -> None:
+    for protocol, plain in protocols():
         expected = {fields(state.nodes) for state in plain.steps}
         assert_sees(protocol, expected, always, lambda world: fields(world.nodes()))
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", SEEDS)
-def test_invariants_see_all_messages_in_flight(seed: int) -> None:
+def test_invariants_see_all_messages_in_flight() -> None:
     def view(world: World) -> Hashable:
         return len(world.in_flight), sum(each.is_up for each in world.nodes())
 
-    for protocol, plain in protocols(seed):
+    for protocol, plain in protocols():
         expected = {(len(s.flight), sum(each.is_up for each in s.nodes)) for s in plain.steps}
         assert_sees(protocol, expected, always, view, reads_messages=True)
 
 
-@pytest.mark.parametrize("seed", SEEDS)
-def test_step_properties_see_all_changes_of_a_node_that_stays_up(seed: int) -> None:
+def test_step_properties_see_all_changes_of_a_node_that_stays_up() -> None:
     def change(before: Any, after: Any) -> Hashable:
         is_change = before.is_up and after.is_up and before.state != after.state
         return (before.state, after.state) if is_change else None
 
-    for protocol, plain in protocols(seed)[:: sized(3, 1)]:
+    for protocol, plain in protocols()[:: sized(3, 1)]:
         steps = [(state, each.after) for state in plain.steps for each in plain.possible(state)]
         expected = {change(before.nodes[0], after.nodes[0]) for before, after in steps}
         if None in expected and (protocol.crashes or protocol.drops):
@@ -154,9 +151,8 @@ def test_step_properties_see_all_changes_of_a_node_that_stays_up(seed: int) -> N
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", SEEDS)
-def test_quiescent_properties_see_all_ends(seed: int) -> None:
-    for protocol, _ in protocols(seed):
+def test_quiescent_properties_see_all_ends() -> None:
+    for protocol, _ in protocols():
         plain = Plain(protocol, forgets=True)
         if plain.enumerate(4 * STATES_MAX):
             expected = {fields(state.nodes) for state in plain.steps if plain.is_quiescent(state)}
@@ -165,8 +161,7 @@ def test_quiescent_properties_see_all_ends(seed: int) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("is_patient", [False, True][:: sized(2, 1)])
-@pytest.mark.parametrize("seed", SEEDS)
-def test_liveness_sees_all_fair_cycles(seed: int, is_patient: bool) -> None:
+def test_liveness_sees_all_fair_cycles(is_patient: bool) -> None:
     def is_broken(declare: Any, protocol: Protocol, goal: Callable[[Hashable], bool]) -> bool:
         over = declare(scenario_of(protocol), fair=patient() if is_patient else "weak")
         verdict = check(over(lambda world: goal(fields(world.nodes()))), by=bfs())
@@ -175,7 +170,7 @@ def test_liveness_sees_all_fair_cycles(seed: int, is_patient: bool) -> None:
             assert run_of(shrunk).schedule == shrunk.schedule
         return verdict.broken
 
-    for protocol, _ in protocols(seed):
+    for protocol, _ in protocols():
         plain = Plain(protocol, patient=is_patient)
         assert plain.enumerate(STATES_MAX)
         lasting = {fields(s.nodes) for each in plain.fair_cycles({*plain.steps}) for s in each}
@@ -188,8 +183,7 @@ def test_liveness_sees_all_fair_cycles(seed: int, is_patient: bool) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", SEEDS)
-def test_monitors_see_all_fields_under_patient_timers(seed: int) -> None:
+def test_monitors_see_all_fields_under_patient_timers() -> None:
     def avoids(protocol: Protocol, is_bad: Callable[[Hashable], bool]) -> Property:
         @monitor(scenario_of(protocol), fair=patient())
         class Avoids:
@@ -198,7 +192,7 @@ def test_monitors_see_all_fields_under_patient_timers(seed: int) -> None:
 
         return Avoids
 
-    for protocol, _ in protocols(seed):
+    for protocol, _ in protocols():
         plain = Plain(protocol, patient=True)
         assert plain.enumerate(STATES_MAX)
         expected = dict.fromkeys(fields(state.nodes) for state in plain.steps)

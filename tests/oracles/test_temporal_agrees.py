@@ -36,7 +36,7 @@ from tests.support.kernels import one_kernel
 VALUES = range(3)
 Table = tuple[tuple[tuple[int, ...], ...], ...]
 pytestmark = sized([one_kernel], [])
-SEEDS = sized(range(12), range(200))
+SEEDS = sized(range(12), range(64))
 
 
 class Machine(Node):

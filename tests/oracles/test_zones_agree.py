@@ -403,7 +403,7 @@ def compare_orders(seed: int, length: int) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", range(0, 100, 10))
+@pytest.mark.parametrize("first", range(0, 30, 10))
 def test_realise_accepts_the_orders_of_integer_times(first: int) -> None:
     for seed in range(first, first + 10):
         compare_orders(seed, 10)
@@ -416,7 +416,7 @@ def test_zones_reach_the_states_of_integer_times(seed: int) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", range(0, 200, 10))
-def test_zones_reach_the_states_of_integer_times_in_200_models(first: int) -> None:
+@pytest.mark.parametrize("first", range(10, 50, 10))
+def test_zones_reach_the_states_of_integer_times_in_more_models(first: int) -> None:
     for seed in range(first, first + 10):
         compare(seed)

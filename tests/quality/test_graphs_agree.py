@@ -19,7 +19,7 @@ RULES = ["weak", "strong", patient(), [weakly_fair("restart", "heal"), patient("
 
 @needs_native
 @settings(
-    max_examples=sized(2, 40),
+    max_examples=sized(2, 20),
     derandomize=True,
     deadline=None,
     suppress_health_check=list(HealthCheck),

@@ -1,7 +1,7 @@
 """No strategy, network or suite accuses a correct protocol, whatever its style and its timeouts.
 
-Each case is one combination, and its number seeds the remaining choices. `make test` takes an
-evenly spread sample.
+Each case is one combination, and its number seeds the remaining choices. The soak takes enough to
+have every pair of values, and `make test` an evenly spread sample.
 """
 
 from __future__ import annotations
@@ -36,6 +36,7 @@ from happysim.spec.property import PropertyError
 from properties.support.sizes import sized
 from tests.models import correct
 from tests.support.own_servers import Central, Elsewhere, ask
+from tests.support.tables import with_all_pairs
 
 NETWORKS = {"unordered": unordered(), "ordered": ordered(), "duplicating": duplicating()}
 NETWORKS["causal"] = causal()
@@ -149,11 +150,13 @@ def may_be_rejected(network: str, strategy: str) -> bool:
 
 
 def numbered(cases, step: int | None, always_taken=()):
-    """Return `cases` with their numbers: for `make test`, every `step`th and `always_taken`."""
+    """Return some `cases` with their numbers: for `make test`, each `step`th and `always_taken`."""
+    cases = [*cases]
+    paired = with_all_pairs(cases) if step else cases[::2]
     return [
         pytest.param(number, *case, id="-".join(case))
         for number, case in enumerate(cases)
-        if sized((step and number % step == 0) or case in always_taken, True)
+        if case in always_taken or sized(step and number % step == 0, case in paired)
     ]
 
 
@@ -222,5 +225,5 @@ QUICK_SUITES = [("consensus", "unordered")]
 def test_no_suite_accuses(seed: int, kind: str, network: str) -> None:
     suite = general_suite(kind, random.Random(seed), network)
     for scenario, members in group_by_scenario([*suite]):
-        report = explore(scenario, *members, max_worlds=sized(100, None))
+        report = explore(scenario, *members, max_worlds=sized(100, 1500))
         assert not [each for each in report.verdicts.values() if each.broken], scenario

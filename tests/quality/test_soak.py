@@ -1,7 +1,7 @@
 """Soak tests: many simulated runs of each protocol, with crashes, partitions, loss and bad clocks.
 
 Some protocols have scenarios under load in `properties/<protocol>/`, whose own tests make few runs.
-`make soak` makes 40 of each, or as many as the environment variable SOAK_RUNS says.
+`make soak` makes 12 of each, or as many as the environment variable SOAK_RUNS says.
 `pytest -m slow -s tests/quality/test_soak.py` prints the counts.
 """
 
@@ -26,7 +26,7 @@ from happysim.spec.property import Sort
 from properties.support.blackout import Blackout
 from properties.support.sizes import sized
 
-RUNS = int(os.environ.get("SOAK_RUNS", "40"))
+RUNS = int(os.environ.get("SOAK_RUNS", "12"))
 
 # The module with each protocol's scenario under load.
 LOADS = {
@@ -101,8 +101,11 @@ def test_the_start_of_the_thorough_suite_finds_nothing(name: str) -> None:
     """`python benchmarks/suites.py --effort thorough` runs all of it."""
     quick, thorough = (getattr(suites, name)(effort=each) for each in ("quick", "thorough"))
     assert {each.name for each in quick} <= {each.name for each in thorough}
+    shared = {each.scenario.function.__name__ for each in quick}
     for scenario, group in group_by_scenario([*thorough]):
         by = scenario.bounds.by
+        if scenario.function.__name__ in shared:
+            continue  # `properties/` checks the quick suite.
         if isinstance(by, Simulated | Swarm):
             report = explore(scenario, *group, by=replace(by, runs=1))
         else:

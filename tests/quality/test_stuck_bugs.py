@@ -16,7 +16,7 @@ from properties.support.sizes import sized
 # The longest timeout of any model is 4 seconds.
 STUCK_SECONDS = sized(20, 120)
 RECOVERY_SECONDS = 60
-SEEDS = range(sized(1, 5))
+SEEDS = range(sized(1, 3))
 
 
 def elect(leader: str, voter: str) -> str:

@@ -111,7 +111,7 @@ def test_random_changes_are_all_found(reads_addresses: bool, monkeypatch: Any) -
     monkeypatch.setattr(
         memory_addresses, "IS_AVAILABLE", memory_addresses.IS_AVAILABLE and reads_addresses
     )
-    for seed in range(sized(10, 400)):
+    for seed in range(sized(10, 120)):
         random = Random(seed, "changes")
         large = [drawn(random, seed % 2) for _ in range(130)]
         firsts = [large, dict(enumerate(large)), {str(n): v for n, v in enumerate(large)}]

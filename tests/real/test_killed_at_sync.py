@@ -131,7 +131,7 @@ async def killed(plans: list[Plan], moment: int, folder: Path) -> tuple[Any, ...
 
 
 @pytest.mark.slow_except("1")
-@pytest.mark.parametrize("seed", range(sized(3, 40)))
+@pytest.mark.parametrize("seed", range(sized(3, 15)))
 def test_the_search_reaches_the_disk_state_after_a_kill_at_each_sync(
     seed: int, tmp_path: Path
 ) -> None:

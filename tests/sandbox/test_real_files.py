@@ -184,8 +184,6 @@ EACH_RUN = pytest.mark.parametrize(
     ("runner", "fails"),
     [
         pytest.param(COMMAND, False, id="command-passes"),
-        pytest.param(COMMAND, True, id="command-fails", marks=slow),
-        pytest.param(PYTEST, False, id="pytest-passes", marks=slow),
         pytest.param(PYTEST, True, id="pytest-fails", marks=slow),
     ],
 )

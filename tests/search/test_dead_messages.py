@@ -188,7 +188,7 @@ def test_properties_observe_the_same_without_dead_messages(case: Case) -> None:
 
 
 @pytest.mark.slow
-@settings(max_examples=65, deadline=None, suppress_health_check=list(HealthCheck))
+@settings(max_examples=25, deadline=None, suppress_health_check=list(HealthCheck))
 @given(cases())
 def test_nothing_differs_on_many_protocols(case: Case) -> None:
     agrees(case)

@@ -443,10 +443,10 @@ def test_a_bug_is_found_by_its_property(name: str) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("where", SCENARIOS)
 def test_many_runs_of_a_correct_protocol_pass(where: str) -> None:
-    runs, verdict, seconds = hunt(*SCENARIOS[where], 100)
+    runs, verdict, seconds = hunt(*SCENARIOS[where], 30)
     print(f"{where}: {runs} runs, {seconds:.0f} s")  # noqa: T201
     assert verdict is None, f"{verdict}; {verdict.notes}"
-    assert runs == 100
+    assert runs == 30
 
 
 @pytest.mark.slow

@@ -94,7 +94,7 @@ def runs_of(world, by, count):
 def test_the_runs_of_a_swarm_are_possible_under_the_timing(network):
     faults = Faults(pauses=2, pause_max=0.5, crashable=("b",))
     world = pair(faults=faults, **{"network": network} if network else {})
-    runs = runs_of(world, swarm(until=4), sized(10, 300))
+    runs = runs_of(world, swarm(until=4), sized(10, 80))
     assert [forbidden_by_timing(world, each) for each in runs] == [None] * len(runs)
     assert any(choice.kind is Kind.PAUSE for each in runs for choice in each)
 

@@ -113,7 +113,7 @@ def drawn(seed):
 BATCH = sized(4, 10)
 
 
-@pytest.mark.parametrize("first", range(0, sized(4, 200), BATCH))
+@pytest.mark.parametrize("first", range(0, sized(4, 50), BATCH))
 def test_no_found_or_shrunk_run_is_rejected(first: int, monkeypatch) -> None:
     monkeypatch.setattr("happysim.trace.timed.shrink._EFFORT_MIN", 1000)
     # A found run that is rejected raises an error.

@@ -1,6 +1,6 @@
 """Each scenario of the general suites catches a server whose bug needs it, and passes its twin."""
 
-from dataclasses import replace
+from collections import defaultdict
 from typing import NamedTuple
 
 import pytest
@@ -11,6 +11,7 @@ from happysim.spec.policy import capabilities
 from happysim.suites.implementations.scenarios import ROWS
 from tests.suites import general_canaries as servers
 from tests.suites.canary_styles import STYLES, suite
+from tests.support.suites import less_work
 
 LOG, ELECTION, CONSENSUS = "replicated_log", "leader_election", "consensus"
 STORE, LOCK = "linearizable_store", "fenced_lock"
@@ -93,10 +94,17 @@ SAMPLE = {("3_nodes_elections", "nodes"), ("random_faults", "timed")}
 
 
 def cases(name_of):
-    """Return each canary in each of its styles as parameters, but only one for each name."""
+    """Return each canary in each `Style` as parameters, but only one for each name.
+
+    If several of its `STYLES` have the same `Style`, the canaries take turns with them.
+    """
     found = {}
-    for canary in CANARIES:
+    for number, canary in enumerate(CANARIES):
+        alike = defaultdict(list)
         for style in canary.styles:
+            alike[STYLES[style][0]].append(style)
+        turns = [each[number % len(each)] for each in alike.values()]
+        for style in (e for e in canary.styles if e in turns or (canary.scenario, e) in SAMPLE):
             name = f"{canary.scenario}-{name_of(canary)}-{style}"
             marks = () if (canary.scenario, style) in SAMPLE else pytest.mark.slow
             found.setdefault(name, pytest.param(canary, style, id=name, marks=marks))
@@ -120,18 +128,11 @@ def test_a_canary_is_caught(canary, style):
 @cases(lambda canary: canary.suite)
 def test_its_twin_passes_without_a_warning(canary, style):
     member = canary.member(TWINS[canary.suite], style)
-    report = explore(member.scenario, member, **({} if style == "nodes" else less_work(member)))
+    limits = {} if style == "nodes" else less_work(member.scenario)
+    report = explore(member.scenario, member, **limits)
     assert not any(each.broken for each in report.verdicts.values())
     warnings = NoteKind.VACUOUS, NoteKind.WARNING, NoteKind.UNHANDLED
     assert not [note for note in report.verdicts[member].notes if note.kind in warnings]
-
-
-def less_work(member):
-    """Return limits for a part of the work, because a pass uses all of it in each style."""
-    bounds = member.scenario.bounds
-    if capabilities(bounds.by).is_simulated:
-        return {"by": replace(bounds.by, runs=min(2, bounds.by.runs))}
-    return {"max_worlds": (bounds.max_worlds or 10_000) // 8}
 
 
 def test_under_a_timing_a_scenario_for_progress_keeps_its_search_and_its_budget():

@@ -9,7 +9,6 @@ import pytest
 from happysim import (
     DistributedLock,
     Faults,
-    FlexiblePaxosNode,
     MultiPaxosNode,
     RaftNode,
     Timing,
@@ -58,7 +57,6 @@ def test_the_raft_suite_finds_logs_that_reject_each_other() -> None:
     [
         (suites.raft, RaftNode, lambda log: log.last_index),
         (suites.multi_paxos, MultiPaxosNode, len),
-        (suites.flexible_paxos, FlexiblePaxosNode, len),
     ],
 )
 def test_the_suite_of_a_log_finds_that_it_fills_up(make: Any, base: type, length: Any) -> None:

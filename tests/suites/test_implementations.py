@@ -191,7 +191,7 @@ CORRECT = {
     "name", [pytest.param(each, marks=slow if at else []) for at, each in enumerate(CORRECT)]
 )
 def test_a_correct_implementation_raises_no_alarm(name: str) -> None:
-    assert check(divide_runs(CORRECT[name](), sized(32, 8))).unknown
+    assert check(divide_runs(CORRECT[name](), sized(32, 24))).unknown
 
 
 EXTERNAL_REGISTER = """

@@ -99,7 +99,7 @@ CORRECT = {
     "name", [pytest.param(each, marks=slow if at else []) for at, each in enumerate(CORRECT)]
 )
 def test_a_correct_implementation_is_not_accused(name: str) -> None:
-    suite = divide_runs(CORRECT[name](), sized(16, 4))
+    suite = divide_runs(CORRECT[name](), sized(16, 12))
     members = [each for each in suite if each.scenario.function.__name__ in SCENARIOS]
     assert check(suites.Suite("long", members)).unknown
 

@@ -5,6 +5,7 @@ import json
 import threading
 import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from itertools import islice
 from types import SimpleNamespace
 
 import pytest
@@ -18,14 +19,17 @@ from happysim import (
     TcpResponse,
     Timing,
     check,
+    explore,
     program,
     suites,
 )
 from happysim.front.cli import main
 from happysim.model.submission import Submission
 from happysim.notes import NoteKind
+from happysim.search.check import group_by_scenario
 from happysim.suites.implementations import first_run
 from happysim.suites.implementations.clients import Failure, Interface
+from tests.support.suites import less_work
 from tests.support.waiting_servers import (
     NotLeader,
     Paxos,
@@ -49,6 +53,10 @@ def log(bug="", **options):
         leads=lambda p: p.app.leader == p.name,
         **options,
     )
+
+
+def thorough_log(bug):
+    return log(bug, effort="thorough")
 
 
 def store(bug=""):
@@ -86,9 +94,11 @@ def in_sqlite(bug=""):
 
 @slow
 @pytest.mark.parametrize("make", [log, store, lock, paxos, election, in_sqlite])
-def test_a_correct_server_passes_its_whole_suite(make):
-    verdict = check(make())
-    assert not verdict.broken, verdict.reason
+def test_a_correct_server_passes_each_scenario_of_its_suite(make):
+    for scenario, members in group_by_scenario([*make()]):
+        report = explore(scenario, *members, **less_work(scenario))
+        assert not [each for each in report.verdicts.values() if each.broken], scenario
+        assert report.runs
 
 
 @slow
@@ -100,7 +110,8 @@ def test_a_correct_server_passes_its_whole_suite(make):
         (log, "no sync", "logs_agree[power_losses]"),
         (store, "no sync", "linearizable[power_losses]"),
         (lock, "no sync", "fencing_monotonic[power_losses]"),
-        (log, "stale votes", "single_leader_per_term"),
+        # The quick effort finds it here for about one seed in four.
+        (thorough_log, "stale votes", "single_leader_per_term[3_nodes_elections]"),
         (log, "any log", "leader_completeness"),
         (store, "local reads", "linearizable[random_faults]"),
         (lock, "term as token", "fencing_monotonic"),
@@ -116,8 +127,9 @@ def test_a_planted_bug_is_caught(make, bug, member):
 @slow
 def test_a_read_during_a_slow_round_of_writes_shows_a_missing_write_back():
     buggy = (quorums("no write-back", seed)["linearizable[3_nodes]"] for seed in range(1, 6))
-    assert sum(check(each).broken for each in buggy) >= 2
-    assert not check(quorums()["linearizable[3_nodes]"]).broken
+    assert len([*islice((each for each in buggy if check(each).broken), 2)]) == 2
+    correct = quorums()["linearizable[3_nodes]"]
+    assert not check(correct, **less_work(correct.scenario)).broken
 
 
 @pytest.mark.slow

@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
-from happysim import Verdict, check
+from dataclasses import replace
+from typing import Any
+
+from happysim import Scenario, Verdict, check
+from happysim.spec.policy import capabilities
 from happysim.suites import Suite
 from properties.support.samples import divide_runs
 
@@ -16,5 +20,13 @@ def catches(suite: Suite, likely: str | None) -> bool:
 
 
 def check_sample(suite: Suite) -> Verdict:
-    """Check every member of `suite`, with a quarter of the runs in each random search."""
-    return check(divide_runs(suite, 4))
+    """Check every member of `suite`, with a part of the runs in each random search."""
+    return check(divide_runs(suite, 16))
+
+
+def less_work(scenario: Scenario) -> dict[str, Any]:
+    """Return options of `explore` for a part of the work, all of which a pass of programs uses."""
+    bounds: Any = scenario.bounds
+    if capabilities(bounds.by).is_simulated:
+        return {"by": replace(bounds.by, runs=min(2, bounds.by.runs))}
+    return {"max_worlds": (bounds.max_worlds or 10_000) // 8}

@@ -3,6 +3,7 @@
 import re
 from collections import defaultdict
 from collections.abc import Iterable
+from itertools import combinations as subsets
 from itertools import product
 from typing import Any
 
@@ -17,6 +18,17 @@ def combinations(*columns: Iterable[Any]) -> list[tuple[Any, ...]]:
     rows = range(max(map(len, lists)))
     few = [tuple(each[row % len(each)] for each in lists) for row in rows]
     return sized(few, [*product(*lists)])
+
+
+def with_all_pairs(rows: Iterable[tuple[Any, ...]]) -> list[tuple[Any, ...]]:
+    """Return few of the `rows`, among which every pair of values that `rows` has still occurs."""
+    pairs = {row: {*subsets(enumerate(row), 2)} for row in rows}
+    missing, taken = set().union(*pairs.values()), set()
+    while missing:
+        best = max(pairs, key=lambda row: len(pairs[row] & missing))
+        taken.add(best)
+        missing -= pairs[best]
+    return [row for row in pairs if row in taken]
 
 
 def slow_cases(items: Iterable[pytest.Item]) -> list[pytest.Item]:

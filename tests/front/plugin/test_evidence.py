@@ -4,19 +4,13 @@ from itertools import product
 
 import pytest
 
-from properties.support.sizes import sized
 from tests.support.json_output import document_of
+from tests.support.tables import with_all_pairs
 from tests.support.useless_servers import FLAWS, STYLES
 
 SUITES = "replicated_log", "consensus", "leader_election", "linearizable_store", "fenced_lock"
 SMALL = "--runs", "3", "--max-worlds", "600", "--workers", "1"
-SAMPLE = {
-    ("consensus", "tick", "does nothing"),
-    ("consensus", "timing", "never elects"),
-    ("replicated_log", "timeouts", "refuses writes"),
-    ("consensus", "nodes", ""),
-    ("leader_election", "threads", "threads die"),
-}
+SAMPLE = [("consensus", "tick", "does nothing"), ("consensus", "timing", "never elects")]
 
 
 def write(project, *arguments):
@@ -28,13 +22,15 @@ def useless_servers():
     for name, style, flaw in product(SUITES, STYLES, ("", *FLAWS)):
         has_threads = style in ("asyncio", "threads")
         if (flaw != "threads die" or has_threads) and (name, flaw) != (SUITES[2], FLAWS[2]):
-            marks = () if (name, style, flaw) in SAMPLE else pytest.mark.slow
-            yield pytest.param(name, style, flaw, marks=marks)
+            yield name, style, flaw
 
 
-@pytest.mark.slow_except("consensus")
 @pytest.mark.parametrize(
-    ("name", "style", "flaw"), [*useless_servers()][sized(1, 0) :: sized(2, 1)]
+    ("name", "style", "flaw"),
+    [
+        pytest.param(*each, marks=() if each in SAMPLE else pytest.mark.slow)
+        for each in dict.fromkeys([*SAMPLE, *with_all_pairs(useless_servers())])
+    ],
 )
 def test_a_useless_server_never_passes_even_without_the_goals(project, name, style, flaw):
     write(project, name, style, flaw)

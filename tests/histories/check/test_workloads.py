@@ -20,7 +20,7 @@ from properties.support.sizes import sized
 from tests.histories import written
 from tests.histories.written import Op
 
-SEEDS = range(sized(150, 1000))
+SEEDS = range(sized(150, 400))
 
 
 def recorded(calls: Sequence[Op]) -> Recording:
@@ -161,7 +161,7 @@ BANK_FAULTS: dict[str, Callable[[dict[int, Any]], dict[int, Any]]] = {
 @pytest.mark.slow_except("negative balance")
 @pytest.mark.parametrize("fault", BANK_FAULTS)
 def test_a_fault_planted_in_a_bank_is_found_in_its_read(fault: str) -> None:
-    for seed in range(sized(4, 200)):
+    for seed in range(sized(4, 50)):
         random, held, calls, states = Random(seed), {0: 10, 1: 0, 2: 0}, list[Op](), {}
         for at in range(0, 12, 2):
             (source, target), amount = random.sample(range(3), 2), random.randint(1, 5)

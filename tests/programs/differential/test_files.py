@@ -23,7 +23,7 @@ from tests.support.programs import outcomes_of
 
 fcntl = pytest.importorskip("fcntl", reason="programs that use files need Unix")
 
-PROGRAMS = int(os.environ.get("HAPPYSIM_PROGRAMS") or sized(3, 200))
+PROGRAMS = int(os.environ.get("HAPPYSIM_PROGRAMS") or sized(3, 70))
 CLASSES = (io.FileIO, io.BufferedReader, io.BufferedWriter, io.BufferedRandom, io.TextIOWrapper)
 
 

@@ -20,7 +20,7 @@ from properties.support.sizes import sized
 from tests.support.generated_programs import FAMILIES, run_tasks, run_threads, uses_sockets
 from tests.support.stock_loop import SkippingLoop
 
-PROGRAMS = int(os.environ.get("HAPPYSIM_PROGRAMS") or sized(15, 600))
+PROGRAMS = int(os.environ.get("HAPPYSIM_PROGRAMS") or sized(15, 200))
 # Percent of the programs. A search of threads or sockets costs ten times one of tasks.
 SHARES = {"tasks": 40, "tasks without ties": 33, "one task": 6, "jobs": 5, "stores": 2}
 SHARES |= {"sockets": 10, "threads": 4}

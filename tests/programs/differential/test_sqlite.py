@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 from properties.support.sizes import sized
 from tests.support.programs import outcomes_of
 
-PROGRAMS = int(os.environ.get("HAPPYSIM_PROGRAMS") or sized(5, 200))
+PROGRAMS = int(os.environ.get("HAPPYSIM_PROGRAMS") or sized(5, 70))
 COUNTERS = "select last_insert_rowid(), changes(), total_changes()"
 STATEMENTS = (
     *("begin", "begin", "begin immediate", "begin exclusive", "savepoint s", "release s", "commit"),

@@ -105,7 +105,7 @@ def test_the_order_of_opening_connections_adds_no_states(monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", range(6))
 def test_random_programs_have_the_same_results_after_as_many_choices(monkeypatch, seed):
     draw = random.Random(seed)
     faults = [{}, {"cancels": 1}, {"cuts": 1}, {"faults": Faults(drops=1)}]

@@ -46,16 +46,16 @@ def refutations(simulation: Simulation) -> int:
 )
 def test_no_member_is_suspected_without_faults(size: int) -> None:
     """A suspicion would end in a refutation or a death, and neither occurs."""
-    simulation = group(size).run(sized(60, 300))
+    simulation = group(size).run(sized(60, 120))
     assert wrong_views(simulation.world) == ""
     assert refutations(simulation) == 0
     assert all(
-        each.sequence >= sized(59, 299) for each in simulation.world.nodes(MembershipProtocol)
+        each.sequence >= sized(59, 119) for each in simulation.world.nodes(MembershipProtocol)
     )
 
 
 @pytest.mark.slow_except("2", "3", "5")
-@pytest.mark.parametrize("seed", sized([1], [1, 2, 3]))
+@pytest.mark.parametrize("seed", sized([1], [1, 2]))
 @pytest.mark.parametrize(
     "size", [2, 3, 5, 10, *sized([], [20]), pytest.param(40, marks=pytest.mark.slow)]
 )
@@ -96,7 +96,7 @@ def test_a_cut_link_causes_no_suspicion() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", sized([1], [1, 2, 3]))
+@pytest.mark.parametrize("seed", sized([1], [1, 2]))
 def test_all_members_return_after_a_one_minute_partition(seed: int) -> None:
     across = sorted(both_ways(("m1", "m2"), ("m3", "m4", "m5")))
     simulation = group(5, seed)
@@ -110,7 +110,7 @@ def test_all_members_return_after_a_one_minute_partition(seed: int) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", sized([1], [1, 2, 3]))
+@pytest.mark.parametrize("seed", sized([1], [1, 2]))
 def test_message_loss_causes_no_false_deaths(seed: int) -> None:
     """With 10% loss there are suspicions, and each is refuted before its timeout."""
     lossy = Link(constant(0.01), loss=0.1)

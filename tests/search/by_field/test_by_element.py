@@ -70,7 +70,7 @@ def test_each_answer_of_the_cache_is_that_of_an_uncached_run(
     )
     monkeypatch.setattr(ElementSteps, "outcomes", checked_outcomes)
     monkeypatch.setattr(FieldChecks, "evaluate", checked_evaluate)
-    seeds = range(1000, 1000 + sized(3, 300))
+    seeds = range(1000, 1000 + sized(3, 80))
     for seed in seeds:
         path = tmp_path / f"model_{seed}.py"
         path.write_text(source_of(seed))

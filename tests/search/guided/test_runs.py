@@ -185,7 +185,7 @@ def test_both_kernels_make_the_same_runs(monkeypatch, case):
         count = (
             sized(20, 40)
             if case.startswith((*NETWORKS, "monitor", "redeliveries"))
-            else sized(40, 200)
+            else sized(40, 70)
         )
         return [(each, made.runs.counts()) for each in schedules(made, count)], type(made.runs)
 

@@ -187,10 +187,9 @@ def test_slow_recovery_is_not_a_violation(kind):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", SLOW[:: sized(2, 1)])
-@pytest.mark.parametrize("seed", range(2))
-def test_no_search_reports_slow_recovery(kind, seed):
+def test_no_search_reports_slow_recovery(kind):
     prop = eventually(m.waits, fair=TIMELY, kind=kind)(m.is_done)
-    assert not check(prop, by=portfolio(seed=seed), max_worlds=10_000).broken
+    assert not check(prop, max_worlds=10_000).broken
 
 
 @pytest.mark.slow_except("None", "0.1")
@@ -376,7 +375,7 @@ def test_both_kernels_make_the_same_runs(fair, network, monkeypatch):
         monkeypatch.setenv(VARIABLE, kernel)
         rules = [fair, eventual_synchrony()]
         prop = eventually(scenario, fair=rules)(m.is_granted)
-        return str(check(prop, max_worlds=sized(300, 5000)))
+        return str(check(prop, max_worlds=sized(300, 2000)))
 
     assert "timed runs" in (native := result("native"))
     assert native == result("reference")

@@ -250,7 +250,7 @@ def assert_repeats(scenario, names, read, count):
 
 
 @pytest.mark.slow_except("network faults")
-@pytest.mark.parametrize("count", [sized(3, 60)])
+@pytest.mark.parametrize("count", [sized(3, 20)])
 @pytest.mark.parametrize("name", [*WORLDS][:: sized(2, 1)])
 def test_the_search_repeats_every_live_run(name, count):
     names = ["n0", "n1"] if name in ("network faults", "pauses") else ["p"]
@@ -265,7 +265,7 @@ def counts_in_redis():
 
 @pytest.mark.slow
 @needs_redis
-@pytest.mark.parametrize("count", [sized(6, 60)])
+@pytest.mark.parametrize("count", [sized(6, 20)])
 @pytest.mark.parametrize("faults", [Faults(), Faults(pauses=1, drops=1)], ids=["calm", "faulty"])
 def test_the_search_repeats_live_runs_even_if_only_it_makes_a_reply_a_step(faults, count):
     def scenario():

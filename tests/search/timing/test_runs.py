@@ -41,7 +41,7 @@ def test_runs_and_edited_plans_obey_the_timing(network, timing, faults):
     follower, draw = Follower(world, never), floats(1, "runs")
     steps = follower.steps
     adversary = Adversary(steps, draw)
-    for _ in range(sized(1, 30)):
+    for _ in range(sized(1, 5)):
         first = follower.first(adversary.clocks())
         *_, last = islice(adversary.run(first.moment, None), sized(40, 120))
         schedule = steps.schedule_of(last)

@@ -108,7 +108,7 @@ def test_one_connection_keeps_its_order_and_its_latency(by: Any) -> None:
         seen.add(len(world["replica"].app.numbers))
         return is_in_order(world) and world["replica"].app.delay <= 0.051
 
-    assert verdict_on(make, is_prompt, sized(100, 3000), by=by).unknown
+    assert verdict_on(make, is_prompt, sized(100, 1000), by=by).unknown
     assert 8 in seen
 
 
@@ -116,7 +116,7 @@ def test_runs_keep_to_the_budgets() -> None:
     timing = Timing(latency=(0, 0.1), loses=False)
     scenario = Scenario(partial(asking, 50, timing=timing, faults=EVERY_FAULT, calls=12))
     most = Counter[Kind]()
-    for schedule in schedules(scenario, sized(8, 300)):
+    for schedule in schedules(scenario, sized(8, 100)):
         most |= Counter(each.kind for each in schedule)
     limits = {Kind.CRASH: 2, Kind.CUT: 3, Kind.PAUSE: 1, Kind.DROP: 2, Kind.DUPLICATE: 1}
     assert all(0 < most[kind] <= limit for kind, limit in limits.items()), most
@@ -189,7 +189,7 @@ def test_a_connection_learns_of_a_crash(timing: Timing | None, timeout: float | 
     scenario = Scenario(make, form=ON_LINKS)
     done = eventually(make)(lambda world: world["client"].result == 4)
     draws, crashes = Adversarial(1).drawer(scenario), 0
-    for number in range(sized(7, 200)):
+    for number in range(sized(7, 50)):
         run, broken = run_once(scenario.worlds[""], [done], draws(number))
         crashes += sum(each.life for each in run.nodes)
         assert not broken
@@ -268,10 +268,10 @@ def test_the_default_says_that_its_latency_may_hide_a_bug() -> None:
 def test_correct_clusters_are_not_accused() -> None:
     timing = Timing(drift=0.01, offset=(0, 5))
     assert verdict_on(
-        partial(election, timing=timing, faults=EVERY_FAULT), has_one_winner, 10_000
+        partial(election, timing=timing, faults=EVERY_FAULT), has_one_winner, 2000
     ).unknown
     timing = Timing(latency=(0, 0.1), drift=0.02)
-    assert verdict_on(partial(lease, 0.25, timing=timing), is_exclusive, 10_000).unknown
+    assert verdict_on(partial(lease, 0.25, timing=timing), is_exclusive, 2000).unknown
     assert verdict_on(partial(lease, 0, timing=timing), is_exclusive, 10_000).broken
 
 

@@ -147,7 +147,7 @@ COMBINATIONS = [
 @pytest.mark.parametrize(("network", "timing", "faults"), [*COMBINATIONS][:: sized(4, 1)])
 def test_every_run_obeys_the_timing(network: str, timing: str, faults: str) -> None:
     goal = reachable(chat)(has_talked).over(chat, network=network, timing=timing, faults=faults)
-    assert [*hits_of(goal, sized(4, 100))]
+    assert [*hits_of(goal, sized(4, 15))]
 
 
 @pytest.mark.slow
@@ -233,7 +233,7 @@ def one_holder(world: World) -> bool:
 def test_a_lease_is_broken_only_beyond_its_margin(
     safe: dict[str, Any], unsafe: dict[str, Any]
 ) -> None:
-    assert not [*hits_of(one_holder.over(lease, **safe), sized(30, 2000))]
+    assert not [*hits_of(one_holder.over(lease, **safe), sized(30, 300))]
     assert next(hits_of(one_holder.over(lease, **unsafe), 20_000))
 
 

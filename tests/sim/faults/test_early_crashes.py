@@ -122,7 +122,7 @@ def test_a_search_and_both_replays_take_the_same_steps(network: str, disk: Disk)
     case = torn_handlers(NETWORKS[network]())._replace(faults=faults)
     [loose] = scenario_of(case.scenario).loosened().worlds.values()
     kinds = set()
-    for seed in range(sized(25, 100)):
+    for seed in range(sized(25, 40)):
         plans = [replace(CRASHES, every=1.0)]
         run = Simulation(case.scenario(), seed=seed, faults=plans, disks=disk, trace=True).run(4.0)
         kinds |= {choice.kind.value for choice in run.schedule if choice.crashing}

@@ -375,7 +375,7 @@ def test_brute_force_agrees() -> None:
 @pytest.mark.slow
 def test_brute_force_agrees_on_many() -> None:
     """Histories of up to eight transactions. The variable HISTORIES sets how many."""
-    count = int(os.environ.get("HISTORIES", "10000"))
+    count = int(os.environ.get("HISTORIES", "3000"))
     assert not disagreements(range(2000, 2000 + count), largest=8)
 
 

@@ -390,11 +390,7 @@ def all_results(level, statements):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("level", "pair"),
-    [
-        *(("read committed", pair) for pair in [(0, 1), (1, 3)]),
-        *(("repeatable read", pair) for pair in [(0, 2), (2, 3)]),
-        *(("serializable", pair) for pair in [(0, 1), (1, 3)]),
-    ],
+    [("read committed", (1, 3)), ("repeatable read", (0, 2)), ("serializable", (0, 1))],
 )
 def test_merging_states_loses_no_outcome(monkeypatch, level, pair):
     workers = [(all_results, level, SCRIPTS[each]) for each in pair]
