@@ -9,7 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from properties.support.sizes import sized
 from tests.support.without_unix import MODULES, NAMES
 
 ROOT = Path(__file__).parents[1]
@@ -23,7 +22,7 @@ _IMPORTERS = "test_mutation.py", "quality/test_find_controls.py", "quality/test_
 def test_the_tests_are_collected_with_unix_hidden() -> None:
     files = sorted(ROOT.glob("tests/**/test_*.py"))
     suspects = [each for each in files if _UNIX.search(each.read_text("utf-8"))]
-    paths = sized([*suspects, *(ROOT / "tests" / each for each in _IMPORTERS)], [])
+    paths = [*suspects, *(ROOT / "tests" / each for each in _IMPORTERS)]
     options = "-p", "tests.support.without_unix", "-p", "no:cacheprovider", "--collect-only", "-qq"
     done = subprocess.run(
         [sys.executable, "-m", "pytest", *options, "-rEs", *paths],

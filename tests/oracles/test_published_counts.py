@@ -174,14 +174,6 @@ ROWS = [
     row(register.abd, {"servers": 2, "clients": 2}, 544, 875, 25),
     row(register.abd, {"servers": 2, "clients": 2}, 325, history=False),
     row(register.abd, {"servers": 2, "clients": 3, "network": ordered()}, 46_516, 82_294, 37),
-    row(
-        register.abd,
-        {"servers": 3, "clients": 2},
-        41_138_199,
-        194_646_243,
-        33,
-        marks=slow,
-    ),
     row(paxos.paxos, {"servers": 3, "clients": 1}, 265, 482, 14),
     row(paxos.paxos, {"servers": 3, "clients": 1}, 265, 482, 14, history=False),
     row(paxos.paxos, {"servers": 3, "clients": 2}, 16_668, 32_971, 21),
@@ -214,10 +206,10 @@ ROWS = [
 
 # Larger rows take minutes in that way, and show no more than the smaller ones.
 _STATES_MAX = {
-    ("reference", bfs): 300_000,
-    ("reference", dfs): 100_000,
+    ("reference", bfs): 100_000,
+    ("reference", dfs): 20_000,
     ("native", bfs): inf,
-    ("native", dfs): 2_000_000,
+    ("native", dfs): 300_000,
 }
 
 

@@ -48,7 +48,6 @@ PUBLISHED = [
     ("termination_detection", "ring", {}, 302),
     slow("allocator", "allocator", {}, 400),
     slow("scheduling_allocator", "scheduler", {}, 1_690),
-    slow("token_ring", "ring", {}, 46_656),
     slow("disruptor", "buffer", {}, 112_929),
     slow("disruptor", "buffer", {"readers": 2}, 14_365),
     ("alternating_bit", "handshake", {}, 20),

@@ -32,6 +32,7 @@ from happysim.spec.scenario import Bounds
 from happysim.spec.verdict import Unknown
 from happysim.worlds.tables.tables import Tables
 from properties.support.sizes import sized
+from tests.support.kernels import one_kernel
 
 
 class Ticker(Node):
@@ -128,6 +129,7 @@ def observed(prop, by, **bounds):
     return report[prop], (report.worlds, report.steps, report.runs, str(report[prop]))
 
 
+@one_kernel
 @pytest.mark.slow_except(
     "nodes", "timed_nodes", "safety-guided", "programs-monitor", "monitor-simulated"
 )

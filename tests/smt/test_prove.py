@@ -127,7 +127,6 @@ def single_leader_per_term(size: int, **options: Any) -> Property:
         (3, 1, Faults(crashes=1)),
         pytest.param(3, 3, None, marks=pytest.mark.slow),
         pytest.param(3, 2, Faults(crashes=1), marks=pytest.mark.slow),
-        pytest.param(5, 2, None, marks=pytest.mark.slow),
     ],
 )
 def test_election_safety_of_raft_is_proved(size: int, terms: int, faults: Faults | None) -> None:

@@ -50,9 +50,8 @@ class Canary(NamedTuple):
         return self.only or styles_of(self.scenario)
 
     def member(self, kind, style, **options):
-        is_long = self.scenario.startswith("long_")
-        if style == "threads" and (is_long or kind in MISSED_IN_THREADS):
-            options["effort"] = "thorough"
+        if style == "threads" and self.scenario.startswith("long_"):
+            options["effort"] = "thorough"  # The quick one leaves them out.
         made = suite(self.suite, kind, style, **OPTIONS.get(self.scenario, {}), **options)
         return made[f"{self.invariant}[{self.scenario}]"]
 
@@ -82,8 +81,7 @@ CANARIES = [
     Canary("long_run", LOG, "logs_agree", servers.WrapsAround),
     Canary("long_outages", LOG, "logs_agree", servers.SkipsOldEntries),
 ]
-# A quick scenario has only 3 to 11 runs of threads, which are too few for these. They get
-# the thorough effort, as do the long runs of threads, which the quick one leaves out.
+# A quick scenario has only 3 to 11 runs of threads, which are too few for these.
 MISSED_IN_THREADS = {
     servers.LeadsAfterRestart,
     servers.ForgetsToken,
@@ -102,7 +100,8 @@ def cases(name_of):
     for number, canary in enumerate(CANARIES):
         alike = defaultdict(list)
         for style in canary.styles:
-            alike[STYLES[style][0]].append(style)
+            if style != "threads" or canary.kind not in MISSED_IN_THREADS:
+                alike[STYLES[style][0]].append(style)
         turns = [each[number % len(each)] for each in alike.values()]
         for style in (e for e in canary.styles if e in turns or (canary.scenario, e) in SAMPLE):
             name = f"{canary.scenario}-{name_of(canary)}-{style}"

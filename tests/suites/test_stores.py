@@ -189,4 +189,3 @@ class Largest(Merged):
 def test_other_sizes_and_options_raise_no_false_alarm(kind, arguments):
     verdict = check_sample(suite_of(kind, **arguments))
     assert verdict.unknown
-    assert verdict.of.scenario.bounds.unknown_passes

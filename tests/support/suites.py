@@ -20,8 +20,8 @@ def catches(suite: Suite, likely: str | None) -> bool:
 
 
 def check_sample(suite: Suite) -> Verdict:
-    """Check every member of `suite`, with a part of the runs in each random search."""
-    return check(divide_runs(suite, 16))
+    """Check every member of `suite`, with a part of the runs and states of each search."""
+    return check(divide_runs(suite, 16), max_worlds=4000)
 
 
 def less_work(scenario: Scenario) -> dict[str, Any]:

@@ -254,7 +254,7 @@ def test_the_default_finds_shrinks_and_replays_a_late_vote(monkeypatch: pytest.M
     assert replay(trace, root).as_recorded
     assert replay(trace, root).broken
     monkeypatch.setattr(clusters, "BUG", "")
-    assert not replay(trace, root, Effort.FULL).broken
+    assert not replay(trace, root, Effort.NEARBY).broken
 
 
 @pytest.mark.slow

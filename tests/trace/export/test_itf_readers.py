@@ -111,6 +111,6 @@ def test_the_rust_crate_reads_every_kind_of_run(some_runs, tmp_path):
             paths[-1].write_text(itf(run, quint=quint), encoding="utf-8")
             litres = [each.arguments["litres"] for each in run.steps if each.name == "fill"]
             expected.append([len(run.worlds), litres])
-    command = ["cargo", "run", "--quiet", "--jobs=1", "--", *paths]
+    command = ["cargo", "run", "--quiet", "--jobs=1", "--config=profile.dev.debug=0", "--", *paths]
     done = subprocess.run(command, cwd=tmp_path, stdout=subprocess.PIPE, text=True, check=True)
     assert [*map(json.loads, done.stdout.splitlines())] == expected

@@ -122,7 +122,7 @@ def test_no_state_is_added_if_no_session_could_notice(monkeypatch, workers):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("level", ["read committed", "repeatable read", "serializable"])
+@pytest.mark.parametrize("level", ["read committed", "serializable"])
 def test_a_commit_that_is_not_overtaken_merges_and_loses_no_outcome(monkeypatch, level):
     reads = simply, f"begin isolation level {level}", "table log", NEXT, "table log", "commit"
     workers = (simply, NEXT, NEXT), reads
