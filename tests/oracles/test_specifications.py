@@ -87,6 +87,11 @@ def test_a_token_ring_stabilises_only_with_enough_values() -> None:
 
 
 @pytest.mark.slow
+def test_a_token_ring_has_as_many_states_as_tlc_counts() -> None:
+    assert explore(importlib.import_module("token_ring").ring, by=bfs()).worlds == 46_656
+
+
+@pytest.mark.slow
 def test_an_allocator_without_a_queue_needs_strong_fairness() -> None:
     served = importlib.import_module("allocator").nobody_starves[0]
     assert check(served.assuming("weak")).broken
