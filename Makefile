@@ -51,10 +51,11 @@ test: $(READY) test-rust ## Run the tests that are not marked slow, with small s
 	@HAPPYSIM_SAMPLES=$(SAMPLES) $(RUN) -m pytest -q -rs --numprocesses auto --dist worksteal
 
 # `--dist load` keeps the properties of a scenario on one worker, so that they share their search.
+# `make check` has the main invariants.
 soak: $(READY) ## Run all tests with full samples; it resumes, and SHARD=k/n runs a part
 	@$(RUN) -m compileall -q -x /native/ happysim
 	@HAPPYSIM_SAMPLES=full $(RUN) -m pytest -q -rsfE -m "" --numprocesses auto --dist load \
-		-p tests.support.soak --shard=$(SHARD)
+		--ignore properties/main_invariants.py -p tests.support.soak --shard=$(SHARD)
 
 test-rust: $(READY) ## Run the unit tests of the native kernel, if Rust is installed
 	@$(RUN) .ci/rust.py test

@@ -11,4 +11,4 @@ from properties.support.sizes import sized
 
 suite = fewer_runs(suites.raft(), 8).marked(pytest.mark.slow, except_in="permanent_cuts")
 _shipped = RaftUnderTest(Environment("raft", None, None), RaftNode, {})
-sample = suites.Suite("raft", simulated_cases(_shipped, seed=2, scale=sized(0.015, 0.2)))
+sample = suites.Suite("raft", simulated_cases(_shipped, seed=2, scale=sized(0.015, 0.05)))

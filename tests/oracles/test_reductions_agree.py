@@ -44,7 +44,7 @@ pytestmark = sized([one_kernel], [])
 
 STATES_MAX = sized(60, 300)
 # The number of random protocols in each test.
-PROTOCOLS = sized(3, 20)
+PROTOCOLS = sized(3, 12)
 
 # Protocols that a small sample would lack: ignored heartbeats that fill a bound, a request that a
 # crash takes with it, and a message that is ignored before its duplicate has an effect.

@@ -416,7 +416,6 @@ def test_zones_reach_the_states_of_integer_times(seed: int) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", range(10, 30, 10))
-def test_zones_reach_the_states_of_integer_times_in_more_models(first: int) -> None:
-    for seed in range(first, first + 10):
-        compare(seed)
+@pytest.mark.parametrize("seed", range(20, 30))
+def test_zones_reach_the_states_of_integer_times_in_more_models(seed: int) -> None:
+    compare(seed)

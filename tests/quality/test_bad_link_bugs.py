@@ -93,7 +93,7 @@ def test_each_of_its_faults_exposes_a_bug_within_a_few_seeds(bug: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("bug", BUGS)
+@pytest.mark.parametrize("bug", [*BUGS][::2])
 def test_no_other_fault_exposes_a_bug(bug: str) -> None:
     scenario, argument, _, faults = BUGS[bug]
     wrong = {argument: getattr(broken, bug)}

@@ -152,7 +152,7 @@ def may_be_rejected(network: str, strategy: str) -> bool:
 def numbered(cases, step: int | None, always_taken=()):
     """Return some `cases` with their numbers: for `make test`, each `step`th and `always_taken`."""
     cases = [*cases]
-    paired = with_all_pairs(cases) if step else cases[::2]
+    paired = with_all_pairs(cases) if step else cases[1::3]
     return [
         pytest.param(number, *case, id="-".join(case))
         for number, case in enumerate(cases)

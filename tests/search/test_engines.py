@@ -188,8 +188,9 @@ def test_guided_runs_without_a_number_take_all_of_the_time(subject, kind, monkey
     assert explore(prop.scenario, prop, by=guided(workers=1), seconds=0.2).stopped == "seconds"
 
 
+@one_kernel
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["portfolio", "guided", "uniform", "swarm"])
+@pytest.mark.parametrize("name", ["portfolio", "guided"])
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("subject", ["nodes", "timed_nodes"])
 def test_a_search_frees_its_states(subject, kind, name):

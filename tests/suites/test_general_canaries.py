@@ -81,12 +81,15 @@ CANARIES = [
     Canary("long_run", LOG, "logs_agree", servers.WrapsAround),
     Canary("long_outages", LOG, "logs_agree", servers.SkipsOldEntries),
 ]
-# A quick scenario has only 3 to 11 runs of threads, which are too few for these.
-MISSED_IN_THREADS = {
+# A quick scenario has only 3 to 11 runs of threads, which are too few for the first four. The
+# others take long to confirm.
+SLOW_IN_THREADS = {
     servers.LeadsAfterRestart,
     servers.ForgetsToken,
     servers.DecidedByTwo,
     servers.NeverRecovers,
+    servers.LeadsWhileDeaf,
+    servers.SkipsOldEntries,
 }
 SAMPLE = {("3_nodes_elections", "nodes"), ("random_faults", "timed")}
 
@@ -100,7 +103,7 @@ def cases(name_of):
     for number, canary in enumerate(CANARIES):
         alike = defaultdict(list)
         for style in canary.styles:
-            if style != "threads" or canary.kind not in MISSED_IN_THREADS:
+            if style != "threads" or canary.kind not in SLOW_IN_THREADS:
                 alike[STYLES[style][0]].append(style)
         turns = [each[number % len(each)] for each in alike.values()]
         for style in (e for e in canary.styles if e in turns or (canary.scenario, e) in SAMPLE):

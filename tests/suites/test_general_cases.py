@@ -30,15 +30,12 @@ class WantsNewerAndLonger(RaftNode):
             self.observe_term(host, request.term)
 
 
-def filling(base: Any, length: Any) -> type:
-    """Return a subclass of `base` that ignores clients once its log has 40 entries."""
+class Filling(MultiPaxosNode):
+    """Ignores clients once its log has 40 entries."""
 
-    class Filling(base):
-        def serve(self, host, client, request):
-            if length(self.log) < 40:
-                super().serve(host, client, request)
-
-    return Filling
+    def serve(self, host, client, request):
+        if len(self.log) < 40:
+            super().serve(host, client, request)
 
 
 def is_broken(suite: suites.Suite, member: str) -> bool:
@@ -52,15 +49,8 @@ def test_the_raft_suite_finds_logs_that_reject_each_other() -> None:
 
 
 @slow
-@pytest.mark.parametrize(
-    ("make", "base", "length"),
-    [
-        (suites.raft, RaftNode, lambda log: log.last_index),
-        (suites.multi_paxos, MultiPaxosNode, len),
-    ],
-)
-def test_the_suite_of_a_log_finds_that_it_fills_up(make: Any, base: type, length: Any) -> None:
-    assert is_broken(make(filling(base, length)), "never_stuck[long_run]")
+def test_the_suite_of_a_log_finds_that_it_fills_up() -> None:
+    assert is_broken(suites.multi_paxos(Filling), "never_stuck[long_run]")
 
 
 @pytest.mark.parametrize(

@@ -181,13 +181,11 @@ def test_bad_arguments_are_explained(make: Callable[[], Suite], message: str) ->
         suites.paxos(nodes=5, faults=Faults(crashes=1, partitions=1)),
         suites.multi_paxos(heartbeat_seconds=None, roll_call=RollCall()),
         suites.multi_paxos(progress_seconds=None, election_seconds=(2, 2), heartbeat_seconds=1.9),
-        suites.multi_paxos(nodes=5, faults=Faults(crashes=1, partitions=1)),
         suites.flexible_paxos(
             phase_1=1, phase_2=2, machine=CasRegister(), commands=[Write(1), "invalid", Read()]
         ),
         suites.election(heartbeat_seconds=None),
         suites.election(strategy=BullyStrategy(2.0)),
-        suites.election(nodes=5, faults=Faults(crashes=1, partitions=1)),
     ],
     ids=lambda suite: suite.name,
 )

@@ -24,9 +24,9 @@ def check_sample(suite: Suite) -> Verdict:
     return check(divide_runs(suite, 16), max_worlds=4000)
 
 
-def less_work(scenario: Scenario) -> dict[str, Any]:
+def less_work(scenario: Scenario, divisor: int = 8) -> dict[str, Any]:
     """Return options of `explore` for a part of the work, all of which a pass of programs uses."""
     bounds: Any = scenario.bounds
     if capabilities(bounds.by).is_simulated:
-        return {"by": replace(bounds.by, runs=min(2, bounds.by.runs))}
-    return {"max_worlds": (bounds.max_worlds or 10_000) // 8}
+        return {"by": replace(bounds.by, runs=min(16 // divisor or 1, bounds.by.runs))}
+    return {"max_worlds": (bounds.max_worlds or 10_000) // divisor}

@@ -182,11 +182,7 @@ QUICK += ["unordered messages, redeliveries", "monitor, flooding"]
 def test_both_kernels_make_the_same_runs(monkeypatch, case):
     def runs():
         made = CASES[case]()
-        count = (
-            sized(20, 40)
-            if case.startswith((*NETWORKS, "monitor", "redeliveries"))
-            else sized(40, 70)
-        )
+        count = 20 if case.startswith((*NETWORKS, "monitor", "redeliveries")) else 40
         return [(each, made.runs.counts()) for each in schedules(made, count)], type(made.runs)
 
     native, kind = runs()

@@ -45,6 +45,7 @@ from happysim.search.programs.until_raised import until_raised
 from happysim.spec.scenario import Bounds, scenario_of
 from happysim.spec.stop_reason import stop_in
 from properties.support.sizes import sized
+from tests.support.kernels import one_kernel
 from tests.support.redis import connect, needs_redis
 
 
@@ -252,6 +253,7 @@ def assert_repeats(scenario, names, read, count):
 @pytest.mark.slow_except("network faults")
 @pytest.mark.parametrize("count", [sized(3, 20)])
 @pytest.mark.parametrize("name", [*WORLDS][:: sized(2, 1)])
+@one_kernel
 def test_the_search_repeats_every_live_run(name, count):
     names = ["n0", "n1"] if name in ("network faults", "pauses") else ["p"]
     assert_repeats(WORLDS[name], names, lambda: log, count)
@@ -276,6 +278,7 @@ def test_the_search_repeats_live_runs_even_if_only_it_makes_a_reply_a_step(fault
 
 
 @pytest.mark.slow
+@one_kernel
 def test_a_failure_that_does_not_repeat_is_a_warning_and_not_a_violation(monkeypatch):
     def fails_if_live(running, happened, scheduler):
         return real(running, happened, scheduler) or with_location(running.loop, ValueError())
@@ -310,6 +313,7 @@ def series(**places):
     "place",
     ["workers", *(pytest.param(each, marks=pytest.mark.slow) for each in ("threads", "processes"))],
 )
+@one_kernel
 def test_the_runs_do_not_depend_on_where_they_are_made(place, monkeypatch):
     def note_place(self, result):
         are_abroad.append(result.learned is not None)

@@ -44,6 +44,7 @@ from happysim.search.validation import forbidden_step
 from happysim.spec.property import PropertyError
 from properties.support.sizes import sized
 from tests.models.leases import Holder, Lender, clock_lease, lease, one_holder
+from tests.support.kernels import one_kernel
 from tests.support.tables import combinations
 
 SOUND = [{}, {"drift": 0.05}, {"from_grant": True, "latency": 0.9}, {"pause": 0.9}]
@@ -59,6 +60,7 @@ UNSOUND = [
 
 @pytest.mark.slow_except("arguments0", "arguments2")
 @pytest.mark.parametrize(("arguments", "by"), combinations(SOUND, [bfs(), portfolio(), dfs()]))
+@one_kernel
 def test_a_sound_lease_is_proved_under_its_timing(arguments, by):
     verdict = check(one_holder.over(lease, **arguments), by=by)
     assert verdict.holds
@@ -68,6 +70,7 @@ def test_a_sound_lease_is_proved_under_its_timing(arguments, by):
 
 @pytest.mark.slow_except("arguments0", "arguments1", "arguments2", "arguments3")
 @pytest.mark.parametrize(("arguments", "by"), combinations(UNSOUND, [portfolio(), guided(), bfs()]))
+@one_kernel
 def test_an_unsound_lease_is_broken_by_a_possible_run(arguments, by):
     verdict = check(one_holder.over(lease, **arguments), by=by)
     assert verdict.broken
