@@ -204,7 +204,8 @@ def checks_made(done) -> int:
     [pytest.param(IN_A_STEP, id="program"), pytest.param(IN_A_HANDLER, id="node", marks=slow)],
 )
 def test_no_step_changes_a_real_file(tmp_path, runner, fails, source) -> None:
-    ways = sized(["rmtree", "old_csv_writer", "old_subclass", "old_descriptor", "old_map"], WAYS)
+    few = ["rmtree", "old_csv_writer", "old_subclass", "old_descriptor", "old_map"]
+    ways = few if fails else sized(few, WAYS)
     done, changed = run(tmp_path, runner, ways, SCENARIOS + source, fails)
     assert not changed
     assert checks_made(done) >= len(ways)

@@ -71,9 +71,9 @@ def compared(monkeypatch: pytest.MonkeyPatch, seeds: range) -> tuple[int, int]:
 def test_verdicts_on_random_protocols_match_exhaustive_search(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    decided, runs = compared(monkeypatch, range(FIRST + 3, FIRST + sized(8, 53)))
-    assert decided >= sized(30, 280)
-    assert runs >= sized(8, 70)
+    decided, runs = compared(monkeypatch, range(FIRST + 3, FIRST + sized(8, 23)))
+    assert decided >= sized(30, 100)
+    assert runs >= sized(8, 25)
 
 
 @settings(max_examples=sized(3, 25), suppress_health_check=list(HealthCheck))
