@@ -101,11 +101,8 @@ def test_the_start_of_the_thorough_suite_finds_nothing(name: str) -> None:
     """`python benchmarks/suites.py --effort thorough` runs all of it."""
     quick, thorough = (getattr(suites, name)(effort=each) for each in ("quick", "thorough"))
     assert {each.name for each in quick} <= {each.name for each in thorough}
-    shared = {each.scenario.function.__name__ for each in quick}
     for scenario, group in group_by_scenario([*thorough]):
         by = scenario.bounds.by
-        if scenario.function.__name__ in shared:
-            continue  # `properties/` checks the quick suite.
         if isinstance(by, Simulated | Swarm):
             report = explore(scenario, *group, by=replace(by, runs=1))
         else:
