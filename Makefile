@@ -52,7 +52,7 @@ test: $(READY) test-rust ## Run the tests that are not marked slow, with small s
 
 # `--dist load` keeps the properties of a scenario on one worker, so that they share their search.
 # `make check` has the main invariants.
-soak: $(READY) ## Run all tests with full samples; it resumes, and SHARD=k/n runs a part
+soak: $(READY) ## Run the tests, slow ones too, with full samples; it resumes, and SHARD=k/n runs a part
 	@$(RUN) -m compileall -q -x /native/ happysim
 	@HAPPYSIM_SAMPLES=full $(RUN) -m pytest -q -rsfE -m "" --numprocesses auto --dist load \
 		--ignore properties/main_invariants.py -p tests.support.soak --shard=$(SHARD)

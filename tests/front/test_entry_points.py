@@ -87,7 +87,7 @@ VALUES = {
     "memory": "fingerprint", "reduce": "", "disk": "worlds", "checkpoint": "state",
     "max_depth": "20", "max_worlds": "2", "seconds": "30", "memory_mib": "9000",
 }  # fmt: skip
-# `make soak` has every option with every policy; `make test` has a sample.
+# Each policy gets one in so many options.
 STRIDE = sized(19, 4)
 FLAGS = ("--strict", "--coverage", "--show")
 LAYOUTS = ("src", "site-packages")

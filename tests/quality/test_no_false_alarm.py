@@ -1,7 +1,7 @@
 """No strategy, network or suite accuses a correct protocol, whatever its style and its timeouts.
 
-Each case is one combination, and its number seeds the remaining choices. The soak takes enough to
-have every pair of values, and `make test` an evenly spread sample.
+Each case is one combination, and its number seeds the remaining choices. The soak takes every pair
+of values for the strategies, and each value for the suites. `make test` takes a smaller sample.
 """
 
 from __future__ import annotations
