@@ -20,14 +20,13 @@ from typing import Any
 
 from happysim.content.codec import field_names, native_codec
 from happysim.content.describe import describe, described_by, in_python
-from happysim.content.freeze_errors import ADVICE, freeze_error
+from happysim.content.freeze_errors import freeze_error
 from happysim.content.freezers import (
     FREEZERS,
     Unfreezable,
     category_of,
     freeze_in_python,
     keep_as_atom,
-    reject,
 )
 from happysim.content.names import Name
 from happysim.content.stable_set import (
@@ -107,14 +106,6 @@ def thaw_attributes(
         return
     for name, frozen in zip(names, fields, strict=True):
         values[name] = thaw(frozen) if type(frozen) is tuple else frozen
-
-
-def reject_class(kind: type, advice: str) -> None:
-    """Make `freeze` reject instances of `kind`, with `advice` in the error message."""
-    FREEZERS[kind] = reject
-    ADVICE[kind] = advice
-    if _CODEC is not None:
-        _CODEC.forget()
 
 
 def freeze_as_atom(kind: type) -> None:

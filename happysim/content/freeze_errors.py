@@ -17,9 +17,6 @@ from happysim.content.standard_values import FORMS, standard_name
 from happysim.errors import FreezeError
 from happysim.sandbox.cpython import EXACT_ATOMS
 
-# The classes that are rejected, each with advice on what to store instead.
-ADVICE: dict[type, str] = {}
-
 
 def freeze_error(value: Any, path: str) -> FreezeError:
     """Return the error for the first value at or below `path` that cannot be frozen."""
@@ -39,8 +36,9 @@ def _find_error(value: Any, path: str, entered: dict[int, str]) -> FreezeError |
         article = "an" if kind.__name__[:1] in "aeioAEIO" else "a"
         return FreezeError(
             f"{path} holds {article} {kind.__name__}, which cannot be compared by value; "
-            + ADVICE.get(
+            + getattr(
                 kind,
+                "happysim_store_instead",
                 "store plain data (numbers, strings, lists, dicts, sets, dataclasses, Decimal, "
                 "datetime, UUID or Path), define __freeze__ and __thaw__ on the class, or wrap "
                 "the object in adopt(object)",

@@ -198,6 +198,8 @@ def freezer_for(kind: type) -> Callable[[Any, set[int]], Hashable]:
 
 
 def _make_freezer(kind: type) -> Callable[[Any, set[int]], Hashable]:
+    if hasattr(kind, "happysim_store_instead"):
+        return reject
     if hasattr(kind, "__freeze__") and hasattr(kind, "__thaw__"):
         return freeze_hooked
     if issubclass(kind, enum.Enum):

@@ -12,7 +12,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar, dataclass_transform
 
-from happysim.content.freeze import reject_class
 from happysim.errors import ProtocolError
 from happysim.model.external_control import ExternalControl
 from happysim.model.fields import copy_mutable_defaults, durable, ghost, optional
@@ -120,6 +119,12 @@ class Node:
     # Whether its nodes are known to hold adopted objects.
     happysim_adopts: ClassVar[bool] = False
     happysim_external: ClassVar[ExternalControl | None] = None
+    # Only on the class of a program; see `class_cache.py`.
+    happysim_cached: ClassVar[dict[Any, Any]]
+    # Makes `freeze` reject nodes and their views, with this advice.
+    happysim_store_instead: ClassVar[str] = (
+        "a node cannot hold another node; store that node's name instead"
+    )
 
     if TYPE_CHECKING:
         # Only the views from `world.nodes(Store)` have these, but they are typed as the node class.
@@ -130,10 +135,11 @@ class Node:
 
     def __init_subclass__(cls, **kwargs: Any) -> None:
         super().__init_subclass__(**kwargs)
-        reject_class(cls, "a node cannot hold another node; store that node's name instead")
         for taken in sorted(_RESERVED_FIELDS.keys() & inspect.get_annotations(cls).keys()):
             raise ProtocolError(f"{cls.__name__}.{taken}: {_RESERVED_FIELDS[taken]}")
         copy_mutable_defaults(cls)
+        if is_program(cls):
+            cls.happysim_cached = {}
         # Each check makes a class for its programs, which mostly inherits all fields.
         if not is_program(cls) or inspect.get_annotations(cls):
             dataclass(eq=False)(cls)

@@ -16,6 +16,7 @@ from itertools import compress, count, islice
 from operator import is_, is_not
 from types import BuiltinFunctionType, FunctionType, MethodType, ModuleType, SimpleNamespace
 from typing import Any
+from weakref import WeakSet
 
 from happysim.sandbox.cpython import ATOMS, dict_of, is_in_c, names_in, slot_values
 from happysim.sandbox.intercept import (
@@ -151,6 +152,10 @@ def _own_values(space: dict[str, Any]) -> list[Any]:
 # -- what user code can reach --------------------------------------------------------------------
 
 
+# Weak, because the class of a program holds all states of its search.
+_REBOUND: WeakSet[Any] = WeakSet()
+
+
 def rebind_from(root: Any) -> None:
     """Patch the references to real `time` and `random` functions that `root` can reach.
 
@@ -158,7 +163,9 @@ def rebind_from(root: Any) -> None:
     """
     watch()
     if isinstance(root, type | FunctionType):
-        _rebind_once(root)
+        if root not in _REBOUND:
+            _rebind_all([root])
+            _REBOUND.add(root)
     elif isinstance(root, partial | MethodType):
         _rebind_all([root])
 
@@ -181,11 +188,6 @@ def _rebind_all(roots: Iterable[Any]) -> None:
         if type(value) not in ATOMS and id(value) not in seen:
             seen[id(value)] = value
             pending += _rebind_in(value)
-
-
-@lru_cache(maxsize=1024)
-def _rebind_once(root: Any) -> None:
-    _rebind_all([root])
 
 
 def _rebind_in(value: Any) -> Iterable[Any]:

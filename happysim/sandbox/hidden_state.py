@@ -29,6 +29,7 @@ from types import (
 )
 from typing import Any
 
+from happysim.sandbox.class_cache import cache_by_node_class
 from happysim.sandbox.cpython import ATOMS, attributes_of, names_in
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
 
@@ -92,7 +93,7 @@ def _summaries(places: _Places, ownership: Ownership) -> dict[str, Any]:
     }
 
 
-@lru_cache(maxsize=256)
+@cache_by_node_class
 def places_of(kind: type, ownership: Ownership) -> _Places:
     """Return a getter for each global, closure variable and class attribute that `kind` uses."""
     found: _Places = {}

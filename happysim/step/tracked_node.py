@@ -14,9 +14,8 @@ from collections.abc import Callable
 from functools import wraps
 from opcode import opmap
 from types import FunctionType, GetSetDescriptorType
-from typing import Any, NoReturn, Protocol
+from typing import Any, Protocol
 
-from happysim.errors import FreezeError
 from happysim.model.node import Node
 from happysim.sandbox.type_calls import View, redirect_type_calls
 
@@ -37,15 +36,6 @@ fields_of: Callable[[Any], dict[str, Any]] = vars(Node)["__dict__"].__get__
 
 # A method that takes only the node.
 Helper = Callable[[Any], Any]
-
-
-def _reject_freeze(*_: object) -> NoReturn:
-    raise FreezeError("a node cannot hold another node")
-
-
-# These make `freeze` reject the instances of a class. `reject_class` would too, but it keeps
-# the class alive forever, and with it all values of a search.
-NO_CONTENT = {"__freeze__": _reject_freeze, "__thaw__": _reject_freeze}
 
 
 def can_track(kind: type[Node]) -> bool:
@@ -144,7 +134,6 @@ def tracked_class(
             for each, member in members.items()
             if wrap and _is_helper(each, member)
         },
-        **NO_CONTENT,
         "name": name,
         "__slots__": (),
         "__module__": kind.__module__,

@@ -2,6 +2,7 @@
 
 import asyncio
 import gc
+import weakref
 from inspect import signature
 from itertools import product
 
@@ -25,6 +26,7 @@ from happysim import (
 )
 from happysim.front import policy_options
 from happysim.model.note import NoteKind
+from happysim.programs.schedulers.node import _SEARCHES
 from happysim.search import engines
 from happysim.spec.policy import POLICIES
 from happysim.spec.report import Report
@@ -203,3 +205,19 @@ def test_a_search_frees_its_states(subject, kind, name):
     check(prop, by=POLICIES[name](workers=1, **runs), max_worlds=300)
     prop.scenario.renew()
     assert alive() <= before
+
+
+@one_kernel
+@pytest.mark.parametrize("name", ["guided", "simulated"])
+@pytest.mark.parametrize("kind", ["safety", pytest.param("liveness", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("subject", ["programs", "timed_programs"])
+def test_nothing_keeps_the_programs_of_an_earlier_check(subject, kind, name):
+    before, prop = set(_SEARCHES), property_of(subject, kind)
+    check(prop, by=POLICIES[name](workers=1, runs=3), max_worlds=100)
+    prop.scenario.renew()
+    earlier = [weakref.ref(each) for each in _SEARCHES if each not in before]
+    gc.collect()
+    assert prop.scenario.worlds  # New programs close those that have become garbage.
+    gc.collect()
+    assert earlier
+    assert not any(each() for each in earlier)

@@ -15,7 +15,7 @@ from contextlib import nullcontext
 from functools import partial
 from itertools import filterfalse, islice
 from typing import Any, TypeVar
-from weakref import WeakValueDictionary
+from weakref import WeakMethod, WeakValueDictionary
 
 from happysim.content.garbage_collection import collections, is_collection_rare
 from happysim.model.note import Note, NoteKind, assumption
@@ -119,8 +119,9 @@ class Instance:
         self.proxies = WeakValueDictionary[int, Any]()
         # The results of operations on proxies since the last step.
         self.reads: dict[Any, Any] = {}
-        # In a simulation: returns the current time, which goes on after the last step.
-        self.now_ns: Callable[[], int] | None = None
+        # In a simulation: the method that reads its clock, which goes on after the last step. It is
+        # weak, because the instance stays registered until it is closed.
+        self.clock_reader: WeakMethod[Callable[[], int]] | None = None
 
     def __enter__(self) -> Instance:
         PATCHES.require(SHIMS)

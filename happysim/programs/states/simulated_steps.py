@@ -13,7 +13,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from types import CodeType, FrameType, FunctionType, ModuleType
 from typing import Any
-from weakref import ref
+from weakref import WeakMethod, ref
 
 from happysim.programs.errors import StartAgain
 from happysim.programs.heap.fingerprint import Opaque
@@ -48,7 +48,7 @@ class SimulatedSteps(LiveSteps):
 
     def __init__(self, cache: TransitionCache, now: Callable[[], int] | None = None) -> None:
         super().__init__(cache, stabilizes=False, shows_tasks=False)
-        self.known, self._now = {}, now
+        self.known, self._now = {}, None if now is None else WeakMethod(now)
         self._down = LiveLocal("down", self)
         self._has_changed = False
 
@@ -90,7 +90,7 @@ class SimulatedSteps(LiveSteps):
         while len(runs) > _RUNS_MAX:
             runs.pop(0).close_instances()
         made = super()._new_instance()
-        made.now_ns = self._now
+        made.clock_reader = self._now
         return made
 
     def _record(self, instance: Instance, *step: Any) -> Step:

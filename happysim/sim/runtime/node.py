@@ -55,6 +55,7 @@ class LiveNode:
     """One node of a simulation: runs its handlers, and tracks whether it is up, paused or busy."""
 
     __slots__ = (
+        "__weakref__",
         "_audit_at",
         "_disabled",
         "_fields_with_sets",

@@ -25,6 +25,7 @@ from typing import Any, Literal, Union, get_args, get_origin
 from happysim.content.codec import cache_by_class, field_names
 from happysim.content.freeze import freeze, thaw
 from happysim.content.stable_set import StableFrozenSet, StableSet
+from happysim.sandbox.class_cache import cache_by_node_class
 from happysim.sandbox.cpython import FIELD_ATOMS
 
 _BOXES: tuple[type, ...] = (list, dict, deque, OrderedDict, defaultdict, Counter, bytearray)
@@ -83,7 +84,7 @@ def promise_of_class(kind: Any, within: tuple[type, ...]) -> int:
 # Cached, because resolving compiles every annotation, and each run needs the same classes.
 
 
-@cache_by_class
+@cache_by_node_class
 def hints_of(kind: type) -> dict[str, Any]:
     """Return the resolved annotations of `kind`, or `Any` for each if resolving fails."""
     try:

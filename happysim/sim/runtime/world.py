@@ -7,7 +7,6 @@ logged, so that a property is evaluated again only if something that it read has
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import lru_cache
 from typing import Any, NoReturn
 
 from happysim.content.describe import describe
@@ -16,6 +15,7 @@ from happysim.errors import ScenarioError
 from happysim.model.latency import NS_PER_S
 from happysim.model.node import Node
 from happysim.model.program_node import ProgramNode
+from happysim.sandbox.class_cache import cache_by_node_class
 from happysim.sim.runtime.changed_fields import ACCESSED, STATUS, TIMERS
 from happysim.sim.runtime.cluster import Cluster
 from happysim.sim.runtime.node import LiveNode
@@ -132,7 +132,7 @@ def _view(world: LiveWorld, live: LiveNode, values: dict[str, Any]) -> LiveView:
     return view
 
 
-@lru_cache(maxsize=256)
+@cache_by_node_class
 def _view_class(kind: type[Node]) -> type[LiveView]:
     fields = {name: _field(name) for name in kind.happysim_fields}
     if hasattr(kind, "happysim_steps"):  # A simulated program describes its tasks only on demand.

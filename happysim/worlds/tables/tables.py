@@ -100,6 +100,8 @@ class Tables(LocalSteps):
             each.kind if isinstance(each, NodeProcess) and not each.upgrades else None
             for each in self.processes
         )
+        # Set by `views_of` at its first call.
+        self.view_classes: tuple[tuple[Any, ...], tuple[int, ...]] | None = None
         self._slots_of: dict[type[Node], tuple[int, ...]] = {}
         self.in_flight_lines = [
             InFlightLines(self.envelopes, self.names, name) for name in self.names

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import operator
 from collections.abc import Callable
-from functools import cache, lru_cache
+from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from happysim.content.codec import native_part
 from happysim.content.describe import describe
 from happysim.content.freeze import Frozen, thaw, thaw_shared
 from happysim.model.node import Node
+from happysim.sandbox.class_cache import cache_by_node_class
 from happysim.step.local_step import UP, NodeState
 from happysim.step.process import NodeProcess
-from happysim.step.tracked_node import NO_CONTENT
 from happysim.worlds.tables.lookup_caches import FieldsByCell
 from happysim.worlds.views.view_class import NodeView as NodeView  # noqa: PLC0414 - its public home
 from happysim.worlds.views.view_class import view_class
@@ -114,7 +114,9 @@ def views_of(world: World, slots: tuple[int, ...]) -> tuple[NodeView, ...]:
     views, tables = world._views, world.tables
     if views is None:
         views = world._views = {}
-    classes, upgradable = _view_classes(tables.fixed_kinds)
+    if tables.view_classes is None:
+        tables.view_classes = _view_classes(tables.fixed_kinds)
+    classes, upgradable = tables.view_classes
     for slot in upgradable:
         if slot in slots and slot not in views:
             views[slot] = _upgradable_view(world, slot)
@@ -154,14 +156,13 @@ def _make_views(
 _make: Callable[..., tuple[NodeView, ...]] = native_part("make_views") or _make_views
 
 
-@lru_cache(maxsize=64)
 def _view_classes(kinds: tuple[Any, ...]) -> tuple[tuple[Any, ...], tuple[int, ...]]:
     """Return the view class for each node class in `kinds`, and the indexes that have None."""
     classes = tuple(None if kind is None else _view_class(kind) for kind in kinds)
     return classes, tuple(slot for slot, kind in enumerate(kinds) if kind is None)
 
 
-@lru_cache(maxsize=256)
+@cache_by_node_class
 def _view_class(kind: type[Node]) -> type[NodeView]:
     # The native library knows the slot as `_at`, and cannot read it if the node has that name too.
     is_taken = "_at" in kind.happysim_fields or hasattr(kind, "_at")
@@ -184,7 +185,7 @@ def view_class_with(kind: type[Node], fields: dict[str, Any]) -> type[NodeView]:
     A view is a read-only node. The caller must set its `_happysim_at` to (world, node index, frozen
     fields).
     """
-    made: type[NodeView] = view_class(_StateView, kind, ("_happysim_at",), fields | NO_CONTENT)
+    made: type[NodeView] = view_class(_StateView, kind, ("_happysim_at",), fields)
     return made
 
 

@@ -13,7 +13,6 @@ from collections.abc import Mapping
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from happysim.content.freeze import reject_class
 from happysim.errors import ProtocolError
 from happysim.model.adopting_nodes import with_current_fields
 from happysim.model.node import Node
@@ -139,10 +138,7 @@ def view_class(
     # Not through the user's metaclass, which may register the class or reject it.
     metaclass: Any = type(kind)
     new: Any = ABCMeta.__new__ if isinstance(kind, ABCMeta) else type.__new__
-    made = new(metaclass, kind.__name__, bases, namespace)
-    if "__freeze__" not in fields:
-        reject_class(made, "a node cannot hold another node; store that node's name instead")
-    return made
+    return new(metaclass, kind.__name__, bases, namespace)
 
 
 def _adapted(base: type[NodeView], kind: type[Node], members: dict[str, Any]) -> dict[str, object]:

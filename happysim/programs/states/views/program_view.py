@@ -183,8 +183,8 @@ def _read_inside(instance: Instance, function: Callable[..., Any], *args: Any) -
     clock = instance.loop.clock
     reads = clock.stale_reads
     # A test gets the current time. A property does not, because its result is cached by state.
-    if here.sandbox is None and instance.now_ns is not None:
-        clock.shown_us = instance.now_ns() // 1000
+    if here.sandbox is None and instance.clock_reader and (now_ns := instance.clock_reader()):
+        clock.shown_us = now_ns() // 1000
     try:
         found = instance.call_inside(lambda: _copy(instance, function(*given), ()))
     finally:
