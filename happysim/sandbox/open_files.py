@@ -16,7 +16,7 @@ import weakref
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from functools import partial
-from itertools import chain
+from itertools import compress, repeat
 from types import BuiltinMethodType, FrameType, FunctionType, ModuleType
 from typing import Any
 
@@ -54,8 +54,9 @@ class _OpenFiles:
             sqlite = sys.modules.get("sqlite3")
             kinds = (*_LAYERS, sqlite.Connection) if sqlite else _LAYERS
             # The collector does not list the objects that `gc.freeze` has moved since.
-            objects = chain(layers, gc.get_objects() if now else ())
-            found = {id(each): each for each in objects if issubclass(type(each), kinds)}.values()
+            objects = layers + (gc.get_objects() if now else [])
+            are_found = map(issubclass, map(type, objects), repeat(kinds))
+            found = {id(each): each for each in compress(objects, are_found)}.values()
             self._layers = [weakref.ref(each) for each in found if _is_guardable(each)]
             for each in found:
                 if not issubclass(type(each), _LAYERS) and not hasattr(each, "happysim_database"):

@@ -51,7 +51,7 @@ _HORIZON = 5e8
 _UNKNOWN_LENGTH = 10**6
 
 # These run steps again: to check determinism, or to rebuild a generator.
-_REPEATING = {id(each.__code__) for each in (run_shifted, repeat_calls, catch_up)}
+_REPEATING = {id(e.__code__): e.__code__ for e in (run_shifted, repeat_calls, catch_up)}
 _CONTAINERS = (list, tuple, dict, set, frozenset, deque, str, bytes, bytearray)
 _LOOKUPS = (dict.get, dict.pop, OrderedDict.pop)
 _TAKING = (list.pop, set.pop, dict.popitem, deque.pop, deque.popleft)
@@ -214,9 +214,10 @@ class Distances:
             sys.settrace(before)
 
     def _enter(self, frame: FrameType, event: str, _: Any) -> Any:
-        code = frame.f_code
-        if self._is_paused:
+        # Most calls are the engine's, and reading their `f_code` would raise an audit event.
+        if self._is_paused or _is_skipped(frame.f_globals.get("__file__")):
             return None
+        code = frame.f_code
         if id(code) in _REPEATING:
             self._is_paused = True
             return self._resume
@@ -270,6 +271,14 @@ class Distances:
 def _place(series: _Series) -> str:
     code, line = series.place
     return f"{PurePath(code.co_filename).name}, line {line}"
+
+
+@lru_cache(maxsize=4096)
+def _is_skipped(file: object) -> bool:
+    """Return whether the module in `file` is the engine's, and has no function that repeats."""
+    if type(file) is not str or file in (each.co_filename for each in _REPEATING.values()):
+        return False
+    return owner_of_file(file) is Owner.ENGINE
 
 
 @lru_cache(maxsize=4096)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from functools import lru_cache
-from types import CodeType, FunctionType
+from types import CodeType, FunctionType, ModuleType
 from typing import Any
 
 from happysim.invariants.accessors import Accessor
@@ -66,7 +66,7 @@ def _numbers(value: Any, names: frozenset[str], depth: int) -> Iterator[int]:
     elif depth and isinstance(value, Mapping):
         for name in sorted(names.intersection(value)):
             yield from _numbers(value[name], names, depth - 1)
-    elif depth and value.__class__.__module__ != "builtins":
+    elif depth and value.__class__.__module__ != "builtins" and not isinstance(value, ModuleType):
         names, data = _through(value.__class__, names)
         for name in data:
             yield from _numbers(getattr(value, name, None), names, depth - 1)
