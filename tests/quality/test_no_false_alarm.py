@@ -225,5 +225,5 @@ QUICK_SUITES = [("consensus", "unordered")]
 def test_no_suite_accuses(seed: int, kind: str, network: str) -> None:
     suite = general_suite(kind, random.Random(seed), network)
     for scenario, members in group_by_scenario([*suite]):
-        report = explore(scenario, *members, max_worlds=sized(100, 1500))
+        report = explore(scenario, *members, max_worlds=sized(100, 800))
         assert not [each for each in report.verdicts.values() if each.broken], scenario

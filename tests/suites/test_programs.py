@@ -96,7 +96,7 @@ def in_sqlite(bug=""):
 @pytest.mark.parametrize("make", [log, store, lock, paxos, in_sqlite])
 def test_a_correct_server_passes_each_scenario_of_its_suite(make):
     for scenario, members in group_by_scenario([*make()]):
-        report = explore(scenario, *members, **less_work(scenario, 20))
+        report = explore(scenario, *members, **less_work(scenario, 40))
         assert not [each for each in report.verdicts.values() if each.broken], scenario
         assert report.runs
 

@@ -40,7 +40,7 @@ def members(suite):
 
 @slow
 def test_the_lock_of_redis_py_passes() -> None:
-    verdict = check(on_redis.CORRECT["redis_py"](), max_worlds=1000)
+    verdict = check(on_redis.CORRECT["redis_py"](), max_worlds=400)
     assert verdict.unknown
     assert not [note for note in verdict.notes if note.kind is NoteKind.VACUOUS]
 

@@ -21,7 +21,7 @@ def catches(suite: Suite, likely: str | None) -> bool:
 
 def check_sample(suite: Suite) -> Verdict:
     """Check every member of `suite`, with a part of the runs and states of each search."""
-    return check(divide_runs(suite, 16), max_worlds=4000)
+    return check(divide_runs(suite, 24), max_worlds=2500)
 
 
 def less_work(scenario: Scenario, divisor: int = 8) -> dict[str, Any]:

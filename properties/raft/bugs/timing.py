@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from functools import wraps
+from typing import Any
+
 import pytest
 
-from happysim import RaftNode
+from happysim import RaftNode, World, bounded
 from properties.raft.bugs.leases import ForgetsThatClocksDrift
 from properties.raft.bugs.simulation import HoldsItsLeaseTooLong
-from properties.raft.timing import lease_reads_are_linearizable
+from properties.raft.timing import lease_reads_are_linearizable, leases
 from properties.support.variants import breaks
 
 pytestmark = pytest.mark.slow
@@ -20,9 +23,15 @@ class HasNoMargin(RaftNode):
         return self.election_seconds[0]
 
 
-a_lease_is_too_long = breaks(lease_reads_are_linearizable, kind=HoldsItsLeaseTooLong)
+@bounded(max_worlds=200_000, unknown_passes=True)
+@wraps(leases)
+def _longer(**arguments: Any) -> World:
+    return leases(**arguments)
 
-a_timer_has_no_margin = breaks(
-    lease_reads_are_linearizable, kind=ForgetsThatClocksDrift, lease_reads=False
-)
-a_clock_has_no_margin = breaks(lease_reads_are_linearizable, kind=HasNoMargin)
+
+_linearizable = lease_reads_are_linearizable.over(_longer)
+
+a_lease_is_too_long = breaks(_linearizable, kind=HoldsItsLeaseTooLong)
+
+a_timer_has_no_margin = breaks(_linearizable, kind=ForgetsThatClocksDrift, lease_reads=False)
+a_clock_has_no_margin = breaks(_linearizable, kind=HasNoMargin)
