@@ -8,6 +8,7 @@ from __future__ import annotations
 import dataclasses
 import enum
 from collections import defaultdict, deque
+from inspect import getattr_static
 from typing import Any
 
 from happysim.content.codec import field_names, held_fields
@@ -36,7 +37,7 @@ def _find_error(value: Any, path: str, entered: dict[int, str]) -> FreezeError |
         article = "an" if kind.__name__[:1] in "aeioAEIO" else "a"
         return FreezeError(
             f"{path} holds {article} {kind.__name__}, which cannot be compared by value; "
-            + getattr(
+            + getattr_static(
                 kind,
                 "happysim_store_instead",
                 "store plain data (numbers, strings, lists, dicts, sets, dataclasses, Decimal, "

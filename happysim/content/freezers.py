@@ -10,6 +10,7 @@ import dataclasses
 import enum
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Callable, Hashable
+from inspect import getattr_static
 from operator import attrgetter
 from typing import Any
 
@@ -198,7 +199,7 @@ def freezer_for(kind: type) -> Callable[[Any, set[int]], Hashable]:
 
 
 def _make_freezer(kind: type) -> Callable[[Any, set[int]], Hashable]:
-    if hasattr(kind, "happysim_store_instead"):
+    if getattr_static(kind, "happysim_store_instead", None):
         return reject
     if hasattr(kind, "__freeze__") and hasattr(kind, "__thaw__"):
         return freeze_hooked

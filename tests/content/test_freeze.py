@@ -202,3 +202,17 @@ def test_one_immutable_object_may_be_held_twice() -> None:
 
 def test_text_is_ascii_so_that_no_table_of_characters_can_change_it() -> None:
     assert describe(freeze(["\u00e9\U0001f600"])) == "['\\xe9\\U0001f600']"
+
+
+def test_a_dataclass_is_frozen_although_its_metaclass_has_every_public_attribute():
+    class Columns(type):
+        def __getattr__(cls, name):
+            if name.startswith("_"):
+                raise AttributeError(name)
+            return f"column {name}"
+
+    @dataclass
+    class Row(metaclass=Columns):
+        key: int = 0
+
+    assert thaw(freeze(Row(3))) == Row(3)

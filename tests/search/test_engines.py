@@ -2,6 +2,7 @@
 
 import asyncio
 import gc
+import time
 import weakref
 from inspect import signature
 from itertools import product
@@ -11,6 +12,7 @@ import pytest
 from happysim import (
     HappysimError,
     Node,
+    Simulation,
     Timing,
     World,
     always,
@@ -221,3 +223,39 @@ def test_nothing_keeps_the_programs_of_an_earlier_check(subject, kind, name):
     gc.collect()
     assert earlier
     assert not any(each() for each in earlier)
+
+
+class Waiter:
+    is_running = False
+
+    async def run(self):
+        self.is_running = True
+        try:
+            await asyncio.sleep(1000)
+        finally:
+            self.is_running = False
+
+    def now(self):
+        return round(time.monotonic())
+
+
+def simulated_app():
+    simulation = Simulation(World.of(program("a", Waiter())))
+    simulation.run(5)
+    return simulation.world["a"].app
+
+
+def searched_app():
+    world = World.of(program("a", Waiter()))
+    return world.after(next(world.enabled())[0])["a"].app
+
+
+@one_kernel
+@pytest.mark.parametrize("make", [simulated_app, searched_app])
+def test_an_object_of_a_program_stays_readable_without_its_world(make):
+    app = make()
+    before = app.is_running, app.now()
+    gc.collect()
+    World.of(program("b", Waiter()))
+    assert before[0]
+    assert (app.is_running, app.now()) == before

@@ -49,7 +49,8 @@ _SEARCHES: dict[ProgramSearch, weakref.ref[type]] = {}
 @atexit.register
 def _close_runs(of_all: bool = True) -> None:
     for search, node in list(_SEARCHES.items()):
-        if of_all or node() is None:
+        is_held = node() is not None or any(e.has_outside_views for e in search.caches.values())
+        if of_all or not is_held:
             search.close()
             del _SEARCHES[search]
         elif any(each.has_threads for each in search.caches.values()):

@@ -122,6 +122,8 @@ class Instance:
         # In a simulation: the method that reads its clock, which goes on after the last step. It is
         # weak, because the instance stays registered until it is closed.
         self.clock_reader: WeakMethod[Callable[[], int]] | None = None
+        # The same method once a test has read this instance, because it may keep only a proxy.
+        self.kept_reader: Callable[[], int] | None = None
 
     def __enter__(self) -> Instance:
         PATCHES.require(SHIMS)

@@ -41,6 +41,8 @@ class ProgramView:
     def __init__(self, cache: TransitionCache, local: LocalState) -> None:
         self._cache, self._local = cache, local
         self.name = cache.config.name
+        if here.sandbox is None:
+            cache.has_outside_views = True
         self.is_up, self.is_done, self.tasks = local.is_up, local.is_done, local.tasks
 
     def happysim_local(self) -> LocalState:
@@ -184,7 +186,7 @@ def _read_inside(instance: Instance, function: Callable[..., Any], *args: Any) -
     reads = clock.stale_reads
     # A test gets the current time. A property does not, because its result is cached by state.
     if here.sandbox is None and instance.clock_reader and (now_ns := instance.clock_reader()):
-        clock.shown_us = now_ns() // 1000
+        clock.shown_us, instance.kept_reader = now_ns() // 1000, now_ns
     try:
         found = instance.call_inside(lambda: _copy(instance, function(*given), ()))
     finally:
