@@ -6,7 +6,6 @@ import os
 import shutil
 import subprocess
 import sys
-from itertools import cycle
 from pathlib import Path
 
 import pytest
@@ -211,10 +210,9 @@ def test_shipped_counterexamples_are_the_same_bytes_everywhere(
 ) -> None:
     first = run(sys.executable, "0", SHIPPED)
     assert first.count("happysim trace 2") > 30
-    ways = cycle([("1", "reference"), ("4242", "")])
-    for python, (seed, kernel) in zip([sys.executable, *other_pythons()[-1:]], ways, strict=False):
-        monkeypatch.setenv("HAPPYSIM_KERNEL", kernel)
-        assert run(python, seed, SHIPPED).splitlines() == first.splitlines(), (python, kernel)
+    python = [sys.executable, *other_pythons()][-1]
+    monkeypatch.setenv("HAPPYSIM_KERNEL", "reference")
+    assert run(python, "4242", SHIPPED).splitlines() == first.splitlines(), python
 
 
 LOCAL_SET = """

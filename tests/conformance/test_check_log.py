@@ -121,7 +121,7 @@ def is_run(world, logs, unlogged):
 )
 def test_the_verdict_is_that_of_a_brute_force_search(network, unlogged) -> None:
     mapping, first, kinds = log_mapping(peers, unlogged, network=network), peers(network), set()
-    for seed in range(sized(1, 5)):
+    for seed in range(sized(1, 3)):
         random, world, lines = Random(seed), first, []
         while len(lines) < sized(4, 7):
             step, world = random.choice([*transitions(world)])

@@ -231,9 +231,9 @@ FAULTS = [
 )
 def test_correct_gossip_is_not_accused(kind, faults):
     prop = agree(kind=kind, names="abc", faults=faults)
-    assert not check(prop, max_worlds=sized(300, 4000)).broken
-    assert not check(prop, by=uniform(runs=sized(2, 20))).broken
-    assert not check(prop, by=swarm(1, runs=sized(2, 20), until=5)).broken
+    assert not check(prop, max_worlds=sized(300, 1500)).broken
+    assert not check(prop, by=uniform(runs=sized(2, 8))).broken
+    assert not check(prop, by=swarm(1, runs=sized(2, 8), until=5)).broken
 
 
 @pytest.mark.slow

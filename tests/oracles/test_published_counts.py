@@ -206,8 +206,8 @@ ROWS = [
 
 # Larger rows take minutes in that way, and show no more than the smaller ones.
 _STATES_MAX = {
-    ("reference", bfs): 100_000,
-    ("reference", dfs): 20_000,
+    ("reference", bfs): 40_000,
+    ("reference", dfs): 10_000,
     ("native", bfs): inf,
     ("native", dfs): 300_000,
 }

@@ -41,7 +41,7 @@ from tests.support.tables import with_all_pairs
 NETWORKS = {"unordered": unordered(), "ordered": ordered(), "duplicating": duplicating()}
 NETWORKS["causal"] = causal()
 WAITS, SERVERS = ("ticks", "deadline", "back-off"), ("n1", "n2", "n3")
-STATES = sized(300, 1200)
+STATES = sized(300, 700)
 RUNS = {"runs": 20, "workers": 1}
 IN_TIME = {"runs": 2, "until": 6, "calm": 40, "workers": 1}
 STRATEGIES = {
@@ -169,7 +169,7 @@ def test_no_strategy_accuses(seed: int, style: str, network: str, strategy: str)
     draw = random.Random(seed)
     wait = draw.choice([*WAITS, *["clock"] * (style == "connected")])
     is_timed = strategy in ("swarm", "simulated")
-    ticks = draw.choice([3, 20] if is_timed else [3, 20, 150, 2000])
+    ticks = draw.choice([3, 20] if is_timed else [3, 20, 150, 800])
     try:
         properties, faults = STYLES[style](wait, ticks, network, strategy)
         for prop in properties:

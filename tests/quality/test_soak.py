@@ -22,6 +22,7 @@ from happysim.front.discovery.property_files import properties_in
 from happysim.search.check import group_by_scenario
 from happysim.sim.simulated_strategy import Simulated
 from happysim.sim.swarm import Swarm
+from happysim.smt.prove import Smt
 from happysim.spec.property import Sort
 from properties.support.blackout import Blackout
 from properties.support.sizes import sized
@@ -103,10 +104,12 @@ def test_the_start_of_the_thorough_suite_finds_nothing(name: str) -> None:
     assert {each.name for each in quick} <= {each.name for each in thorough}
     for scenario, group in group_by_scenario([*thorough]):
         by = scenario.bounds.by
+        if isinstance(by, Smt):
+            continue  # No budget of states bounds a proof.
         if isinstance(by, Simulated | Swarm):
             report = explore(scenario, *group, by=replace(by, runs=1))
         else:
-            report = explore(scenario, *group, max_worlds=1000)
+            report = explore(scenario, *group, max_worlds=200)
         assert broken([report]) == []
 
 

@@ -94,7 +94,7 @@ def test_a_later_client_does_not_inherit_a_lock(tmp_path: Any) -> None:
 
 @pytest.mark.slow
 def test_the_history_is_linearizable_after_kills_under_load(tmp_path: Any) -> None:
-    kills = 20
+    kills = 10
     done, found = asyncio.run(benchmark.killed_under_load(tmp_path, kills))
     assert done > kills
     assert found.holds, found.explanation

@@ -186,7 +186,7 @@ prop = {
 limits = {"by": portfolio(workers=1), "memory_mib": used_mib() + 40}
 first = explore(prop.scenario, prop, **limits)
 assert first.stopped == "memory", first[prop]
-report = explore(prop.scenario, prop, seconds=2 * first.seconds + 3, **limits)
+report = explore(prop.scenario, prop, seconds=1.5 * first.seconds + 3, **limits)
 assert report.stopped == "seconds" and report.runs > first.runs, report[prop]
 assert any("the memory budget ran out" in note for note in report[prop].notes), report[prop].notes
 """

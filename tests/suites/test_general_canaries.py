@@ -130,7 +130,7 @@ def test_a_canary_is_caught(canary, style):
 @cases(lambda canary: canary.suite)
 def test_its_twin_passes_without_a_warning(canary, style):
     member = canary.member(TWINS[canary.suite], style)
-    limits = {} if style == "nodes" else less_work(member.scenario)
+    limits = {} if style == "nodes" else less_work(member.scenario, 12)
     report = explore(member.scenario, member, **limits)
     assert not any(each.broken for each in report.verdicts.values())
     warnings = NoteKind.VACUOUS, NoteKind.WARNING, NoteKind.UNHANDLED

@@ -40,7 +40,6 @@ from happysim.sans_io import connect
 from happysim.suites import Suite
 from happysim.suites.implementations.clients import Client, Failure, Interface, reads_and_writes
 from properties.support.samples import divide_runs
-from properties.support.sizes import sized
 from tests.support.own_servers import Central, Elsewhere, Log, ask, log_server
 
 slow = pytest.mark.slow
@@ -191,7 +190,7 @@ CORRECT = {
     "name", [pytest.param(each, marks=slow if at else []) for at, each in enumerate(CORRECT)]
 )
 def test_a_correct_implementation_raises_no_alarm(name: str) -> None:
-    assert check(divide_runs(CORRECT[name](), sized(32, 24))).unknown
+    assert check(divide_runs(CORRECT[name](), 40)).unknown
 
 
 EXTERNAL_REGISTER = """

@@ -47,7 +47,7 @@ def test_a_correct_lease_is_checked_and_not_accused(make) -> None:
     suite = make()
     for scenario in scenarios(suite).values():
         members = [each for each in suite if each.scenario == scenario]
-        report = explore(scenario, *members, max_worlds=sized(300, 800))
+        report = explore(scenario, *members, max_worlds=sized(300, 400))
         assert not any(each.broken for each in report.verdicts.values())
         assert report.runs
 

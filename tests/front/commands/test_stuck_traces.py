@@ -151,7 +151,8 @@ def test_a_stall_that_needs_a_phase_is_followed_through_a_round_trip(project):
 
 
 @pytest.mark.slow
-def test_a_replay_that_cannot_decide_says_so(project):
+def test_a_replay_that_cannot_decide_says_so(project, monkeypatch):
+    monkeypatch.setattr(dead_states, "_LONG_WORK", 4000)
     write(project)
     path = project.trace("p.py::granted")
     source = Path("p.py").read_text(encoding="utf-8")

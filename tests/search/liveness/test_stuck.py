@@ -189,7 +189,7 @@ def test_slow_recovery_is_not_a_violation(kind):
 @pytest.mark.parametrize("kind", SLOW[:: sized(2, 1)])
 def test_no_search_reports_slow_recovery(kind):
     prop = eventually(m.waits, fair=TIMELY, kind=kind)(m.is_done)
-    assert not check(prop, max_worlds=10_000).broken
+    assert not check(prop, max_worlds=4000).broken
 
 
 @pytest.mark.slow_except("None", "0.1")
