@@ -86,8 +86,8 @@ ARROWS = {
 # Inside these layers, each module or sub-package imports only those in earlier rows.
 ORDERS = {
     "sandbox": [
-        "clock_log cpython descriptors determinism elf_imports entropy_log forking log_text "
-        "other_tools ownership",
+        "class_cache clock_log cpython descriptors determinism elf_imports entropy_log forking "
+        "log_text other_tools ownership",
         "patching waits",
         "intercept internal_errors",
         "debugger finalizers open_files",

@@ -119,8 +119,8 @@ class Node:
     # Whether its nodes are known to hold adopted objects.
     happysim_adopts: ClassVar[bool] = False
     happysim_external: ClassVar[ExternalControl | None] = None
-    # Only on the class of a program; see `class_cache.py`.
-    happysim_cached: ClassVar[dict[Any, Any]]
+    # The cached results for the class of a program; see `class_cache.py`.
+    happysim_cached: ClassVar[dict[Any, Any] | None] = None
     # Makes `freeze` reject nodes and their views, with this advice.
     happysim_store_instead: ClassVar[str] = (
         "a node cannot hold another node; store that node's name instead"

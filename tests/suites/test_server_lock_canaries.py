@@ -86,7 +86,7 @@ def test_a_canary_is_caught(invariant, scenario, kind, style) -> None:
 def test_its_twin_passes_without_a_warning(scenario, twin, style) -> None:
     members = members_in(scenario, locks.suite(twin, style, twin is locks.Fenced))
     states = next(iter(members)).scenario.bounds.max_worlds
-    verdict = check(members, max_worlds=states if scenario == "two_clients" else states // 6)
+    verdict = check(members, max_worlds=states if scenario == "two_clients" else states // 3)
     assert verdict.holds if scenario == "two_clients" else verdict.unknown
     assert not [note for note in verdict.notes if note.kind is NoteKind.VACUOUS]
 
