@@ -426,6 +426,7 @@ def test_sound_examples_pass(page: Path, tmp_path: Path, namespace: dict[str, ob
     assert (tmp_path / "sub" / "lock.py").read_text() == "TERM = 8\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "messages"),
     [

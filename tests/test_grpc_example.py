@@ -32,6 +32,7 @@ def probe(name, transport=EXAMPLE):
     return json.loads(output)
 
 
+@pytest.mark.slow
 def test_results_and_statuses_are_those_of_real_grpc() -> None:
     real = probe("real")
     assert probe("emulated") == real

@@ -52,6 +52,7 @@ def is_alive(process: int) -> bool:
     return state.split()[0] != "Z"
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not Path("/proc/self/stat").exists(), reason="asks /proc who is alive")
 @pytest.mark.parametrize("name", ["SIGTERM", "SIGKILL"][:: sized(2, 1)])
 def test_no_worker_outlives_the_command(tmp_path: Path, name: str) -> None:

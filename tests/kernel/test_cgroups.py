@@ -93,6 +93,7 @@ def positive(world):
     return world["a"].count >= 0
 
 
+@pytest.mark.slow
 def test_a_search_stops_in_a_full_container_whatever_its_budget(container) -> None:
     container("0::/", V2, {"memory.max": 2048 * MIB, "memory.stat": f"anon {2000 * MIB}"})
     report = explore(positive.scenario, positive, by=bfs(), memory_mib=1e6, seconds=60)

@@ -66,6 +66,7 @@ def test_every_bug_has_a_length() -> None:
     assert listed(multi_paxos) == list(STEPS), ADD_LENGTH
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("bug", [*STEPS][:: sized(3, 1)], ids=name_of)
 def test_the_bug_is_caught_and_shrinks(bug: Property) -> None:
     found = steps(counterexample(bug))

@@ -113,6 +113,7 @@ def drawn(seed):
 BATCH = sized(4, 10)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("first", range(0, sized(4, 50), BATCH))
 def test_no_found_or_shrunk_run_is_rejected(first: int, monkeypatch) -> None:
     monkeypatch.setattr("happysim.trace.timed.shrink._EFFORT_MIN", 1000)

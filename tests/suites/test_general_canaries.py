@@ -137,6 +137,7 @@ def test_its_twin_passes_without_a_warning(canary, style):
     assert not [note for note in report.verdicts[member].notes if note.kind in warnings]
 
 
+@pytest.mark.slow
 def test_under_a_timing_a_scenario_for_progress_keeps_its_search_and_its_budget():
     timed, plain = (
         suite(LOG, servers.Log, style)["never_stuck[transient_faults]"].scenario.bounds

@@ -121,6 +121,7 @@ def test_a_member_is_one_uninterrupted_sample() -> None:
     assert is_clean_sample(result_of(member, report), report)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name", ["never_stuck[transient_faults]", "never_stuck[leader_changes]"][sized(1, 0) :]
 )

@@ -50,6 +50,7 @@ def test_the_diagram_links_the_end_of_the_cycle_to_its_start() -> None:
     assert ",>3" in show(verdict, ascii=True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "header"),
     [

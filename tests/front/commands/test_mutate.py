@@ -69,6 +69,7 @@ def test_mutants_are_reported_in_source_order(lamp: Project, workers: str) -> No
     assert (said.code, lamp.files()) == (1, before)
 
 
+@pytest.mark.slow
 def test_it_passes_once_all_mutants_are_killed_or_excluded(lamp: Project) -> None:
     lamp.edit("lamp.py", ('self.state = "off"', 'self.state = "off"  # pragma: no mutate'))
     lamp.edit("properties/room.py", ('== "on"', '== "on" and world["a"].log != ""'))

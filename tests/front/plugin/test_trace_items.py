@@ -188,6 +188,7 @@ def test_a_file_with_the_header_anywhere_is_replayed_or_is_an_error(
     result.stdout.fnmatch_lines(["*prose.trace, line 3: a trace must begin with *"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("targets", "searches_near"), [("traces", True), ("bank.py traces", False)]
 )

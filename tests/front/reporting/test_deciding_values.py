@@ -146,6 +146,7 @@ async def poller():
         await asyncio.gather(*calls, return_exceptions=True)
 
 
+@pytest.mark.slow
 def test_a_cluster_names_all_receivers_and_all_timeouts_of_a_step():
     def cluster():
         return World.of(program("a", poller), *(program(e, Slow(), daemon=True) for e in "bc"))
@@ -201,6 +202,7 @@ def test_a_pause_at_the_end_of_a_with_block_says_so() -> None:
     assert "on leaving `with lock`" in text
 
 
+@pytest.mark.slow
 def test_a_long_run_that_breaks_a_history_keeps_the_calls_and_what_they_store() -> None:
     class Forgetful:
         writes, value = 0, None

@@ -10,6 +10,7 @@ import sqlite3
 import tempfile
 import time
 
+import pytest
 from hypothesis import HealthCheck, Phase, example, given, settings
 from hypothesis import strategies as st
 
@@ -85,6 +86,7 @@ def on_both(place, levels, steps, timeout):
         return found, {perform(folder, place, levels, steps, timeout)}
 
 
+@pytest.mark.slow
 @settings(
     max_examples=PROGRAMS,
     deadline=None,

@@ -52,7 +52,7 @@ async def patches(way, patcher, wrong):
     patch.stopall()
 
 
-@pytest.mark.slow_except("patch")
+@pytest.mark.slow
 @pytest.mark.parametrize("way", [*WAYS][:: sized(4, 1)])
 def test_a_patch_is_part_of_its_run_and_of_no_other(way, monkeypatch) -> None:
     assert_holds(verdict_on(program("main", patches, WAYS[way], monkeypatch, "")))

@@ -353,7 +353,7 @@ def done(world):
 """
 
 
-@pytest.mark.slow_except("1-11-True")
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("sleeps", "seconds", "is_done", "code"),
     [(1, 11, True, 3), (40, 1, True, 3), (1, 11, False, 1)],

@@ -77,6 +77,7 @@ for is_kept in False, True:
 """
 
 
+@pytest.mark.slow
 def test_only_code_outside_runs_reaches_a_real_server(tmp_path) -> None:
     (tmp_path / "locks.py").write_text(SCRIPT)
     with socket.create_server(("127.0.0.1", 0), backlog=512) as decoy:

@@ -125,6 +125,7 @@ def nobody_wakes(world):
     return not world["n1"].app.woke_at
 
 
+@pytest.mark.slow
 def test_a_run_with_parked_threads_replays():
     verdict = check(nobody_wakes, by=simulated(runs=1, until=4.5))
     assert verdict.broken

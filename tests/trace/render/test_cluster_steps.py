@@ -158,6 +158,7 @@ class Answerer:
             rpc.send("a", "hear", number)
 
 
+@pytest.mark.slow
 def test_a_timeout_comes_with_the_reply_that_it_acts_on_and_gaps_are_counted() -> None:
     @always(lambda: World.of(program("a", Asker()), program("b", Answerer())))
     def never_acts(world):
