@@ -89,9 +89,9 @@ class TransitionCache:
         # For `simulated_steps.py`: the simulations that have instances, the most tasks, threads
         # and sockets that one has had (-1 to walk always), and how many steps have sent something.
         self.simulated: list[LiveSteps] = []
+        self.largest = self.sending_steps = 0
         # Whether code outside a check got a view. It may keep that for longer than the world.
         self.has_outside_views = False
-        self.largest = self.sending_steps = 0
         # Ids of changed containers, with counts of references at which no loop was over them.
         self.unlooped: set[tuple[int, int]] = set()
         self._paused = PausedInstances(_LIVE_SMALL_MAX, _LIVE_MAX, self._mark)
