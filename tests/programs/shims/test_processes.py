@@ -14,6 +14,7 @@ import socket
 import subprocess
 import sys
 import time
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -43,8 +44,11 @@ def sleepers() -> list[str]:
 
 
 def children() -> set[str]:
-    lists = Path("/proc/self/task").glob("*/children")
-    return {pid for each in lists for pid in each.read_text().split()}
+    found = set()
+    for file in Path("/proc/self/task").glob("*/children"):
+        with suppress(FileNotFoundError, ProcessLookupError):  # Its thread has ended meanwhile.
+            found.update(file.read_text().split())
+    return found
 
 
 def with_grandchild():
