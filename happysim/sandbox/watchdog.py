@@ -206,7 +206,8 @@ class Watchdog:
                     "%s has been running for %.0f s; press Ctrl-C to stop", call.text, lasted
                 )
             return False
-        self._over_since = min(now, self._over_since)
+        if self._grace_seconds < math.inf:  # A slow set-up must not use up a later grace period.
+            self._over_since = min(now, self._over_since)
         goes_on = call is not None and lasted >= _HANG_SECONDS
         if not goes_on and not is_urgent and now - self._over_since < self._grace_seconds:
             return False

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
 
 from happysim.kernel.contract import Exploration, Plan, Search
 from happysim.sandbox.debugger import PROMPT
+from happysim.sandbox.watchdog import interruptible
 from happysim.search.property_checker import PropertyChecker
 
 
@@ -35,7 +38,12 @@ class Traversal:
         self._start, self._plan, self._checker = start, plan, checker
         self._findings = dict(checker.findings)
         self._began, self._prompt_seconds = time.perf_counter(), PROMPT.seconds
-        self._search = start(plan)
+        with self._keeping_checkpoint():
+            self._search = start(plan)
+
+    def _keeping_checkpoint(self) -> AbstractContextManager[None]:
+        """Let the block outlast the budgets if an interrupt would lose the plan's checkpoint."""
+        return nullcontext() if self._plan.checkpointer is None else interruptible(math.inf)
 
     def advance(self, expanded: int | None = None) -> Exploration:
         """See `Search`."""
@@ -51,7 +59,8 @@ class Traversal:
 
     def finish(self) -> Exploration:
         """See `Search`."""
-        explored = self._search.finish()
+        with self._keeping_checkpoint():
+            explored = self._search.finish()
         if not self._has_whole_orbits():
             explored.in_full = None
         return explored

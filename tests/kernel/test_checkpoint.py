@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+import time
 import zlib
 from collections.abc import Callable, Iterator
 from dataclasses import replace
@@ -19,6 +20,7 @@ from happysim.errors import CheckpointError, HappysimError
 from happysim.front.cli import main
 from happysim.kernel.contract import Plan
 from happysim.kernel.switch import VARIABLE, kernel
+from happysim.search.checkpoint import Checkpointer
 from happysim.search.property_checker import PropertyChecker
 from happysim.search.strategies.bfs import Bfs
 from happysim.worlds.tables.tables import Tables
@@ -475,6 +477,24 @@ def test_the_command_line_resumes_from_a_checkpoint(
     assert main(["check", str(path), "--checkpoint", "c", "--seconds", "0.0001"]) == 3
     assert main(["check", str(path), "--resume", "c"]) == 0
     assert f"{41**3:,}" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("slow", ["head", "written"])
+@pytest.mark.usefixtures("_same_code")
+def test_the_time_limit_does_not_interrupt_a_slow_checkpoint(slow, tmp_path, monkeypatch) -> None:
+    real = getattr(Checkpointer, slow)
+
+    def delayed(*arguments):
+        time.sleep(0.5)  # Two polls of the watchdog.
+        return real(*arguments)
+
+    monkeypatch.setattr(Checkpointer, slow, delayed)
+    monkeypatch.setattr("happysim.search.exhaustive._PATIENCE", 0.1)
+    prop = two_phase.managers_agree.over(two_phase.messages, managers=6)
+    report = explore(prop.scenario, prop, by=bfs(checkpoint=tmp_path / "c"), seconds=0.0001)
+    assert (report.stopped, report.worlds > 0) == ("seconds", True)
+    monkeypatch.setattr(Checkpointer, slow, real)
+    assert explore(prop.scenario, prop, by=bfs(resume=tmp_path / "c")).worlds == 50_816
 
 
 PLACES = {

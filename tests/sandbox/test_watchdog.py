@@ -1,14 +1,17 @@
 """The watchdog, which interrupts code that checks no budget."""
 
+import math
 import os
 import signal
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import pytest
 
 from happysim.kernel.memory import used_mib
+from happysim.sandbox.watchdog import Watchdog, interruptible
 
 _LATE = """
 import os, signal
@@ -65,6 +68,18 @@ def test_code_is_traced_after_a_thread_was_watched() -> None:
         [sys.executable, "-c", _TRACED], capture_output=True, text=True, check=False, timeout=60
     )
     assert (made.returncode, made.stdout, made.stderr) == (0, "ended\ntraced\n", "")
+
+
+def test_a_slow_set_up_does_not_use_up_the_grace_period(monkeypatch: pytest.MonkeyPatch) -> None:
+    now = 0
+    monkeypatch.setattr(time, "perf_counter", lambda: now)
+    watchdog, interrupts = Watchdog(1, None), []
+    monkeypatch.setattr("happysim.sandbox.watchdog._HERE.watch", watchdog)
+    for now, patience in [(2, math.inf), (10, 5), (14, 5), (15, 5)]:
+        with interruptible(patience):
+            if watchdog.poll(None):
+                interrupts.append(now)
+    assert interrupts == [15]
 
 
 def test_memory_is_read_without_an_encoding(monkeypatch: pytest.MonkeyPatch) -> None:
