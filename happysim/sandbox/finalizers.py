@@ -46,7 +46,8 @@ class _Silence:
     def __call__(self, unraisable: Any) -> None:
         if self._is_once:
             self.end()
-        if unraisable.exc_type is not CutOff and not FINALIZERS.is_cut_off():
+        is_dropped = unraisable.exc_type is CutOff or FINALIZERS.is_cut_off()
+        if not is_dropped or unraisable.exc_type is KeyboardInterrupt:  # A command raises it again.
             self._outer(unraisable)
 
     def end(self) -> None:

@@ -5,6 +5,7 @@ import time
 
 import pytest
 
+from happysim.sandbox.finalizers import FINALIZERS
 from happysim.sandbox.signals import sigterm_as_ctrl_c
 
 
@@ -21,4 +22,9 @@ def go_on_after_a_finalizer():
 
 def test_an_interrupt_that_a_finalizer_swallows_is_raised_again():
     with pytest.raises(KeyboardInterrupt), sigterm_as_ctrl_c():
+        go_on_after_a_finalizer()
+
+
+def test_an_interrupt_is_not_dropped_with_the_errors_of_a_discarded_run():
+    with pytest.raises(KeyboardInterrupt), sigterm_as_ctrl_c(), FINALIZERS.discarding():
         go_on_after_a_finalizer()
