@@ -46,7 +46,7 @@ QUICK := $(addprefix tests/,content invariants model step worlds test_layers.py 
 quick: $(READY) ## Run the tests of the core, and each strategy once from a bug to its replay
 	@HAPPYSIM_SAMPLES=small $(RUN) -m pytest -q $(QUICK)
 
-test: $(READY) test-rust ## Run the tests that are not marked slow, with small samples
+test: $(READY) ## Run the tests that are not marked slow, with small samples
 	@$(RUN) -m compileall -q -x /native/ happysim
 	@HAPPYSIM_SAMPLES=$(SAMPLES) $(RUN) -m pytest -q -rs --numprocesses auto --dist worksteal
 
