@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import sys
 import time
 import zlib
@@ -20,6 +21,7 @@ from happysim.errors import CheckpointError, HappysimError
 from happysim.front.cli import main
 from happysim.kernel.contract import Plan
 from happysim.kernel.switch import VARIABLE, kernel
+from happysim.programs.program import program
 from happysim.search.checkpoint import Checkpointer
 from happysim.search.property_checker import PropertyChecker
 from happysim.search.strategies.bfs import Bfs
@@ -495,6 +497,34 @@ def test_the_time_limit_does_not_interrupt_a_slow_checkpoint(slow, tmp_path, mon
     assert (report.stopped, report.worlds > 0) == ("seconds", True)
     monkeypatch.setattr(Checkpointer, slow, real)
     assert explore(prop.scenario, prop, by=bfs(resume=tmp_path / "c")).worlds == 50_816
+
+
+async def arrivals():
+    order = []
+
+    async def arrive(number):
+        await asyncio.sleep(1)
+        order.append(number)
+
+    await asyncio.gather(*map(arrive, range(3)))
+    return order
+
+
+@pytest.mark.usefixtures("_same_code")
+def test_a_search_of_a_program_resumes_to_the_same_states(tmp_path: Path) -> None:
+    file = tmp_path / "c"
+
+    @always(lambda: World.of(program("p", arrivals)))
+    def fused(world: World) -> bool:
+        FUSE.burn()
+        return world["p"].result != ()
+
+    whole = explore(fused.scenario, fused, by=bfs())
+    FUSE.left = 3
+    first = explore(fused.scenario, fused, by=bfs(checkpoint=file))
+    assert (first.stopped, first.worlds < whole.worlds) == ("interrupt", True)
+    resumed = explore(fused.scenario, fused, by=bfs(resume=file))
+    assert (resumed.stopped, resumed.worlds) == (None, whole.worlds)
 
 
 PLACES = {
