@@ -107,6 +107,7 @@ def test_an_exception_in_a_later_run_is_raised_locally(pool, load):
         outcome_of(dice, executor=pool)
 
 
+@pytest.mark.slow
 def test_code_that_differs_from_its_file_is_detected(pool, load):
     dice = load()
     dice.Die.on_start = lambda self, host: None

@@ -119,6 +119,7 @@ def test_the_trace_of_a_handler_that_raises_names_its_own_suite(project, capsys)
     assert "ZeroDivisionError" in capsys.readouterr().out
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("file", ["test_dials.py", "properties/dials.py"][:: sized(2, 1)])
 def test_pytest_makes_a_test_of_each_member(pytester, file):
     pytester.mkdir("properties")

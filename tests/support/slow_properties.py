@@ -72,19 +72,25 @@ BUGS = {
     "crdt.bugs.safety": "a_replica_writes_under_the_id_of_another",
     "election.bugs.safety": "elections_without_end",
     "flexible_paxos.bugs": "anothers_ballot",
-    "lock.bugs.safety": "a_client_that_overslept_writes a_new_leader_repeats_a_token",
+    "lock.bugs.safety": (
+        "a_client_that_overslept_writes a_new_leader_repeats_a_token "
+        "tokens_restart_after_a_failover"
+    ),
     "multi_leader.bugs.safety": (
         "the_winner_depends_on_the_merge_order trees_that_differ_have_one_root "
         "two_writes_of_one_timestamp_undo_each_other"
     ),
-    "multi_paxos.bugs.safety": "overtaken_entry_committed",
+    "multi_paxos.bugs.safety": "overtaken_entry_committed promise_forgotten",
     "paxos.bugs.safety": (
         "accepted_value_lost_in_a_crash accepted_value_overwritten old_configuration_decides "
         "two_halves_decide two_values_of_a_ballot_chosen"
     ),
     "primary_backup.bugs.safety": "an_answer_is_lost_with_a_log_that_had_not_joined",
     "raft.bugs.changes_under_load": "a_snapshot_loses_the_sessions",
-    "raft.bugs.membership": "a_learner_leads majorities_are_disjoint the_new_half_goes_on_alone",
+    "raft.bugs.membership": (
+        "a_committed_change_is_lost a_learner_leads majorities_are_disjoint "
+        "the_new_half_goes_on_alone"
+    ),
     "raft.bugs.reads": "a_new_leader_misses_a_write",
     "raft.bugs.regressions": "an_old_confirmation_counts",
     "raft.bugs.safety": "anothers_result late_reply_counted old_entry_committed",
@@ -95,11 +101,12 @@ BUGS = {
     ),
     "tests.models.broken.bad_links": (
         "a_deaf_member_is_supported a_link_is_full_of_copies a_ring_has_no_leader "
-        "a_slow_network_has_no_leader"
+        "a_slow_network_has_no_leader a_mute_leader_keeps_leading a_version_falls_back"
     ),
     "tests.models.broken.bad_nodes": "a_slow_node_is_overloaded",
 }
-# By the name of their property, whose bug `make test` finds by a search.
+# By the name of their property. If that is of a shipped protocol, `make test` finds its bug by a
+# search.
 TRACES = {
     "a_bridge_votes_on_both_sides",
     "a_lease_ends_with_an_old_round",

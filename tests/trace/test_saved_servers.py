@@ -21,7 +21,7 @@ pytestmark = [needs_postgres, needs_redis, pytest.mark.filterwarnings("ignore::R
 SAVED = Path(__file__).with_name("saved_servers")
 
 
-@pytest.mark.slow_except("billed_once", "two_jobs_are_done")
+@pytest.mark.slow_except("two_jobs_are_done")
 @pytest.mark.parametrize("name", ["both_are_counted", "billed_once", "two_jobs_are_done"])
 def test_the_saved_steps_still_lead_to_the_bug(name) -> None:
     trace = loads((SAVED / f"{name}.txt").read_text())

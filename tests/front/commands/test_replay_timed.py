@@ -236,6 +236,7 @@ def it_is_answered(world):
 """
 
 
+@pytest.mark.slow
 def test_a_timed_property_is_shown_with_its_fault_and_holds_once_fixed(project: Project) -> None:
     project.write("ask.py", ASKER.replace("AGAIN", ""))
     trace = kept(project, "ask.py")

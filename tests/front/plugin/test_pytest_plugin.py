@@ -364,6 +364,7 @@ def test_the_trace_of_an_expected_violation_must_break_as_recorded(
     assert said in result.stdout.str()
 
 
+@pytest.mark.slow
 def test_a_witness_is_shown_and_saved_on_request(project: Project, run: Runner) -> None:
     text = "\n@reachable(counting)\ndef two(world):\n    return world['a'].n == 2\n"
     project.count("properties/p.py", text)

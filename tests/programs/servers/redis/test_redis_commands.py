@@ -171,6 +171,7 @@ def popping(count=None) -> World:
     return World.of(server("db", setup=three_members), program("a", pops, count))
 
 
+@pytest.mark.slow
 def test_spop_is_a_choice_of_each_member() -> None:
     seen = set()
     verdict = check(always(popping)(lambda world: seen.add(world["a"].result) or True))
