@@ -145,6 +145,7 @@ def test_the_command_samples_a_timed_property_that_reads_the_time(project: Proje
     "bounds",
     [pytest.param("max_worlds=30", marks=pytest.mark.slow), "by=simulated(runs=2, until=20)"],
 )
+@pytest.mark.usefixtures("short_replays")
 def test_the_commands_draw_save_and_replay_a_wait(project: Project, bounds: str) -> None:
     project.write("properties/late.py", SOURCE.format(bounds))
     trace = str(project.trace("properties/late.py"))

@@ -151,6 +151,7 @@ def test_a_stall_that_needs_a_phase_is_followed_through_a_round_trip(project):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("short_replays")
 def test_a_replay_that_cannot_decide_says_so(project, monkeypatch):
     monkeypatch.setattr(dead_states, "_LONG_WORK", 4000)
     write(project)
