@@ -50,6 +50,7 @@ def short_replays(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(bug_search, name, 1_000)
     monkeypatch.setattr(whole_scenario_search, "CALLS_MAX", 100)
     monkeypatch.setattr(whole_scenario_search, "_FIRST_STATES", 100)
+    monkeypatch.setattr(whole_scenario_search, "_TIMED_STATES", 500)
 
 
 @pytest.fixture

@@ -200,16 +200,25 @@ def suite_of(make: Callable[..., Suite], variant: type) -> Suite:
 
 # For bugs that the suite reaches late, the member that catches each.
 LIKELY = {
+    "election.CountsOldVotes": "single_leader_per_term[randomized_3_nodes]",
     "election.IsContentWithHalf": "elected_by_majority[randomized_4_nodes_guided]",
     "election.KeepsItsVote": "single_vote_per_term[randomized_3_nodes]",
+    "election.WaitsForTheDead": "never_stuck[ring_leader_changes]",
     "flexible_paxos.TakesAnyQuorums": "safe_proposals[disjoint_halves_duel]",
     "multi_paxos.AppliesAgain": "state_matches_log[1_nodes_guided]",
+    "multi_paxos.ComparesRounds": "safe_proposals[3_nodes_duel]",
     "multi_paxos.CountsAnswersOfAnyBallot": "chosen_in_one_ballot[4_nodes_reelection]",
+    "multi_paxos.KeepsItsCounts": "chosen_in_one_ballot[4_nodes_reelection]",
+    "multi_paxos.KeepsPromises": "safe_proposals[4_nodes_duel]",
     "multi_paxos.KnowsBallotsByName": "chosen_in_one_ballot[4_nodes_reelection]",
     "multi_paxos.LeadsOnAfterBeingOvertaken": "votes_are_promised[3_nodes_handover]",
     "multi_paxos.LeavesGaps": "leaders_fill_gaps[3_nodes_divergent_logs]",
     "multi_paxos.SaysNothing": "requests_are_answered[fault_free]",
     "multi_paxos.TakesOverAnything": "chosen_in_one_ballot[3_nodes_handover]",
+    "multi_paxos.TrustsTheFirstReport": "safe_proposals[3_nodes_duel]",
+    "multi_paxos.TrustsWhatItHolds": "chosen_in_one_ballot[3_nodes_duel]",
+    "paxos.CountsItsFirstAttempt": "learned_is_chosen[3_nodes_duel]",
+    "paxos.CountsLateAnswers": "learned_is_chosen[3_nodes_duel]",
     "paxos.HalfIsEnough": "safe_proposals[4_nodes_duel]",
     "paxos.KeepsItToItself": "learners_respond[3_nodes_clients_guided]",
 }
