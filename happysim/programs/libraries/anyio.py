@@ -14,6 +14,11 @@ def _hash_cancel_scope(sandbox: ProgramSandbox, real: Any, scope: Any) -> int:
     return 0
 
 
+def _submit(sandbox: ProgramSandbox, real: Any, pool: Any, *job: Any) -> Any:
+    """Use this run's own pool of threads. From anyio 4.17 on, a process has only one."""
+    return real(vars(sandbox.loop).setdefault("anyio_pool", type(pool)()), *job)
+
+
 DECLARED = [
     Library(
         "anyio",
@@ -23,7 +28,10 @@ DECLARED = [
             "anyio._backends._asyncio.AsyncIOTaskInfo": lambda task: task.coro,
         },
         reads_clock_roughly=True,
-        shims={"anyio._backends._asyncio:CancelScope.__hash__": _hash_cancel_scope},
+        shims={
+            "anyio._backends._asyncio:CancelScope.__hash__": _hash_cancel_scope,
+            "anyio._backends._asyncio:WorkerThreadPool.submit": _submit,
+        },
         is_driver=True,
         is_below_drivers=True,
     )
