@@ -514,17 +514,21 @@ async def arrivals():
 def test_a_search_of_a_program_resumes_to_the_same_states(tmp_path: Path) -> None:
     file = tmp_path / "c"
 
-    @always(lambda: World.of(program("p", arrivals)))
-    def fused(world: World) -> bool:
-        FUSE.burn()
-        return world["p"].result != ()
+    def search(by: Bfs) -> Report:
+        @always(lambda: World.of(program("p", arrivals)))
+        def fused(world: World) -> bool:
+            FUSE.burn()
+            return world["p"].result != ()
 
-    whole = explore(fused.scenario, fused, by=bfs())
-    FUSE.left = 3
-    first = explore(fused.scenario, fused, by=bfs(checkpoint=file))
+        return explore(fused.scenario, fused, by=by)
+
+    whole = search(bfs())
+    FUSE.left = 4
+    first = search(bfs(checkpoint=file))
     assert (first.stopped, first.worlds < whole.worlds) == ("interrupt", True)
-    resumed = explore(fused.scenario, fused, by=bfs(resume=file))
+    resumed = search(bfs(resume=file))
     assert (resumed.stopped, resumed.worlds) == (None, whole.worlds)
+    assert resumed.evaluations < whole.evaluations  # It did not start over.
 
 
 PLACES = {
