@@ -21,9 +21,9 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
 from benchmarks import sampled
+from happysim.runner.long_check import LongCheck, seconds_of
+from happysim.runner.worker_searches import Search
 from happysim.search.check import group_by_scenario
-from happysim.search.long_check import LongCheck, seconds_of
-from happysim.search.worker_searches import Search
 from happysim.suites import Suite
 
 ROOT = Path(__file__).resolve().parents[1]

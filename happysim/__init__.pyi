@@ -102,7 +102,8 @@ from happysim.protocols.swim import MembershipProtocol
 from happysim.real.errors import SpawnError
 from happysim.real.spawn import spawn
 from happysim.real.spawned import Spawned
-from happysim.search.check import check, explore
+from happysim.search.check import check
+from happysim.search.explore import explore
 from happysim.search.schedule import Run
 from happysim.search.shrinking.shrink import shrink
 from happysim.search.strategies.bfs import bfs

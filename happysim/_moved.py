@@ -146,6 +146,7 @@ _MOVES = {
     ("search", "search.shrinking"): "shrink shortest delayed deadline",
     ("search", "search.programs"): "program_rounds>rounds sampling until_raised",
     ("search", "search.runs"): "random_runs walk lazy_walk mixed_runs",
+    ("search", "runner"): "long_check seeded_jobs worker_searches",
     ("sim", "cluster"): "workers>forked_workers",
     ("search", "content.snapshots"): "monitor_copy>snapshot",
 }

@@ -34,6 +34,7 @@ ARROWS = {
     "spec": {"spec", *WORLDS, "kernel"},
     "cluster": {"cluster", *BASE, "kernel"},
     "search": {"search", "cluster", "spec", *WORLDS, "kernel"},
+    "runner": {"runner", "search", "cluster", "spec", *WORLDS, "kernel"},
     "sim": {"sim", "cluster", "spec", *WORLDS},
     "trace": {"trace", "smt", "search", "sim", "spec", *WORLDS},
     "histories": {"histories", "spec", *WORLDS},
@@ -75,6 +76,7 @@ ARROWS = {
         "programs",
         "trace",
         "smt",
+        "runner",
         "search",
         "sim",
         "spec",
@@ -139,7 +141,7 @@ ORDERS = {
     ],
     "histories": ["recording", "fields", "formats", "calls", "files", "check", "render"],
     "front": [
-        "options reporting time_slicing",
+        "options reporting",
         "debugging discovery hypothesis_strategies policy_options unused_code_warnings web",
         "long_checks reproduction",
         "commands pytest_plugin",
@@ -159,7 +161,7 @@ OFFERED = {
     ("happysim.spec.property", "happysim.spec.linearizable"),
     ("happysim.spec.determinism.scenario_sandbox", "happysim.programs.servers.scenario_guard"),
     ("happysim.suites.crdts.suite", "happysim.front.hypothesis_strategies"),
-    ("happysim.search.check", "happysim.search.several_searches"),
+    ("happysim.search.check", "happysim.runner.several_searches"),
     ("happysim.search.programs.adversarial", "happysim.sim.adversary.program_runs"),
     ("happysim.search.runs.mixed_runs", "happysim.sim.declared_swarm"),
     ("happysim.search.timing.searches", "happysim.sim.adversary.runs"),
@@ -207,7 +209,7 @@ DEFERRED = tuple(
     f"{PACKAGE}.{each}."
     for each in (
         *("front.reporting.plain_console", "search.distributed", "sim", "smt", "trace.timed"),
-        *("cluster.job_pool", "search.long_check", "front.plugin.long_session"),
+        *("cluster.job_pool", "runner.long_check", "front.plugin.long_session"),
     )
 )
 FUNCTIONS = ast.FunctionDef, ast.AsyncFunctionDef, ast.Lambda

@@ -21,7 +21,8 @@ import pytest
 
 from happysim.front.commands.mutate.trial import status_of
 from happysim.front.plugin.property_items import PropertyItem
-from happysim.search.check import explore, group_by_scenario
+from happysim.search.check import group_by_scenario
+from happysim.search.explore import explore
 from happysim.sim.simulated_strategy import Simulated
 from happysim.spec.property import Property, Sort
 

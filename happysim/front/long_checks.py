@@ -12,12 +12,12 @@ from happysim.errors import ScenarioError
 from happysim.front.discovery.property_files import cases_in, scenario_name_of
 from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.trace_commands import quoted
+from happysim.runner.worker_searches import Search
 from happysim.sandbox.signals import sigterm_as_ctrl_c
-from happysim.search.worker_searches import Search
 
 if TYPE_CHECKING:
-    from happysim.search.long_check import LongCheck, Series
-    from happysim.search.seeded_jobs import Job
+    from happysim.runner.long_check import LongCheck, Series
+    from happysim.runner.seeded_jobs import Job
 
 _SHRINKING_MIN = 2.0  # in seconds
 HELP_FOR = (
@@ -29,7 +29,7 @@ HELP_JOB = "repeat only job N of such a check, with its seed, in this process"
 
 def duration(text: str) -> float:
     """Parse a duration, and return its seconds."""
-    from happysim.search.long_check import seconds_of  # noqa: PLC0415 - for a quick start
+    from happysim.runner.long_check import seconds_of  # noqa: PLC0415 - for a quick start
 
     try:
         return seconds_of(text)
@@ -47,7 +47,7 @@ def run_jobs(
 
     `show` is given each series before any job, and again with each job that has changed a verdict.
     """
-    from happysim.search.long_check import progress_text  # noqa: PLC0415 - as above
+    from happysim.runner.long_check import progress_text  # noqa: PLC0415 - as above
 
     def tick() -> None:
         if reporter.is_interrupted:

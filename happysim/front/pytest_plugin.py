@@ -326,7 +326,7 @@ def pytest_configure(config: pytest.Config) -> None:
     config.stash[BEGAN] = time.perf_counter()
     if config.getoption("happysim_for") and config.option.happysim_seed is None:
         # The workers of xdist get these options.
-        config.option.happysim_seed = import_module("happysim.search.long_check").fresh_seed()
+        config.option.happysim_seed = import_module("happysim.runner.long_check").fresh_seed()
     # It is removed because other plugins expect plain data there.
     config.stash[_to_controller] = getattr(config, "workerinput", {}).pop("happysim_channel", None)
     config.addinivalue_line(

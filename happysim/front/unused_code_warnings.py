@@ -14,7 +14,7 @@ from happysim.model.note import Note, NoteKind, as_notes
 from happysim.model.program_node import is_program
 from happysim.sandbox.cpython import names_in
 from happysim.sandbox.reachable_code import ReachableCode
-from happysim.search.check import explore
+from happysim.search.explore import explore
 from happysim.search.strategies.bfs import bfs
 from happysim.search.vacuity.absent_classes import classes_asked_for, classes_in
 from happysim.search.vacuity.idle_handlers import Idle

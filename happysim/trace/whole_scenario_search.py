@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 
 from happysim.errors import HappysimError
 from happysim.model.node import ON_LINKS
-from happysim.search.check import explore
+from happysim.search.explore import explore
 from happysim.search.programs.adversarial import adversarial
 from happysim.search.runs.work import SCENARIO_CALL, SCENARIO_MONITOR_CALL
 from happysim.search.strategies.bfs import Bfs

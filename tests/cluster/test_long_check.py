@@ -33,10 +33,10 @@ from happysim import (
     uniform,
 )
 from happysim.front.reporting.results import ResultStatus, result_of
-from happysim.search import seeded_jobs
-from happysim.search.long_check import LongCheck, seconds_of
-from happysim.search.seeded_jobs import Job
-from happysim.search.worker_searches import Search
+from happysim.runner import seeded_jobs
+from happysim.runner.long_check import LongCheck, seconds_of
+from happysim.runner.seeded_jobs import Job
+from happysim.runner.worker_searches import Search
 from happysim.spec.scenario import scenario_of
 from happysim.suites import Case, Suite
 from tests.support import dice

@@ -8,9 +8,9 @@ from benchmarks import sampled
 from happysim import Timing, World, always, explore, redis_server, suites
 from happysim.cluster.shipping import Shipment, packed
 from happysim.invariants import Past
+from happysim.runner.worker_searches import Search, with_arguments
 from happysim.sans_io import connect
 from happysim.search.check import group_by_scenario
-from happysim.search.worker_searches import Search, with_arguments
 from properties.support.sizes import sized
 from tests.support.dice import Die
 from tests.support.redis import needs_redis

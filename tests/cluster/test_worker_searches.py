@@ -7,7 +7,7 @@ import pytest
 
 from happysim import Node, World, action, always, check, guided
 from happysim.cluster import forked_workers, job_pool
-from happysim.search import worker_searches
+from happysim.runner import worker_searches
 from happysim.suites import Case, Suite
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs fork")

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from happysim.front import time_slicing
 from happysim.front.commands import check_results
 from happysim.front.reporting import progress, search_listener
+from happysim.runner import time_slicing
 from happysim.trace import bug_search, whole_scenario_search
 from tests.support.project import LOCK, Project
 

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from happysim import explore
-from happysim.front import time_slicing
+from happysim.runner import time_slicing
 from happysim.search.liveness.graph_search import GraphSearch
 from happysim.sim.run_series import RunSeries
 

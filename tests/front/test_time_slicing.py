@@ -22,9 +22,9 @@ from happysim import (
     simulated,
     smt,
 )
-from happysim.front import time_slicing
-from happysim.front.time_slicing import explore_for, interleave
 from happysim.invariants import monotonic
+from happysim.runner import time_slicing
+from happysim.runner.time_slicing import explore_for, interleave
 from happysim.sim.run_series import RunSeries
 from happysim.spec.scenario import scenario_of
 from happysim.spec.stop_reason import Stop

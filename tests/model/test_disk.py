@@ -16,7 +16,7 @@ from happysim.model.choice import DISK_BUDGETS, Choice, Faults, unlimited
 from happysim.model.disk import Atlas
 from happysim.model.host import Host
 from happysim.model.node import Node, action, durable
-from happysim.search.check import explore
+from happysim.search.explore import explore
 from happysim.worlds.world import World
 
 

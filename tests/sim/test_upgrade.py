@@ -6,13 +6,13 @@ from typing import Any
 
 import pytest
 
+from happysim import check, explore
 from happysim.content.freeze import freeze
 from happysim.errors import ProtocolError, ScenarioError
 from happysim.model.choice import Faults, unlimited
 from happysim.model.host import Host
 from happysim.model.message import message
 from happysim.model.node import Node, durable, on
-from happysim.search.check import check, explore
 from happysim.search.schedule import follow
 from happysim.sim.faults.node import Upgrade
 from happysim.sim.nemesis import at, randomly

@@ -23,7 +23,7 @@ from happysim import (
     unlimited,
 )
 from happysim.front.reporting.results import is_clean_sample, result_of
-from happysim.front.time_slicing import explore_for
+from happysim.runner.time_slicing import explore_for
 from happysim.suites import Suite
 from happysim.suites.protocols.swim.invariants import converges
 from properties.chain.bugs.craq import AsksOnce

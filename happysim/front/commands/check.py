@@ -38,13 +38,13 @@ from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.json_output import add_json
 from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.screen import Screen
-from happysim.front.time_slicing import interleave
 from happysim.front.unused_code_warnings import UnusedCodeWarnings
-from happysim.search.worker_searches import SearchesAhead
+from happysim.runner.time_slicing import interleave
+from happysim.runner.worker_searches import SearchesAhead
 
 if TYPE_CHECKING:
-    from happysim.search.long_check import LongCheck, Series
-    from happysim.search.seeded_jobs import Job
+    from happysim.runner.long_check import LongCheck, Series
+    from happysim.runner.seeded_jobs import Job
 
 
 def add_arguments(check: argparse.ArgumentParser) -> None:
@@ -115,7 +115,7 @@ def _check(options: argparse.Namespace, console: Console) -> int:
     if options.job and (options.executor or (options.workers or 1) > 1):
         raise UsageError("--job runs in this process; remove --workers and --executor")
     if options.duration or options.job:
-        from happysim.search.long_check import LongCheck  # noqa: PLC0415 - for a quick start
+        from happysim.runner.long_check import LongCheck  # noqa: PLC0415 - for a quick start
 
         long = LongCheck.of(
             options.duration, options.job, options.seed, options.workers, options.executor

@@ -39,9 +39,9 @@ from happysim.front.reporting.state_growth import OUT_OF_BUDGET, growth_in
 from happysim.front.reporting.summary import Summary
 from happysim.front.reporting.totals import Outcome
 from happysim.kernel.switch import kernel, slower_kernel
+from happysim.runner.worker_searches import SearchesAhead
 from happysim.search.runs.work import SECOND, work_of
 from happysim.search.vacuity.required import with_inconclusive
-from happysim.search.worker_searches import SearchesAhead
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario

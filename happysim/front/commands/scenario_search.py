@@ -14,9 +14,9 @@ from happysim.front.reporting.failure_group import group_key
 from happysim.front.reporting.progress import ProgressLog
 from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.search_listener import SearchListener
-from happysim.front.time_slicing import explore_for, turn_as_job
+from happysim.runner.time_slicing import explore_for, turn_as_job
+from happysim.runner.worker_searches import Search, SearchesAhead
 from happysim.search.check import preflight
-from happysim.search.worker_searches import Search, SearchesAhead
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property
 from happysim.spec.report import Report

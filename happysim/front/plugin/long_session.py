@@ -23,8 +23,8 @@ from happysim.front.plugin.failure_reports import FailureReports
 from happysim.front.plugin.terminal import has_terminal, reporter_of
 from happysim.front.pytest_plugin import BEGAN
 from happysim.front.reporting.results import ResultStatus, result_of
-from happysim.search.long_check import LongCheck, Series
-from happysim.search.seeded_jobs import Job
+from happysim.runner.long_check import LongCheck, Series
+from happysim.runner.seeded_jobs import Job
 from happysim.spec.property import Property
 from happysim.spec.suite import invariant_of
 from happysim.spec.verdict import Broken

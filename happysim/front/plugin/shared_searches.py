@@ -23,11 +23,11 @@ from happysim.front.policy_options import group_by_policy, policy_text
 from happysim.front.reporting.replay_text import verdict_of
 from happysim.front.reporting.search_listener import SearchListener
 from happysim.front.reporting.state_growth import OUT_OF_BUDGET, growth_in
-from happysim.front.time_slicing import explore_for, interleave, turn_as_job
 from happysim.front.unused_code_warnings import UnusedCodeWarnings
+from happysim.runner.time_slicing import explore_for, interleave, turn_as_job
+from happysim.runner.worker_searches import Search, SearchesAhead
 from happysim.search.check import group_by_scenario, preflight
 from happysim.search.vacuity.required import missing_in, peers_of, with_inconclusive
-from happysim.search.worker_searches import Search, SearchesAhead
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario

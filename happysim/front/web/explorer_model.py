@@ -27,7 +27,7 @@ from happysim.front.web.simulated_steps import steps_after
 from happysim.model.choice import Choice, Kind
 from happysim.model.latency import NS_PER_S
 from happysim.model.timing import seconds_text
-from happysim.search.check import explore
+from happysim.search.explore import explore
 from happysim.search.liveness.lassos import follow_stall, lasso_of, run_of
 from happysim.search.run_checker import checker_of
 from happysim.search.schedule import Run, follow, initial_world

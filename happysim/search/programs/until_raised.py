@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from happysim.search.check import explore
+from happysim.search.explore import explore
 from happysim.spec.property import no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import ScenarioLike, scenario_of

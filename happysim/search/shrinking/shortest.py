@@ -11,7 +11,7 @@ from happysim.errors import NoClock
 from happysim.model.choice import BUDGETS, Choice
 from happysim.model.disk import LIES_KEPT
 from happysim.model.raised import site_of
-from happysim.search.check import explore
+from happysim.search.explore import explore
 from happysim.search.schedule import initial_world
 from happysim.search.shrinking.deadline import Deadline, beat
 from happysim.search.state_limits import limits_for

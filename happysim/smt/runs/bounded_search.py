@@ -12,7 +12,7 @@ import time
 from dataclasses import replace
 from typing import Any
 
-from happysim.search.check import explore
+from happysim.search.explore import explore
 from happysim.search.schedule import follow, initial_world
 from happysim.search.strategies.bfs import bfs
 from happysim.smt.runs.answer import Answer

@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from happysim import Report, explore
-from happysim.front import time_slicing
 from happysim.front.commands import check_results
 from happysim.front.reporting import search_listener
+from happysim.runner import time_slicing
 from tests.support.project import Project
 
 ENDLESS = """

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from happysim.search import seeded_jobs, worker_searches
+from happysim.runner import seeded_jobs, worker_searches
 from tests.support import dice
 
 DICE = Path(dice.__file__).read_text()

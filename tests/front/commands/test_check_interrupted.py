@@ -6,9 +6,9 @@ import threading
 import pytest
 
 from happysim import explore
-from happysim.front import time_slicing
 from happysim.front.commands import check_results, shrink
 from happysim.front.reporting import failure_group, reporter, search_listener
+from happysim.runner import time_slicing
 from happysim.spec.report import Report
 from tests.front.test_cli import interrupted
 

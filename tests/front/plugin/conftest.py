@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from happysim.front import time_slicing
+from happysim.runner import time_slicing
 from tests.support.project import Project, fresh_imports
 
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from happysim.front import time_slicing
 from happysim.front.reporting import search_listener
+from happysim.runner import time_slicing
 from happysim.trace import minimize
 from properties.support.sizes import sized
 from tests.front.commands.test_check_early_output import AFTER, BESIDE, ENDLESS, explore_by_worlds

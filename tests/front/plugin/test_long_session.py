@@ -6,7 +6,7 @@ import shlex
 import pytest
 
 from happysim.cluster import job_pool
-from happysim.search import seeded_jobs, worker_searches
+from happysim.runner import seeded_jobs, worker_searches
 from tests.front.commands.test_check_for import DICE, SUITE
 
 

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from happysim.front import time_slicing
 from happysim.front.cli import main
 from happysim.kernel.contract import Exploration
+from happysim.runner import time_slicing
 from properties.support.sizes import sized
 from tests.front.plugin.conftest import Runner
 from tests.support.project import COUNTER, LOCK, Project, fresh_imports

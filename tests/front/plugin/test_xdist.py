@@ -46,7 +46,7 @@ test_of_sets = suites.state_crdt(
 # Notes each search, with the seconds that it is given.
 NOTING = """
 import pytest
-from happysim.front import time_slicing
+from happysim.runner import time_slicing
 
 @pytest.fixture(autouse=True)
 def noting(monkeypatch, explore=time_slicing.explore):

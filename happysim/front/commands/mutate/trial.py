@@ -22,7 +22,8 @@ from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.progress import ProgressLog
 from happysim.front.reporting.results import ResultStatus, result_of
 from happysim.model.node import Node
-from happysim.search.check import explore, group_by_scenario
+from happysim.search.check import group_by_scenario
+from happysim.search.explore import explore
 from happysim.spec.coverage.branches import tracing
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property

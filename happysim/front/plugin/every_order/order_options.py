@@ -11,7 +11,7 @@ import pytest
 from happysim.front.pytest_plugin import MARK, lines_of
 from happysim.programs.program import program
 from happysim.programs.server import ENGINES
-from happysim.search.check import explore
+from happysim.search.explore import explore
 
 OF_PROGRAM, OF_WORLD = tuple(program.__kwdefaults__ or ()), ("faults", "allows")
 _NAMES = sorted({*OF_PROGRAM, *OF_WORLD, *ENGINES, *inspect.unwrap(explore).__kwdefaults__})

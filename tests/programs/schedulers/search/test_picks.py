@@ -18,7 +18,7 @@ from happysim import (
     shrink,
     uniform,
 )
-from happysim.front.time_slicing import explore_for
+from happysim.runner.time_slicing import explore_for
 from happysim.spec.property import no_handler_raises
 from happysim.spec.scenario import scenario_of
 from properties.support.sizes import sized

@@ -22,9 +22,9 @@ from happysim.cluster.job_pool import DIED, Interrupted, JobPool
 from happysim.cluster.worker import PATIENCE
 from happysim.errors import ScenarioError
 from happysim.model.note import Note, NoteKind, info
+from happysim.runner.seeded_jobs import Job, JobResult, findings_of, with_job
+from happysim.runner.worker_searches import Search, agree
 from happysim.sandbox.watchdog import Hang, OutOfBudget
-from happysim.search.seeded_jobs import Job, JobResult, findings_of, with_job
-from happysim.search.worker_searches import Search, agree
 from happysim.spec.evidence import Evidence
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import JobTotals, Report

@@ -14,9 +14,9 @@ from functools import partial
 from math import inf
 from typing import Any, Protocol, TypeVar
 
-from happysim.search.check import explore
+from happysim.runner.worker_searches import Search
+from happysim.search.explore import explore
 from happysim.search.strategies.portfolio import Portfolio
-from happysim.search.worker_searches import Search
 from happysim.spec.partial_samples import with_partial_samples
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property

@@ -16,13 +16,13 @@ from typing import Any, NamedTuple
 from happysim.content.describe import describe
 from happysim.content.prng import Random
 from happysim.model.note import NoteKind, kind_of
-from happysim.search.check import explore
+from happysim.runner.worker_searches import ENDED_BY_ITSELF, Search
 from happysim.search.checked_search import Progress
+from happysim.search.explore import explore
 from happysim.search.runs.work import GUIDED_STEP, PROGRAM_STEP, SECOND
 from happysim.search.strategies.guided import Guided
 from happysim.search.vacuity.idle_handlers import Idle
 from happysim.search.vacuity.required import missing_in
-from happysim.search.worker_searches import ENDED_BY_ITSELF, Search
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report

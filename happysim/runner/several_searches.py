@@ -11,11 +11,11 @@ from typing import Any
 
 from happysim.cluster.executors import check_executor
 from happysim.model.note import info
+from happysim.runner.long_check import LongCheck, Series
+from happysim.runner.worker_searches import Search, SearchesAhead, with_arguments
 from happysim.sandbox.signals import sigterm_as_ctrl_c
-from happysim.search.check import explore
-from happysim.search.long_check import LongCheck, Series
+from happysim.search.explore import explore
 from happysim.search.runs.random_runs import check_arguments
-from happysim.search.worker_searches import Search, SearchesAhead, with_arguments
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property
 from happysim.spec.report import Report

@@ -1,0 +1,258 @@
+"""`explore`: one search of one scenario.
+
+It validates the options, sets up the watchdog, and adds coverage and notes to the report. The
+search itself is in `jobs.py`.
+"""
+
+from __future__ import annotations
+
+import math
+import sys
+from collections.abc import Callable, Iterable
+from contextlib import ExitStack
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from happysim.errors import ScenarioError
+from happysim.model.external_control import children_stopped
+from happysim.model.note import Note, NoteKind
+from happysim.model.program_control import STALE_CLOCK
+from happysim.sandbox.intercept import patched
+from happysim.sandbox.watchdog import Hang, OutOfBudget, Watchdog, interruptible
+from happysim.search.checked_search import Progress
+from happysim.search.coverage import coverage_of, handlers_run, tracing_handlers
+from happysim.search.engines import with_ignored
+from happysim.search.external_nodes import audited, errors_traced, external_nodes_used
+from happysim.search.jobs import search
+from happysim.search.stopped_clocks import StoppedClocks
+from happysim.search.strategies.portfolio import Portfolio, after_memory
+from happysim.search.timing.early_timers import with_timer_note
+from happysim.search.vacuity.notes import starts_of, with_vacuity_notes
+from happysim.spec.coverage.branches import Arcs
+from happysim.spec.declarations.call_sites import caller_of, warn_if_dropped
+from happysim.spec.determinism.hidden_state import ownership_of
+from happysim.spec.policy import Policy, capabilities
+from happysim.spec.property import Property, PropertyError, check_property
+from happysim.spec.report import Report
+from happysim.spec.scenario import Bounds, Scenario, scenario_of
+from happysim.spec.stop_reason import stop_in
+from happysim.spec.suite import with_own_seed
+from happysim.spec.verdict import Unknown, Verdict
+from happysim.worlds.world import World
+
+# Scenarios whose search ran out of memory. Their cached steps would leave none for the next one.
+_FILLED_MEMORY: list[Scenario] = []
+
+
+@patched()
+def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
+    scenario: Scenario | World | Callable[..., Any],
+    *properties: Property,
+    by: Policy | None = None,
+    max_depth: int | None = None,
+    max_worlds: int | None = None,
+    seconds: float | None = None,
+    memory_mib: float | None = None,
+    within: Callable[[World], bool] | None = None,
+    history: bool | None = None,
+    symmetry: bool = True,
+    progress: Progress | None = None,
+    coverage: bool = False,
+    samples: int | None = None,
+) -> Report:
+    """Explore the state space of a scenario once, check properties, and return a `Report`.
+
+    The search ends when all properties are decided. Without properties it visits and counts every
+    state. Options that are omitted come from the scenario's `@bounded`. Ctrl-C ends the search with
+    the results so far.
+
+    The report's `worlds`, `generated` and `depth` are what other model checkers call distinct
+    states, states generated and diameter. Before you compare them, read :doc:`/coming-from`.
+
+    Args:
+        scenario: A `World`, or a function that returns one or a dict of several initial states.
+        properties: The properties to check.
+        by: The search strategy; by default `portfolio()`.
+        max_depth: The depth bound.
+        max_worlds: The most states to visit.
+        seconds: A wall-clock limit.
+        memory_mib: A memory limit in MiB for each process; by default 70% of what the machine,
+            the container and `ulimit` allow.
+        within: A state constraint: states for which it returns False are not explored.
+        history: Whether the clients' history is part of the state; by default only if a property
+            reads it.
+        symmetry: Whether an exhaustive search applies symmetry reduction to `symmetric` nodes.
+        progress: Called periodically with the counts so far. If it has a method `found`, a state
+            search calls that as soon as a property is violated or reached, with the property and a
+            function that returns its verdict.
+        coverage: Whether to fill `Report.coverage`, which lists the messages, timers, actions,
+            faults and branches that never occurred.
+        samples: The most samples of a program's random draw that has too many outcomes to
+            enumerate. Sampling also stops at `seconds` or `max_worlds`. If none of the three is
+            set, it takes up to 100 samples.
+    """
+    for prop in properties:
+        check_property(prop)
+    subject = scenario_of(scenario).keeping(p for each in properties for p in each.scenario.pasts)
+    declared = subject.bounds
+    policy = by if by is not None else declared.by or Portfolio()
+    if not callable(getattr(policy, "explore", None)) or isinstance(policy, type):
+        raise ScenarioError(
+            f"by={policy!r} is not a search strategy such as bfs(); see `happysim check --help`"
+        )
+    bounds = Bounds(
+        max_depth if max_depth is not None else declared.max_depth,
+        max_worlds if max_worlds is not None else declared.max_worlds,
+        seconds if seconds is not None else declared.seconds,
+        memory_mib if memory_mib is not None else declared.memory_mib,
+        within if within is not None else declared.within,
+        with_own_seed(policy, subject),
+        history=history,
+        symmetry=symmetry,
+        coverage=coverage,
+        samples=samples,
+    )
+    _check_bounds(bounds)
+    can = capabilities(policy)
+    if can.seconds_max is not None:  # The watchdog enforces it too.
+        bounds = replace(bounds, seconds=min(can.seconds_max, bounds.seconds or math.inf))
+    for prop in properties:
+        if is_rejected(prop, policy):
+            raise PropertyError(
+                f"{prop.name} can only be checked in a simulation; {_simulation_advice(prop)}"
+            )
+    renew = partial(_renew, subject, *(prop.scenario for prop in properties))
+    renew()
+    clocks = StoppedClocks(bounds, progress, renew)
+    traced: dict[str, Arcs] = {}
+    starts: list[World] = []
+    watchdog = Watchdog(bounds.seconds, bounds.memory_mib)
+    with children_stopped(), watchdog, ExitStack() as stack:
+        try:
+            if coverage and can.uses_tables:
+                ownership = ownership_of(subject, subject.tables, properties)
+                stack.enter_context(tracing_handlers(subject.tables, ownership, traced))
+            again = partial(search, properties=properties)
+            with interruptible(math.inf), errors_traced(subject, bounds, again):
+                with external_nodes_used() as used:
+                    for limits, listener in clocks:
+                        with clocks:
+                            report = clocks.report = search(subject, limits, properties, listener)
+                report = audited(report, used)
+            starts = starts_of(report)
+        except OutOfBudget:
+            if watchdog.ended is None:
+                raise
+            report = replace(
+                Report.empty(subject, properties, "interrupt"), seconds=watchdog.lasted
+            )
+    if can.uses_tables and report.worlds:
+        covered = coverage_of(subject.tables, traced) if coverage else None
+        # Workers have tables of their own.
+        ran = {name: True for name, has_run in report.handlers.items() if has_run}
+        report = replace(report, handlers=handlers_run(subject.tables) | ran, coverage=covered)
+    report = _with_stop_cause(with_vacuity_notes(report, properties, bounds, starts), watchdog)
+    clocks.finish()
+    report = _with_clocks_checked(report, vars(subject).get("worlds"))
+    if report.stopped == "memory":
+        _FILLED_MEMORY.append(subject)
+        _release(starts)
+    kept = {e: getattr(bounds, e) for e in ("max_worlds", "memory_mib", "within", "history")}
+    report = after_memory(report, bounds, partial(explore, subject, progress=progress, **kept))
+    warn_if_violation_dropped(report.verdicts.values())
+    return with_ignored(report, bounds)
+
+
+def _with_clocks_checked(report: Report, worlds: dict[str, World] | None) -> Report:
+    """Note each run whose timers cannot fire so. Raise if a violation may rest on an old time."""
+    for prop, each in report.verdicts.items():
+        is_goal = prop.sort.is_of_goal  # The other properties raise as soon as they fail.
+        if each.broken and is_goal and STALE_CLOCK in (*each.notes, *report.notes_on(prop)):
+            raise PropertyError(f"{prop.name} seems violated, but {STALE_CLOCK}", of=prop)
+    noted = {prop: with_timer_note(each, worlds) for prop, each in report.verdicts.items()}
+    return replace(report, verdicts=noted)
+
+
+def _release(starts: list[World]) -> None:
+    """Close the paused programs of `starts` and empty the list, so that their memory is freed."""
+    if starts and (programs := starts[0].tables.programs):
+        programs.close()
+    starts.clear()
+
+
+def _renew(*scenarios: Scenario) -> None:
+    """Discard the cached steps of `scenarios`, and of those whose search ran out of memory."""
+    for each in (*scenarios, *_FILLED_MEMORY):
+        each.renew()
+    _FILLED_MEMORY.clear()
+
+
+def _with_stop_cause(report: Report, watchdog: Watchdog) -> Report:
+    """Return `report` with the time or memory limit as its cause, if `watchdog` stopped it.
+
+    The search itself sees such a stop as an interrupt.
+    """
+    if report.stopped != "interrupt" or watchdog.ended is None:
+        return report
+    cause = watchdog.ended
+    while_ = f", while {watchdog.during}" if watchdog.during else ""
+
+    def reworded(verdict: Verdict) -> Verdict:
+        if not isinstance(verdict, Unknown):
+            return verdict
+        stop = stop_in(verdict.reason)
+        if stop is None:
+            return replace(verdict, reason=verdict.reason + while_)
+        advice = "" if watchdog.during else stop.advice
+        stop = replace(stop, cause=cause, after=stop.after + while_, advice=advice)
+        return replace(verdict, reason=stop.reason)
+
+    verdicts = {prop: reworded(verdict) for prop, verdict in report.verdicts.items()}
+    # These are not the end of a sample, so a pass by `unknown_passes` must mention them.
+    warnings = ["a worker process died"] if cause == "worker" else []
+    if isinstance(hang := watchdog.during, Hang):
+        warnings.append(Note(NoteKind.WARNING, "a call did not return", detail=hang))
+    return replace(report, verdicts=verdicts, stopped=cause, warnings=(*report.warnings, *warnings))
+
+
+def is_rejected(prop: Property, by: Policy | None) -> bool:
+    """Return whether `prop` is a monitor or liveness property that the strategy cannot check.
+
+    The search strategy is `by`, or else the scenario's own.
+    """
+    if not prop.sort.is_of_runs:
+        return False
+    can = capabilities(by if by is not None else prop.scenario.bounds.by or Portfolio())
+    return not can.judges_runs and can.liveness_search is None
+
+
+def _simulation_advice(prop: Property) -> str:
+    if not is_rejected(prop, None):
+        return f"use the search strategy of its scenario, {prop.scenario}"
+    return (
+        "write by=simulated() or by=swarm(seed), or declare it over a separate scenario "
+        "with @bounded(by=swarm(seed=1), unknown_passes=True)"
+    )
+
+
+def _check_bounds(bounds: Bounds) -> None:
+    if bounds.samples is not None and (type(bounds.samples) is not int or bounds.samples < 0):
+        raise ScenarioError(f"samples={bounds.samples!r}: give a whole number of at least 0")
+    for name in ("max_depth", "max_worlds", "seconds", "memory_mib"):
+        value = getattr(bounds, name)
+        if value is None:
+            continue
+        if name.startswith("max") and not isinstance(value, int):
+            raise ScenarioError(f"{name}={value!r}: give a whole number of at least 1")
+        if isinstance(value, bool) or not value > 0:
+            raise ScenarioError(
+                f"{name}={value!r} is not a valid limit; give more than 0, or leave it out"
+            )
+
+
+def warn_if_violation_dropped(verdicts: Iterable[Verdict]) -> None:
+    """Warn if the user's code discards a violated verdict, as if it expected an exception."""
+    for each in [each for each in verdicts if each.broken and not each.of.must_break][:1]:
+        text = f"{each.of.name} is violated, but the verdict is dropped; assert that it `holds`"
+        warn_if_dropped(caller_of(sys._getframe(1)), text)
