@@ -42,6 +42,12 @@ def sigterm_as_ctrl_c() -> Iterator[None]:
 
 
 @contextmanager
+def ctrl_c_passed_on() -> Iterator[None]:
+    """Mark a call that catches Ctrl-C, in order to return its partial results."""
+    yield
+
+
+@contextmanager
 def deferred_interrupt(seconds: float) -> Iterator[threading.Event]:
     """Yield an event that Ctrl-C or SIGTERM sets, so that the block can end by itself.
 

@@ -120,7 +120,10 @@ class Watchdog:
     else the progress of the run. It may be empty.
     """
 
-    def __init__(self, seconds: float | None, memory_mib: float | None) -> None:
+    def __init__(
+        self, seconds: float | None, memory_mib: float | None, call_seconds: float | None = None
+    ) -> None:
+        self.call_seconds = call_seconds
         self.began = time.perf_counter()
         self.deadline = None if seconds is None else self.began + seconds
         self.memory_mib = memory_mib

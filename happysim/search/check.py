@@ -12,6 +12,7 @@ from happysim.content.freeze import Frozen, freeze
 from happysim.errors import FreezeError, HappysimError
 from happysim.model.note import Note, NoteKind, info
 from happysim.sandbox.intercept import patched
+from happysim.sandbox.signals import ctrl_c_passed_on
 from happysim.search.explore import explore, is_rejected, warn_if_violation_dropped
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.portfolio import Portfolio
@@ -32,6 +33,7 @@ from happysim.spec.witness import INCONCLUSIVE
 _FIRST_DEPTH, _FIRST_STATES = 3, 1000
 
 
+@ctrl_c_passed_on()
 @patched()
 def check(
     prop: Property | type | Suite,

@@ -19,6 +19,7 @@ from happysim.model.external_control import children_stopped
 from happysim.model.note import Note, NoteKind
 from happysim.model.program_control import STALE_CLOCK
 from happysim.sandbox.intercept import patched
+from happysim.sandbox.signals import ctrl_c_passed_on
 from happysim.sandbox.watchdog import Hang, OutOfBudget, Watchdog, interruptible
 from happysim.search.checked_search import Progress
 from happysim.search.coverage import coverage_of, handlers_run, tracing_handlers
@@ -29,6 +30,7 @@ from happysim.search.stopped_clocks import StoppedClocks
 from happysim.search.strategies.portfolio import Portfolio, after_memory
 from happysim.search.timing.early_timers import with_timer_note
 from happysim.search.vacuity.notes import starts_of, with_vacuity_notes
+from happysim.spec.budget import Budget
 from happysim.spec.coverage.branches import Arcs
 from happysim.spec.declarations.call_sites import caller_of, warn_if_dropped
 from happysim.spec.determinism.hidden_state import ownership_of
@@ -45,6 +47,7 @@ from happysim.worlds.world import World
 _FILLED_MEMORY: list[Scenario] = []
 
 
+@ctrl_c_passed_on()
 @patched()
 def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     scenario: Scenario | World | Callable[..., Any],
@@ -60,6 +63,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     progress: Progress | None = None,
     coverage: bool = False,
     samples: int | None = None,
+    budget: Budget | None = None,
 ) -> Report:
     """Explore the state space of a scenario once, check properties, and return a `Report`.
 
@@ -91,6 +95,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
         samples: The most samples of a program's random draw that has too many outcomes to
             enumerate. Sampling also stops at `seconds` or `max_worlds`. If none of the three is
             set, it takes up to 100 samples.
+        budget: For the engine. To check a property within the default budget, call `verify`.
     """
     for prop in properties:
         check_property(prop)
@@ -112,6 +117,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
         symmetry=symmetry,
         coverage=coverage,
         samples=samples,
+        budget=budget,
     )
     _check_bounds(bounds)
     can = capabilities(policy)
@@ -127,7 +133,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     clocks = StoppedClocks(bounds, progress, renew)
     traced: dict[str, Arcs] = {}
     starts: list[World] = []
-    watchdog = Watchdog(bounds.seconds, bounds.memory_mib)
+    watchdog = Watchdog(bounds.seconds, bounds.memory_mib, budget and budget.cap_seconds)
     with children_stopped(), watchdog, ExitStack() as stack:
         try:
             if coverage and can.uses_tables:

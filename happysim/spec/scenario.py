@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from happysim.errors import HappysimError, ScenarioError
 from happysim.model.external_control import one_scenario
@@ -22,6 +22,9 @@ from happysim.worlds.tables.renumber import loosened, renumber, with_faults, wit
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
+if TYPE_CHECKING:
+    from happysim.spec.budget import Budget
+
 _F = TypeVar("_F", bound=Callable[..., Any])
 
 
@@ -33,7 +36,7 @@ class _Policy(Protocol):
 
 
 class Turn(float):
-    """A `Bounds.seconds` that is only a time slice of a search without a time limit."""
+    """A `Bounds.seconds` by which the runner shares its time, for a search without a time limit."""
 
 
 @dataclass(frozen=True)
@@ -58,6 +61,7 @@ class Bounds:
         samples: The limit on samples of a program's large random draws.
         all_crashes: Whether to explore crashes that differ from others only in the messages in
             flight. `uses_up` implies it.
+        budget: The default budget, which only the default strategy gets.
     """
 
     max_depth: int | None = None
@@ -73,10 +77,11 @@ class Bounds:
     coverage: bool = False
     samples: int | None = None
     all_crashes: bool = False
+    budget: Budget | None = field(default=None, compare=False, repr=False)
 
     @property
     def has_time_limit(self) -> bool:
-        """True if `seconds` is the user's limit, and not only a time slice."""
+        """True if `seconds` is the user's limit, and not only a `Turn`."""
         return self.seconds is not None and not isinstance(self.seconds, Turn)
 
     def seeing_messages(self, tables: Tables) -> Bounds:

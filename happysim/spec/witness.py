@@ -60,6 +60,11 @@ def is_companion(prop: Any) -> bool:
     return hasattr(prop.function, "happysim_is_companion")
 
 
+def is_required(prop: Any) -> bool:
+    """Return whether `prop` looks for a witness without which a sample is inconclusive."""
+    return getattr(prop.function, "happysim_is_required", False)
+
+
 def in_runs(runs: int) -> str:
     """Return a suffix such as " in 3 runs", for a warning that is based on `runs` random runs."""
     return f" in {count_of(runs, 'run')}"

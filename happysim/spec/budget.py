@@ -1,0 +1,161 @@
+"""The default budget: the work that a search gets if the user has not limited it.
+
+An engine counts its work (`search/runs/work.py`), and calls `Budget.decide` between small turns.
+All rules for stopping and going on are in that method, so they are the same for every engine.
+"""
+
+from __future__ import annotations
+
+import enum
+import math
+import time
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+
+from happysim.spec.property import Property, Sort
+from happysim.spec.witness import is_companion, is_required
+
+# The default budget, in nominal CPU seconds, and the work of one such second.
+SECONDS, SECOND = 20.0, 1_000_000
+# Timed models and clusters of programs get this many times as much, because their steps are slow.
+SLOW_MODELS = 2
+# The most budgets of a search that is on course to end, and of one that lacks required evidence.
+_BUDGETS_TO_END, _BUDGETS_FOR_EVIDENCE = 6, 4
+# A budget is also used up after this many times its nominal CPU time, but not before the least.
+_CAP_FACTOR, _CAP_SECONDS_MIN = 3, 30.0
+# A search that waits for workers or child processes uses no CPU time itself. So this part of the
+# wall-clock time counts as well. The workers' own time would make the result depend on them.
+_WALL_CLOCK_SHARE = 0.5
+# The work between two readings of the clocks, which are slow while they are intercepted.
+_WORK_PER_READING = SECOND // 500
+
+
+class Outlook(enum.Enum):
+    """Whether the search of states will end with a proof."""
+
+    ENDING = "ending"
+    UNCLEAR = "unclear"
+    # It has infinitely many states, or it cannot prove the properties.
+    ENDLESS = "endless"
+
+
+class Decision(enum.Enum):
+    """What an engine does next. With `FINISH`, its runs stop and its search of states goes on."""
+
+    GO_ON = "go on"
+    FINISH = "finish"
+    STOP = "stop"
+
+
+class Awaited(enum.Enum):
+    """The reason for which a search goes on after its budget."""
+
+    RUN = "run"
+    PROOF = "proof"
+    END = "end"
+    EVIDENCE = "evidence"
+
+
+class Overrun(NamedTuple):
+    """A search goes on after its budget, for what is `awaited` of the properties with `names`."""
+
+    awaited: Awaited
+    names: tuple[str, ...]
+
+
+@dataclass(eq=False)
+class Budget:
+    """The budget of one search, and its account of that search.
+
+    Attributes:
+        seconds: Its size, in nominal CPU seconds.
+        wants_proof: Whether only a search that is known to be endless is stopped.
+        must_yield: Whether a search that would go on stops instead, because others are waiting.
+        on_overrun: Is called once for each reason to go on.
+        work: The work so far.
+        outlook: The last one that the engine has given.
+        overrun: Why the search has last gone on, or has yielded.
+        is_capped: Whether the cap on time has stopped the search, and not its work.
+        has_yielded: Whether it has stopped only because of `must_yield`.
+        faults: The names of the faults in the runs whose steps are not cached in the tables.
+    """
+
+    seconds: float = SECONDS
+    wants_proof: bool = False
+    must_yield: bool = False
+    on_overrun: Callable[[Overrun], None] | None = None
+    work: int = field(default=0, init=False)
+    outlook: Outlook = field(default=Outlook.UNCLEAR, init=False)
+    overrun: Overrun | None = field(default=None, init=False)
+    is_capped: bool = field(default=False, init=False)
+    has_yielded: bool = field(default=False, init=False)
+    faults: set[str] = field(default_factory=set, init=False)
+
+    def __post_init__(self) -> None:
+        self.begin()
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Pickle as None, because a worker only makes runs, and the search counts their work."""
+        return type(None), ()
+
+    def begin(self, factor: int = 1) -> None:
+        """Start to count the work of an engine that gets `factor` times the budget."""
+        self.limit = max(1, round(factor * self.seconds * SECOND))
+        self.cap_seconds = max(_CAP_SECONDS_MIN, _CAP_FACTOR * factor * self.seconds)
+        self._began = time.process_time(), time.perf_counter()
+        self._time_used, self._next_reading, self._next_outlook = 0.0, 0, 1
+        self.work, self.outlook = 0, Outlook.UNCLEAR
+
+    @property
+    def used(self) -> float:
+        """How many budgets the search has had so far."""
+        return max(self.work / self.limit, self._time_used)
+
+    def decide(
+        self, work: int, undecided: Callable[[], Iterable[Property]], outlook: Callable[[], Outlook]
+    ) -> Decision:
+        """Return what a search does next that has done `work` in all.
+
+        `undecided` returns its properties without a verdict. `outlook` may be costly, because it is
+        called only at the end of each budget.
+        """
+        self._count(work)
+        if (used := self.used) < 1:
+            return Decision.GO_ON
+        properties = [*undecided()]
+        if sought := [each for each in properties if _needs_run(each)]:
+            return self._go_on(Awaited.RUN, sought)
+        if used >= self._next_outlook:
+            self.outlook, self._next_outlook = outlook(), math.floor(used) + 1
+        if self.wants_proof and self.outlook is not Outlook.ENDLESS:
+            return self._go_on(Awaited.PROOF, properties)
+        if self.outlook is Outlook.ENDING and used < _BUDGETS_TO_END:
+            return self._go_on(Awaited.END, properties)
+        untested = [each for each in properties if is_required(each)]
+        if untested and not self.wants_proof and used < _BUDGETS_FOR_EVIDENCE:
+            return self._go_on(Awaited.EVIDENCE, untested)
+        self.is_capped = self._time_used > work / self.limit
+        return Decision.STOP
+
+    def _count(self, work: int) -> None:
+        self.work = work
+        if work >= self._next_reading:
+            self._next_reading = work + _WORK_PER_READING
+            cpu, wall = time.process_time() - self._began[0], time.perf_counter() - self._began[1]
+            self._time_used = max(cpu, _WALL_CLOCK_SHARE * wall) / self.cap_seconds
+
+    def _go_on(self, awaited: Awaited, properties: list[Property]) -> Decision:
+        if self.overrun is None or self.overrun.awaited is not awaited:
+            self.overrun = Overrun(awaited, (*sorted({each.name for each in properties}),))
+            if self.on_overrun is not None and not self.must_yield:
+                self.on_overrun(self.overrun)
+        if self.must_yield:
+            self.has_yielded = True
+            return Decision.STOP
+        return Decision.FINISH if awaited is Awaited.END else Decision.GO_ON
+
+
+def _needs_run(prop: Property) -> bool:
+    """Return whether `prop` passes only with a run: a counterexample, or a witness."""
+    return prop.must_break or (prop.sort is Sort.REACHABLE and not is_companion(prop))
