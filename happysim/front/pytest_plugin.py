@@ -59,6 +59,7 @@ _SERVERS = frozenset({"redis", "postgres"})
 _LONG = 5.0
 # The search options of `happysim check`. Each is also a setting, such as `happysim_seconds`.
 SETTINGS = (
+    "budget",
     "by",
     "seed",
     "runs",
@@ -112,6 +113,12 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         default=TRACE_FOLDER,
         metavar="FOLDER",
         help=f"save traces of counterexamples in this folder (default: {TRACE_FOLDER})",
+    )
+    group.addoption(
+        "--happysim-budget",
+        metavar="SECONDS",
+        help="give each search without limits of its own about this much CPU time, after which it "
+        "passes as sampled; none lifts the budget (default: 20)",
     )
     group.addoption(
         "--happysim-seed",

@@ -95,7 +95,8 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
         samples: The most samples of a program's random draw that has too many outcomes to
             enumerate. Sampling also stops at `seconds` or `max_worlds`. If none of the three is
             set, it takes up to 100 samples.
-        budget: For the engine. To check a property within the default budget, call `verify`.
+        budget: For the engine. To check a property within the default budget, call
+            `happysim.testing.verify`.
     """
     for prop in properties:
         check_property(prop)

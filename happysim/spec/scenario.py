@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import Any, Protocol, TypeVar
 
 from happysim.errors import HappysimError, ScenarioError
 from happysim.model.external_control import one_scenario
@@ -21,9 +21,6 @@ from happysim.worlds.program_forms import in_form, with_endless_daemons
 from happysim.worlds.tables.renumber import loosened, renumber, with_faults, with_pasts
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
-
-if TYPE_CHECKING:
-    from happysim.spec.budget import Budget
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 
@@ -61,7 +58,7 @@ class Bounds:
         samples: The limit on samples of a program's large random draws.
         all_crashes: Whether to explore crashes that differ from others only in the messages in
             flight. `uses_up` implies it.
-        budget: The default budget, which only the default strategy gets.
+        budget: For the engine: the `Budget` that the default strategy gets without other limits.
     """
 
     max_depth: int | None = None
@@ -77,7 +74,7 @@ class Bounds:
     coverage: bool = False
     samples: int | None = None
     all_crashes: bool = False
-    budget: Budget | None = field(default=None, compare=False, repr=False)
+    budget: Any = field(default=None, compare=False, repr=False)
 
     @property
     def has_time_limit(self) -> bool:

@@ -34,8 +34,9 @@ def search_settings(config: pytest.Config) -> tuple[PolicyOptions, dict[str, Any
     given = {name: setting_of(config, f"happysim_{name}") for name in SETTINGS}
     if os.environ.get("CI"):
         given.update(map(_name_and_value, lines_of(config, "happysim_ci")))
-    if (seed := config.getoption("happysim_seed")) is not None:
-        given["seed"] = seed
+    for name in ("seed", "budget"):
+        if (value := config.getoption(f"happysim_{name}")) is not None:
+            given[name] = value
     parser = _Parser(add_help=False)
     add_search(parser)
     options, where = parser.parse_args([]), ""
