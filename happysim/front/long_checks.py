@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import argparse
 import math
-from collections.abc import Callable, Sequence
-from contextlib import closing
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from happysim.errors import ScenarioError
@@ -13,11 +12,9 @@ from happysim.front.discovery.property_files import cases_in, scenario_name_of
 from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.trace_commands import quoted
 from happysim.runner.worker_searches import Search
-from happysim.sandbox.signals import sigterm_as_ctrl_c
 
 if TYPE_CHECKING:
     from happysim.runner.long_check import LongCheck, Series
-    from happysim.runner.seeded_jobs import Job
 
 _SHRINKING_MIN = 2.0  # in seconds
 HELP_FOR = (
@@ -35,37 +32,6 @@ def duration(text: str) -> float:
         return seconds_of(text)
     except ScenarioError as error:
         raise argparse.ArgumentTypeError(str(error)) from None
-
-
-def run_jobs(
-    check: LongCheck,
-    every: Sequence[Series],
-    reporter: Reporter,
-    show: Callable[[Series, Job | None], None],
-) -> None:
-    """Run `check` with a progress line, until the time is up or Ctrl-C.
-
-    `show` is given each series before any job, and again with each job that has changed a verdict.
-    """
-    from happysim.runner.long_check import progress_text  # noqa: PLC0415 - as above
-
-    def tick() -> None:
-        if reporter.is_interrupted:
-            raise KeyboardInterrupt
-        progress.update(lambda _: progress_text(every, check.seconds_left))
-
-    try:
-        with sigterm_as_ctrl_c(), closing(check.run(every, tick)) as ended:
-            for series in () if check.job else every:
-                show(series, None)
-            with reporter.screen.progress(f"seed {check.seed}") as progress:
-                for series, job, _ in ended:
-                    if check.is_interrupted:
-                        reporter.hurry()
-                    with progress.paused():
-                        show(series, None if check.job else job)
-    except KeyboardInterrupt:
-        check.is_interrupted = True
 
 
 def shrinking_seconds(limit: float | None, left: float) -> float | None:

@@ -1,130 +1,99 @@
-"""Time slicing of several scenarios, so that none waits behind a search that never ends.
+"""One turn of a search: a call of `explore` within the limits that the runner has set.
 
-A *turn* is one call of a search's `advance`. A search that outlasts its turn starts over in the
-next one, which is four times as long, so all earlier turns take at most a third of the last. It is
-not resumed, because a paused search would keep its memory, its watchdog and its child processes.
+A search that outlasts its turn starts over in the next one. It is not resumed, because a paused
+search would keep its memory, its watchdog and its child processes.
 """
 
 from __future__ import annotations
 
-import time
-from collections.abc import Callable, Iterator, Sequence
 from dataclasses import fields, is_dataclass, replace
-from functools import partial
 from math import inf
-from typing import Any, Protocol, TypeVar
+from typing import NamedTuple
 
 from happysim.runner.worker_searches import Search
+from happysim.search.checked_search import Progress
 from happysim.search.explore import explore
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.spec.partial_samples import with_partial_samples
 from happysim.spec.policy import Policy, capabilities
-from happysim.spec.property import Property
 from happysim.spec.report import Report
-from happysim.spec.scenario import Scenario, Turn
+from happysim.spec.scenario import Turn
+from happysim.spec.verdict import Verdict
 
 FIRST_SECONDS = 1.0
-_GROWTH = 4
+# A search with a time limit is started twice only if that limit is this many times its turn.
+_RESTART_FACTOR = 4
 
 
-class Pausable(Protocol):
-    """A search that can run for a limited time, so that it can alternate with others."""
+class Limits(NamedTuple):
+    """The limits of a turn.
 
-    def advance(self, seconds: float | None) -> Report | None:
-        """Search for `seconds`, or to the end if that is None.
-
-        Return a report whose `stopped` is "turn" if the search needs another turn, or None if it
-        has failed with an error.
-        """
-
-
-_Search = TypeVar("_Search", bound=Pausable)
-
-
-def interleave(searches: Sequence[_Search], until: float = inf) -> Iterator[tuple[_Search, Report]]:
-    """Advance `searches` round-robin, and yield each with its report when it ends.
-
-    The last one left has no limit. After Ctrl-C the others are yielded with the report of their
-    last turn, if they had one. None gets a second turn after `until`, a `time.perf_counter()`.
+    Attributes:
+        seconds: Its length, for a search that can be started again.
+        seconds_left: The part of a long check after which any search ends.
     """
-    waiting, seconds = [*searches], FIRST_SECONDS
-    last: dict[int, Report] = {}
-    while waiting:
-        unfinished: list[_Search] = []
-        for at, search in enumerate(waiting):
-            others = [*unfinished, *waiting[at + 1 :]]
-            if (left := until - time.perf_counter()) <= 0 and id(search) in last:
-                yield search, last[id(search)].stopped_by("seconds")
-                continue
-            turn = max(FIRST_SECONDS, min(left, seconds if others else inf))
-            report = search.advance(None if turn == inf else turn)
-            if report is None:
-                continue
-            if report.stopped == "turn":
-                unfinished.append(search)
-                last[id(search)] = report
-                continue
-            yield search, report
-            if report.stopped == "interrupt":
-                started = [other for other in others if id(other) in last]
-                yield from ((other, last[id(other)].stopped_by("interrupt")) for other in started)
-                return
-        waiting, seconds = unfinished, _GROWTH * seconds
+
+    seconds: float = inf
+    seconds_left: float = inf
 
 
-def explore_for(
-    turn: float | None,
-    scenario: Scenario,
-    properties: list[Property],
-    *,
-    by: Policy | None,
-    seconds: float | None,
-    left: float = inf,
-    **options: Any,
-) -> Report:
-    """Call `explore` for at most `turn` seconds; `seconds` is the search's own time limit.
+def take_turn(search: Search, limits: Limits, progress: Progress | None = None) -> Report:
+    """Make `search` within `limits`. The report has `stopped == "turn"` if it needs another turn.
 
-    The report's `stopped` is "turn" if the search ran out of time and its own limits allow more. A
-    policy that does not declare `can_pause`, such as a solver, ignores `turn`. So do the
-    samples that a suite declares, because they are short and would only be started again. Any
-    search ends once the seconds that are `left` of a long check have passed.
+    If the scenario's own strategy injects faults that the selected one cannot, it runs afterwards.
     """
-    can = capabilities(Portfolio() if by is None else by)
-    is_budgeted = scenario.bounds.unknown_passes and scenario.bounds.max_worlds is not None
+    report = _explore(search, limits, progress)
+    if search.then is None or report.stopped in ("turn", "interrupt"):
+        return report
+    rest = [p for p in search.properties if p.liveness.can_simulate and not _has_run(report[p])]
+    if not rest:
+        return report
+    more = _explore(replace(search, properties=rest, policy=search.then), limits, progress)
+    found = {prop: each for prop, each in more.verdicts.items() if _has_run(each)}
+    stopped = more.stopped if more.stopped in ("turn", "interrupt") else report.stopped
+    return replace(report, verdicts={**report.verdicts, **found}, stopped=stopped)
+
+
+def _explore(search: Search, limits: Limits, progress: Progress | None) -> Report:
+    by, policy = search.policy, search.policy or search.scenario.bounds.by or Portfolio()
+    if search.checks_each and hasattr(policy, "for_each_property"):
+        by = policy.for_each_property()
+    seconds = search.limit("seconds")
+    own_limit = min(seconds or inf, capabilities(policy).seconds_max or inf)
+    is_sliced = _can_restart(search, policy) and _RESTART_FACTOR * limits.seconds <= own_limit
+    is_sliced &= limits.seconds < limits.seconds_left
+    allowed = limits.seconds if is_sliced else limits.seconds_left
+    if allowed < own_limit:
+        seconds = Turn(allowed) if own_limit == inf else allowed
+    options = {**search.options, "seconds": seconds, "progress": progress}
+    report = explore(search.scenario, *search.properties, by=by, **options)
+    if is_sliced and report.stopped == "seconds":
+        return replace(report, stopped="turn")
+    limit = own_limit if own_limit <= allowed else round(allowed, 1)
+    return with_partial_samples(report, policy, None if limit == inf else limit)
+
+
+def _can_restart(search: Search, policy: Policy) -> bool:
+    """Return whether `search` may be stopped at the end of its turn.
+
+    A solver cannot be. The samples that a suite declares are short, and would only start again.
+    """
+    can, declared = capabilities(policy), search.scenario.bounds
+    is_budgeted = declared.unknown_passes and declared.max_worlds is not None
     is_sample = can.is_sampling or can.is_simulated or is_budgeted
-    is_of_suite = all(each.is_in_suite for each in properties)
-    if is_sample and is_of_suite and _is_as_long(by, scenario.bounds.by):
-        turn = None
-    policy = scenario.bounds.by if by is None else by
-    by = policy.for_each_property() if hasattr(policy, "for_each_property") else by
-    limit = min((each for each in (seconds, can.seconds_max) if each is not None), default=None)
-    # The last turn gets the whole time limit, so the earlier ones add at most a third to it.
-    if turn is None or not can.can_pause or (limit is not None and limit < _GROWTH * turn):
-        if left < (limit or inf):
-            seconds, limit = left if limit else Turn(left), round(left, 1)
-        report = explore(scenario, *properties, by=by, seconds=seconds, **options)
-    else:
-        seconds = turn if limit else Turn(turn)
-        report = explore(scenario, *properties, by=by, seconds=seconds, **options)
-        if report.stopped == "seconds":
-            return replace(report, stopped="turn")
-    return with_partial_samples(report, policy or Portfolio(), limit or scenario.bounds.seconds)
+    is_short = is_sample and search.is_of_suite and _is_as_long(policy, declared.by)
+    return can.can_pause and not is_short
 
 
-def turn_as_job(search: Search, turn: float | None, left: float) -> Callable[[], Report]:
-    """Return the job by which a worker gives `search` a turn; see `explore_for`."""
-    return partial(_explore_copy, search.alone(), turn, left)
-
-
-def _explore_copy(search: Search, turn: float | None, left: float) -> Report:
-    copy, options = replace(search.scenario, errors={}), {**search.options, "left": left}
-    return explore_for(turn, copy, search.properties, by=search.policy, **options)
-
-
-def _is_as_long(given: Policy | None, declared: Policy | None) -> bool:
+def _is_as_long(given: Policy, declared: Policy | None) -> bool:
     """Return whether the `given` policy is the `declared` one, but for its seed and workers."""
-    first, second = (Portfolio() if each is None else each for each in (given, declared))
-    if type(first) is not type(second) or not is_dataclass(first):
-        return first is second
-    names = {each.name for each in fields(first)} - {"seed", "workers", "executor", "is_sample"}
-    return all(getattr(first, name) == getattr(second, name) for name in names)
+    declared = Portfolio() if declared is None else declared
+    if type(given) is not type(declared) or not is_dataclass(given):
+        return given is declared
+    names = {each.name for each in fields(given)} - {"seed", "workers", "executor", "is_sample"}
+    return all(getattr(given, name) == getattr(declared, name) for name in names)
+
+
+def _has_run(verdict: Verdict) -> bool:
+    """Return whether a verdict comes with a run: a counterexample, or a witness."""
+    return getattr(verdict, "schedule", None) is not None

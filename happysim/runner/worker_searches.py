@@ -27,7 +27,11 @@ ENDED_BY_ITSELF = None, "done", "runs", "worlds"
 class Search:
     """The arguments of `explore`: `policy` is its `by`, and `options` are its other keywords.
 
-    A worker that was not forked imports `home`, the module of the properties, to get its patches.
+    Attributes:
+        home: The module of the properties. A worker that was not forked imports it, to get its
+            patches.
+        then: A second strategy, for the properties in which the first finds nothing.
+        checks_each: Whether simulations go on after a violation, for the other properties.
     """
 
     scenario: Scenario
@@ -35,6 +39,18 @@ class Search:
     policy: Policy | None
     options: Mapping[str, Any]
     home: ModuleType | None = None
+    then: Policy | None = None
+    checks_each: bool = True
+
+    @property
+    def is_of_suite(self) -> bool:
+        """Whether all its properties are members of a suite."""
+        return all(each.is_in_suite for each in self.properties)
+
+    def scenario_copy(self) -> Scenario:
+        """Return the scenario for one turn. If it records errors, each turn has its own record."""
+        scenario = self.scenario
+        return scenario if scenario.errors is None else replace(scenario, errors={})
 
     @property
     def takes_jobs(self) -> bool:
@@ -44,11 +60,13 @@ class Search:
 
     def alone(self) -> Search:
         """Return this search with a strategy that uses no other process."""
-        return replace(self, policy=with_arguments(self.policy, self.scenario, _IN_ONE_PROCESS))
+        policy = with_arguments(self.policy, self.scenario, _IN_ONE_PROCESS)
+        return replace(self, scenario=self.scenario_copy(), policy=policy)
 
     def limit(self, name: str) -> Any:
         """Return the limit `name` of the options, or else of the scenario."""
-        return self.options.get(name) or getattr(self.scenario.bounds, name)
+        given = self.options.get(name)
+        return getattr(self.scenario.bounds, name) if given is None else given
 
 
 def with_arguments(policy: Any, scenario: Scenario, arguments: Mapping[str, Any]) -> Any:

@@ -13,6 +13,7 @@ from happysim.errors import FreezeError, HappysimError
 from happysim.model.note import Note, NoteKind, info
 from happysim.sandbox.intercept import patched
 from happysim.sandbox.signals import ctrl_c_passed_on
+from happysim.sandbox.watchdog import Watchdog
 from happysim.search.explore import explore, is_rejected, warn_if_violation_dropped
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.portfolio import Portfolio
@@ -95,9 +96,14 @@ def preflight(
     Return the report on `properties` if a handler raises in them, or if Ctrl-C or a limit in the
     `options` of `explore` stops them. Return None if the search should go ahead.
     """
-    if (check_setup := getattr(scenario.function, PREFLIGHT, None)) is None:
+    if (declared := getattr(scenario.function, PREFLIGHT, None)) is None:
         return None
-    if capabilities(scenario.bounds.by).is_simulated or getattr(check_setup, "has_own_run", False):
+
+    def check_setup() -> None:
+        with Watchdog(None, None):  # Its polls show that a slow first run is making progress.
+            declared()
+
+    if capabilities(scenario.bounds.by).is_simulated or getattr(declared, "has_own_run", False):
         check_setup()  # Its handlers may read a clock, and its first run is as quick.
         return None
     limits = {name: options[name] for name in options.keys() & {"seconds", "memory_mib", "within"}}
@@ -121,7 +127,7 @@ def preflight(
 
 
 def _reports_of(groups: Any, options: Any, given: Any, home: str) -> list[Report]:
-    from happysim.runner.several_searches import reports_of  # noqa: PLC0415 - it calls `explore`
+    from happysim.runner.python_check import reports_of  # noqa: PLC0415 - it calls `preflight`
 
     return reports_of(groups, options, given, sys.modules.get(home))
 

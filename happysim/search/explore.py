@@ -134,7 +134,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     clocks = StoppedClocks(bounds, progress, renew)
     traced: dict[str, Arcs] = {}
     starts: list[World] = []
-    watchdog = Watchdog(bounds.seconds, bounds.memory_mib, budget and budget.cap_seconds)
+    watchdog = Watchdog(bounds.seconds, bounds.memory_mib, budget.cap_seconds if budget else None)
     with children_stopped(), watchdog, ExitStack() as stack:
         try:
             if coverage and can.uses_tables:

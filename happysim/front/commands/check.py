@@ -3,26 +3,26 @@
 from __future__ import annotations
 
 import argparse
-import math
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from rich.console import Console
 
 from happysim.content.plain_text import plain
 from happysim.front.commands.check_results import CheckResults
 from happysim.front.commands.scenario_search import ScenarioSearch
-from happysim.front.discovery.property_files import collect_properties, expectations, parse_target
+from happysim.front.discovery.property_files import (
+    collect_properties,
+    expectations,
+    import_file,
+    parse_target,
+)
 from happysim.front.discovery.source_files import FOLDER, TRACE_FOLDER
 from happysim.front.long_checks import (
     HELP_FOR,
     HELP_JOB,
-    common_name,
     duration,
-    repeat_line,
-    run_jobs,
     summary_lines,
 )
 from happysim.front.options import EXIT_CODES, UsageError, count
@@ -32,19 +32,13 @@ from happysim.front.policy_options import (
     budgets_of,
     check_shared,
     group_by_policy,
-    words_of,
+    loses_faults,
 )
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.json_output import add_json
 from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.screen import Screen
-from happysim.front.unused_code_warnings import UnusedCodeWarnings
-from happysim.runner.time_slicing import interleave
-from happysim.runner.worker_searches import SearchesAhead
-
-if TYPE_CHECKING:
-    from happysim.runner.long_check import LongCheck, Series
-    from happysim.runner.seeded_jobs import Job
+from happysim.runner.worker_searches import Search
 
 
 def add_arguments(check: argparse.ArgumentParser) -> None:
@@ -121,7 +115,7 @@ def _check(options: argparse.Namespace, console: Console) -> int:
             options.duration, options.job, options.seed, options.workers, options.executor
         )
         options.seed = long.seed
-    budgets = {**budgets_of(options), "coverage": options.coverage}
+    limits = {**budgets_of(options), "coverage": options.coverage}
     errors: list[str] = []
     found = collect_properties(
         [parse_target(text) for text in options.targets],
@@ -138,57 +132,28 @@ def _check(options: argparse.Namespace, console: Console) -> int:
     homes = {prop: path for path, prop in found}
     folder = options.save or Path(TRACE_FOLDER)
     reporter = Reporter(Screen.of(console), folder, options.verbose, options.full)
-    ahead = SearchesAhead(options.workers, options.executor)
-    results = CheckResults(options, reporter, homes, expected, errors, ahead)
-    searches = results.searches = [
-        ScenarioSearch(results, number, scenario, group, homes[group[0]], budgets, policy)
-        for number, (scenario, group, policy) in enumerate(groups)
-    ]
-    reporter.write(dict.fromkeys(plain(each.policy_note) for each in searches if each.policy_note))
-    others, until = UnusedCodeWarnings(wanted), math.inf
-    if long is not None:
-        reporter.write([] if long.job else [f"seed: {long.seed}"])
-        results.deadline, until = long.deadline, long.ordinary_end(e.arguments for e in searches)
-    results.try_first_steps()
-    pending = [] if options.job else [each for each in searches if each.is_pending]
-    with closing(ahead):
-        for search, report in interleave(pending, until):
-            search.report = others.applied(chosen.noted(report, search.policy))
-            if any(each.report is None and not each.is_skipped for each in searches):
-                results.on_end(search, search.report)
-    for each in pending if reporter.is_interrupted else ():
-        each.report = each.report or each.advance(None)  # A worker may have begun it.
-    is_stopped = reporter.is_interrupted or any(each.is_interrupted for each in searches)
-    return results.conclude(skipped, () if long is None or is_stopped else _go_on(long, results))
-
-
-def _go_on(long: LongCheck, results: CheckResults) -> list[str]:
-    """Run the jobs of `long`, and show each new failure. Return the lines of their summary."""
-    searches = {
-        long.series(each.arguments, each.report): each
-        for each in results.searches
-        if each.report is not None or (long.job and each.is_pending)
-    }
-
-    def keep_reports() -> None:
-        for series, search in searches.items():
-            search.report = series.report
-
-    def show(series: Series, job: Job | None) -> None:
-        search = searches[series]
-        results.on_report(search, replace(series.report, stopped=None), search.scenario)
-        if series.error is not None:
-            results.on_error(search, series.error)
-        elif job and series.has_failed_in(job):
-            name = common_name(series.search)
-            names = [name] if name else [each.name for each in search.properties]
-            words = ["happysim", "check", *(f"{search.path}::{each}" for each in names)]
-            words += [*words_of(results.options), "--job", str(job.number)]
-            results.reporter.write([repeat_line(words)])
-
-    keep_reports()  # So that no failure waits for the rest of its suite.
-    run_jobs(long, [*searches], results.reporter, show)
-    keep_reports()
-    if long.is_interrupted:
-        results.reporter.interrupt()
-    return summary_lines(long, [*searches], results.reporter)
+    results = CheckResults(options, reporter, homes, expected, errors, chosen)
+    runner = results.runner
+    runner.long = long
+    for number, (scenario, group, policy) in enumerate(groups):
+        path = homes[group[0]]
+        search = Search(
+            replace(scenario, errors={}),
+            group,
+            policy,
+            limits,
+            home=import_file(path, Path.cwd()),
+            then=scenario.bounds.by if loses_faults(scenario.bounds.by, policy) else None,
+        )
+        results.searches.append(ScenarioSearch(search, number, path))
+    notes = (each.policy_note for each in results.searches)
+    reporter.write(dict.fromkeys(plain(note) for note in notes if note))
+    if long is not None and not long.job:
+        reporter.write([f"seed: {long.seed}"])
+    with closing(runner):
+        results.try_first_steps()
+        runner.run(results.searches)
+        series = runner.run_jobs(results.searches)
+    if long is None or (runner.is_interrupted and not series):
+        return results.conclude(skipped)
+    return results.conclude(skipped, summary_lines(long, series, reporter))

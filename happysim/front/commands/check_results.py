@@ -3,21 +3,22 @@
 from __future__ import annotations
 
 import argparse
-import math
 import sys
 import time
 from collections import Counter
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from happysim.content.plain_text import count_of, plain
 from happysim.front.commands.check_json import Unchecked, add_result, add_unchecked
 from happysim.front.commands.scenario_search import ScenarioSearch
 from happysim.front.discovery.marks import Expectation
-from happysim.front.long_checks import shrinking_seconds
+from happysim.front.long_checks import common_name, repeat_line, shrinking_seconds
 from happysim.front.options import BAD_INPUT
+from happysim.front.policy_options import PolicyOptions, words_of
 from happysim.front.reporting import search_listener
 from happysim.front.reporting.coverage_text import coverage_text, never_ran
 from happysim.front.reporting.errors_as_text import error_as_text
@@ -38,8 +39,10 @@ from happysim.front.reporting.search_listener import SearchListener
 from happysim.front.reporting.state_growth import OUT_OF_BUDGET, growth_in
 from happysim.front.reporting.summary import Summary
 from happysim.front.reporting.totals import Outcome
+from happysim.front.unused_code_warnings import UnusedCodeWarnings
 from happysim.kernel.switch import kernel, slower_kernel
-from happysim.runner.worker_searches import SearchesAhead
+from happysim.runner.observer import Observer
+from happysim.runner.runner import Runner
 from happysim.search.runs.work import SECOND, work_of
 from happysim.search.vacuity.required import with_inconclusive
 from happysim.spec.property import Property, Sort
@@ -47,6 +50,10 @@ from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
 from happysim.spec.suite import invariant_of
 from happysim.spec.verdict import Broken, Holds, Verdict
+
+if TYPE_CHECKING:
+    from happysim.runner.long_check import Series
+    from happysim.runner.seeded_jobs import Job
 
 # After this many seconds, verdicts are also logged one by one, a slow kernel is mentioned, and a
 # suite draws its first counterexample without waiting for a shorter one.
@@ -61,7 +68,7 @@ _Key = tuple[int, int]
 
 
 @dataclass
-class CheckResults:
+class CheckResults(Observer):
     """Observes all searches, and prints each counterexample as soon as it is found.
 
     Those of a suite wait until its searches have ended, so that the shortest can be drawn. The
@@ -73,10 +80,8 @@ class CheckResults:
     homes: dict[Property, Path]
     expected: dict[Property, Expectation]
     errors: list[str]
-    ahead: SearchesAhead
-    # When the time for the whole command is up, as a `time.perf_counter()`.
-    deadline: float = math.inf
-    searches: Sequence[ScenarioSearch] = ()
+    chosen: PolicyOptions
+    searches: list[ScenarioSearch] = field(default_factory=list)
     # Each run that was shown, and whether it is known to be shortest.
     shown: dict[_Key, tuple[Shown, bool]] = field(default_factory=dict)
     # The errors that counterexamples lead to. Each is printed below its diagram.
@@ -96,30 +101,57 @@ class CheckResults:
     # Looked up at each call, because a debugger's prompt replaces the function.
     began: float = field(default_factory=lambda: time.perf_counter())  # noqa: PLW0108
 
-    def listener_of(
-        self, search: ScenarioSearch, scenario_copy: Scenario, progress: ProgressLog
-    ) -> SearchListener:
-        """Return the listener that prints violations during one time slice of `search`.
+    def __post_init__(self) -> None:
+        self.runner = Runner(self, self.options.workers, self.options.executor)
 
-        `scenario_copy` is the copy of the scenario that this slice searches.
-        """
-        return SearchListener(progress, _Turn(self, search, scenario_copy), self.began)
+    @cached_property
+    def _unused_code(self) -> UnusedCodeWarnings:
+        return UnusedCodeWarnings(prop for each in self.searches for prop in each.properties)
 
     @property
-    def seconds_left(self) -> float:
-        """The seconds until the `deadline`, and a few more than 0 after it."""
-        return max(1e-9, self.deadline - time.perf_counter())
+    def is_interrupted(self) -> bool:
+        """See `Observer`."""
+        return self.reporter.is_interrupted
 
-    def on_error(self, search: ScenarioSearch, error: Exception) -> None:
-        """Record the `error` that ended `search`, to be printed after the verdicts."""
-        self.errors.append(f"{search.where}: {(text := error_as_text(error))}")
+    def on_interrupt(self) -> None:
+        """See `Observer`."""
+        self.reporter.interrupt()
+
+    def display(self, title: str) -> ProgressLog:
+        """See `Observer`."""
+        return self.reporter.screen.progress(title)
+
+    def listener(
+        self, queued: ScenarioSearch, scenario: Scenario, display: ProgressLog
+    ) -> SearchListener:
+        """Return the listener that prints violations during one turn; see `Observer`."""
+        return SearchListener(display, _Turn(self, queued, scenario), self.began)
+
+    def suits_workers(self, queued: ScenarioSearch) -> bool:
+        """See `Observer`."""
+        return queued.is_of_suite and queued.search.then is None and not self.options.coverage
+
+    def on_error(self, queued: ScenarioSearch, error: Exception) -> None:
+        """Record the `error` that ended `queued`, to be printed after the verdicts."""
+        self.errors.append(f"{queued.where}: {(text := error_as_text(error))}")
         self.alike.setdefault(text, []).append(self.errors[-1])
+
+    def on_jobs(self, queued: ScenarioSearch, series: Series, job: Job | None) -> None:
+        """Print the new failures of `series`, and the command that repeats their `job`."""
+        if self.runner.long is not None and self.runner.long.is_interrupted:
+            self.reporter.hurry()
+        self.on_turn(queued, replace(series.report, stopped=None), queued.scenario)
+        if job and series.error is None and series.has_failed_in(job):
+            name = common_name(series.search)
+            names = [name] if name else [each.name for each in queued.properties]
+            words = ["happysim", "check", *(f"{queued.path}::{each}" for each in names)]
+            words += [*words_of(self.options), "--job", str(job.number)]
+            self.reporter.write([repeat_line(words)])
 
     def try_first_steps(self) -> None:
         """Try the first steps of all searches. If a handler raises, skip the rest of its suite."""
         for search in self.searches:
-            if search.is_pending and not self.reporter.is_interrupted:
-                search.try_first_steps()
+            self.runner.try_first_steps(search)
             if (report := search.report) is None:
                 continue
             if search.is_interrupted:
@@ -129,7 +161,7 @@ class CheckResults:
             skipped = rest if search.is_of_suite and ResultStatus.FAILED in statuses else []
             for each in skipped:
                 each.skip()
-            self.on_report(search, report, report.scenario)
+            self.on_turn(search, report, report.scenario)
             if skipped:
                 _log("\nthe rest of the suite is skipped, because a handler raises this early")
 
@@ -143,8 +175,8 @@ class CheckResults:
             if each.group == search.group and each is not search:
                 each.skip()
 
-    def on_report(self, search: ScenarioSearch, report: Report, scenario_copy: Scenario) -> None:
-        """Print the new counterexamples in `report`, the result of a time slice of `search`.
+    def on_turn(self, search: ScenarioSearch, report: Report, scenario_copy: Scenario, /) -> None:
+        """Print the new counterexamples in `report`, the result of a turn of `search`.
 
         If a budget stopped the search, also say which part of the state keeps growing.
         """
@@ -168,10 +200,16 @@ class CheckResults:
         if is_cut_short and (why := self.growth(search, scenario_copy)):
             _log(why)
 
-    def on_end(self, search: ScenarioSearch, report: Report) -> None:
-        """Log the verdicts of the finished `search` at once, if the whole check is slow."""
-        report = self._as_shown(search, report)
-        for prop in search.properties if time.perf_counter() - self.began >= _LONG else ():
+    def on_end(self, search: ScenarioSearch, /) -> None:
+        """Add notes to the report of `search`. Log its verdicts at once, if the check is slow."""
+        assert search.report is not None
+        noted = self.chosen.noted(search.report, search.search.policy)
+        search.report = self._unused_code.applied(noted)
+        is_last = not any(each.report is None and not each.is_skipped for each in self.searches)
+        if is_last or self.runner.is_interrupted or time.perf_counter() - self.began < _LONG:
+            return
+        report = self._as_shown(search, search.report)
+        for prop in search.properties:
             row = self.row(prop, report)
             is_plain = self.result(prop, report).status is ResultStatus.PASSED
             if not prop.is_in_suite and not (self.options.summary and is_plain):
@@ -209,7 +247,7 @@ class CheckResults:
             return
         concerned = search.properties if has_raised else [prop]
         is_meant = all(each.must_break or each in self.expected for each in concerned)
-        seconds = shrinking_seconds(search.arguments.limit("seconds"), self.seconds_left)
+        seconds = shrinking_seconds(search.search.limit("seconds"), self.runner.seconds_left)
         failure = Failure(verdict, place, seconds)
         if is_meant and not is_failure and error_behind(verdict) is None:
             if shows_all:
@@ -313,7 +351,7 @@ class CheckResults:
         searches, codes, reports = self.searches, set[int](), []
         for search in searches:
             if search.report is not None:
-                self.on_report(search, replace(search.report, stopped=None), search.scenario)
+                self.on_turn(search, replace(search.report, stopped=None), search.scenario)
         ended = [(each, each.report) for each in searches if each.report is not None]
         for (search, _), report in zip(
             ended, with_inconclusive([e for _, e in ended]), strict=True
@@ -382,7 +420,7 @@ class CheckResults:
         reporter.totals([row.outcome for row in rows], *more)
 
     def _add_unchecked(self, search: ScenarioSearch) -> None:
-        why: Unchecked = "error" if search.has_failed else "interrupted"
+        why: Unchecked = "interrupted" if search.error is None else "error"
         why = "skipped" if search.is_skipped else why
         # Readers of the JSON expect a verdict on each member of a suite that has found a bug.
         is_spared = search.is_skipped and search.group in self.later_work
@@ -402,7 +440,7 @@ class CheckResults:
 
 @dataclass
 class _Turn:
-    """The `SearchEvents` of one time slice of `search`: forwards each event to `results`."""
+    """The `SearchEvents` of one turn of `search`: forwards each event to `results`."""
 
     results: CheckResults
     search: ScenarioSearch

@@ -244,7 +244,7 @@ class PropertyItem(pytest.Function):
         self.stash[ROW] = row.dumps()
         reporter = reporter_of(self.config)
         if not passes:
-            why = self._searches.grown.get(str(report.scenario), "") if verdict.unknown else ""
+            why = self._searches.growth_of(self) if verdict.unknown else ""
             raise PropertyFailure(text or _described(row, report, reporter, why))
         is_witness = isinstance(verdict, Holds) and verdict.schedule is not None
         if is_witness and self.config.getoption("happysim_witnesses"):

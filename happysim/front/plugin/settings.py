@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 import re
+from collections.abc import Mapping
 from typing import Any, NoReturn
 
 import pytest
@@ -32,6 +33,7 @@ def search_settings(config: pytest.Config) -> tuple[PolicyOptions, dict[str, Any
     Raises `pytest.UsageError` for an invalid setting.
     """
     given = {name: setting_of(config, f"happysim_{name}") for name in SETTINGS}
+    given.pop("budget")
     if os.environ.get("CI"):
         given.update(map(_name_and_value, lines_of(config, "happysim_ci")))
     for name in ("seed", "budget"):
@@ -52,7 +54,7 @@ def search_settings(config: pytest.Config) -> tuple[PolicyOptions, dict[str, Any
         raise pytest.UsageError(f"happysim settings: {where}{error}") from error
 
 
-def unused_limits(limits: dict[str, Any], used: dict[str, Any]) -> list[str]:
+def unused_limits(limits: dict[str, Any], used: Mapping[str, Any]) -> list[str]:
     """Return the names of those `limits` in whose place a test has `used` its own."""
     return [name for name, value in limits.items() if value not in (None, used.get(name))]
 

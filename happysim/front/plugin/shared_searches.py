@@ -2,46 +2,42 @@
 
 from __future__ import annotations
 
-import math
-import time
 from collections.abc import Hashable, Iterator, Sequence
-from dataclasses import dataclass, field, replace
-from functools import partial
-from pathlib import Path
+from dataclasses import dataclass, replace
 from types import TracebackType
-from typing import Any, Protocol, TypeGuard
+from typing import TYPE_CHECKING, Any, NoReturn, Protocol, TypeGuard
 
 import pytest
 
 from happysim.content.plain_text import plain
-from happysim.errors import HappysimError
+from happysim.front.long_checks import shrinking_seconds, summary_lines
 from happysim.front.plugin.failure_reports import FailureReports, ReportedTest, Searched, key_of
 from happysim.front.plugin.property_host import origin_of
+from happysim.front.plugin.saved_violations import SavedViolations
 from happysim.front.plugin.settings import search_settings, unused_limits
 from happysim.front.plugin.terminal import has_terminal, reporter_of
 from happysim.front.policy_options import group_by_policy, policy_text
-from happysim.front.reporting.replay_text import verdict_of
+from happysim.front.reporting.progress import ProgressLog
+from happysim.front.reporting.results import ResultStatus, result_of
 from happysim.front.reporting.search_listener import SearchListener
 from happysim.front.reporting.state_growth import OUT_OF_BUDGET, growth_in
 from happysim.front.unused_code_warnings import UnusedCodeWarnings
-from happysim.runner.time_slicing import explore_for, interleave, turn_as_job
-from happysim.runner.worker_searches import Search, SearchesAhead
-from happysim.search.check import group_by_scenario, preflight
+from happysim.runner.observer import Observer
+from happysim.runner.queued_search import QueuedSearch
+from happysim.runner.runner import Runner
+from happysim.runner.worker_searches import Search
+from happysim.search.check import group_by_scenario
 from happysim.search.vacuity.required import missing_in, peers_of, with_inconclusive
-from happysim.spec.property import Property, Sort, no_handler_raises
+from happysim.spec.policy import Policy
+from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
 from happysim.spec.suite import is_of_suite
 from happysim.spec.verdict import Broken
-from happysim.trace.bug_search import Effort
-from happysim.trace.file.apply_renames import renamed
-from happysim.trace.file.format import Trace
-from happysim.trace.file.record import home_of
-from happysim.trace.file.storage import newest_first, read, saved
-from happysim.trace.replay import replay
-from happysim.trace.shared_search import SharedSearch
 
-_Group = tuple[Scenario, list[Property]]
+if TYPE_CHECKING:
+    from happysim.runner.long_check import Series
+    from happysim.runner.seeded_jobs import Job
 
 
 class PropertyTest(ReportedTest, Protocol):
@@ -66,163 +62,90 @@ class PropertyTest(ReportedTest, Protocol):
         """Yield the item's marks that are called `name`, as `pytest.Item` does."""
 
 
+@dataclass(eq=False)
+class TestsSearch(QueuedSearch):
+    """The search for the properties of some tests, which are its `items`."""
+
+    __test__ = False
+
+    items: list[PropertyTest]
+
+
 @dataclass(frozen=True)
 class _Turn:
-    """The `SearchEvents` of one time slice of a search: forwards each event to `shared`."""
+    """The `SearchEvents` of one turn of a search: forwards each event to `shared`."""
 
     shared: SharedSearches
+    queued: TestsSearch
     scenario_copy: Scenario
-    properties: list[Property]
 
     def violated(self, prop: Property, verdict: Broken) -> None:
-        self.shared.announce(self.properties, prop, verdict)
+        self.shared.announce(self.queued.properties, prop, verdict)
         if self.shared.fatal:
             raise KeyboardInterrupt
 
     def growth(self) -> str:
-        title, grown = str(self.scenario_copy), self.shared.grown
-        why = "" if title in grown else growth_in(self.scenario_copy, self.properties)
-        grown.update({title: plain(why)} if why else {})
-        return why and plain(f"{title}: {why}")
+        if self.queued in self.shared.grown:
+            return ""
+        if why := plain(growth_in(self.scenario_copy, self.queued.properties)):
+            self.shared.grown[self.queued] = why
+        return why and f"{plain(str(self.scenario_copy))}: {why}"
 
 
-@dataclass(frozen=True)
-class _GroupSearch:
-    """The search for the properties of one scenario. It alternates with others in time slices."""
-
-    shared: SharedSearches
-    scenario: Scenario
-    properties: list[Property] = field(hash=False)
-
-    @property
-    def items(self) -> list[PropertyTest]:
-        """The tests of its properties."""
-        return [self.shared.items[each] for each in self.properties]
-
-    def arguments(self) -> Search:
-        """Return what it searches, and how. The scenario's bounds override pytest's settings."""
-        declared = self.scenario.bounds
-        options = {"seconds": declared.seconds} | {
-            name: value
-            for name, value in self.shared.budgets.items()
-            if value is not None and getattr(declared, name) is None
-        }
-        policy = self.shared.chosen.for_default(declared.by)
-        copy = replace(self.scenario, errors={})
-        return Search(copy, self.properties, policy, options, self.items[0].module)
-
-    def advance(self, seconds: float | None) -> Report | None:
-        """Search for `seconds`, or to the end if None. On an error, store it and return None."""
-        shared, scenario, properties = self.shared, self.scenario, self.properties
-        try:
-            known = shared.still_violated(scenario, properties)
-            rest = [prop for prop in properties if prop not in known]
-            if not rest:
-                return Report(scenario, known, 0, 0, 0, 0.0, complete=False)
-            report = self._explore(rest, seconds, known)
-        except pytest.exit.Exception:
-            raise
-        except Exception as error:
-            shared.tracebacks[id(error)] = error.__traceback__
-            shared.reports.update((id(prop), error) for prop in properties)
-            return None
-        report = replace(report, verdicts={**known, **report.verdicts})
-        if report.stopped == "interrupt" and not shared.fatal:
-            # The search has caught Ctrl-C, but the user meant to stop pytest.
-            said = "; ".join(f"{prop.name}: {report[prop]}" for prop in properties)
-            pytest.exit(f"{scenario}, {said}", pytest.ExitCode.INTERRUPTED)
-        if report.stopped == "turn":
-            shared.announce_all(properties, report)
-        return replace(report, stopped="interrupt") if shared.fatal else report
-
-    def _explore(
-        self, properties: list[Property], turn: float | None, known: dict[Property, Broken]
-    ) -> Report:
-        """Search `properties` for `turn` seconds.
-
-        `known` are the violations from saved traces. If the search takes long, they are printed
-        early like those that it finds.
-        """
-        shared, declared, search = self.shared, self.scenario.bounds, self.arguments()
-        scenario_copy, policy, options = search.scenario, search.policy, search.options
-        progress = reporter_of(shared.session.config).screen.progress(str(scenario_copy))
-        log = SearchListener(progress, _Turn(shared, scenario_copy, self.properties))
-        for prop in known:
-            log.found(prop, partial(known.__getitem__, prop))
-        report = preflight(scenario_copy, properties, options)
-        if report is None and not known and self in shared.for_workers:
-            later = [e for e in shared.for_workers if id(e.properties[0]) not in shared.reports]
-            shared.ahead.tick = lambda: progress.update(
-                lambda lasted: f"on a worker, {lasted:.0f} s"
-            )
-            report = shared.ahead.report(
-                later[later.index(self) :],
-                lambda each: turn_as_job(each.arguments(), turn, shared.seconds_left),
-            )
-        report = report or explore_for(
-            turn,
-            scenario_copy,
-            properties,
-            by=policy,
-            progress=log,
-            left=shared.seconds_left,
-            **options,
-        )
-        unused = shared.chosen.unused(declared.by) + unused_limits(shared.budgets, {**options})
-        report = shared.chosen.noted(report, policy, unused)
-        if report.stopped in OUT_OF_BUDGET and not declared.unknown_passes:
-            log.events.growth()  # The failure of each test will show it.
-        scenario_copy.renew()  # The report is kept until pytest ends; the cached steps need not be.
-        return report
-
-
-class SharedSearches:
+class SharedSearches(Observer):
     """Searches each scenario once, for all of its properties that were selected."""
 
     def __init__(self, session: pytest.Session) -> None:
-        self.session = session
-        self.folder: Path = session.config.rootpath / session.config.getoption("happysim_save")
-        self.strict: bool = session.config.getoption("happysim_strict")
-        self.chosen, self.budgets = search_settings(session.config)
-        self.reports: dict[int, Report | Exception] = {}
-        self.tracebacks: dict[int, TracebackType | None] = {}
-        self.failures = FailureReports(session.config, self.budgets["seconds"])
+        self.session, config = session, session.config
+        self.strict: bool = config.getoption("happysim_strict")
+        self.chosen, self.limits = search_settings(config)
+        self.failures = FailureReports(config, self.limits["seconds"])
+        self._saved = SavedViolations(config.rootpath, config.getoption("happysim_save"))
+        self._tracebacks: dict[TestsSearch, TracebackType | None] = {}
         self._announced_suites: set[Hashable] = set()
         self.announced: set[Property] = set()
         # The violations whose tests will end the session, because of -x or --maxfail.
         self.fatal: dict[Property, Broken] = {}
         self._pending: dict[Property, Broken] = {}
-        # By the title of a scenario: what keeps growing in it, once that is known.
-        self.grown: dict[str, str] = {}
-        self._scenarios: dict[Path, str] = {}
-        self._by_fixtures: dict[frozenset[str], list[_Group]] = {}
+        # What keeps growing in the scenario of a search, once that is known.
+        self.grown: dict[TestsSearch, str] = {}
         self._tests = [each for each in session.items if _is_property_test(each)]
         self.items = {each.prop: each for each in self._tests}
-        # The searches of the current suite, which the workers of `ahead` may make.
-        self.for_workers: list[_GroupSearch] = []
-        self.ahead = SearchesAhead(*map(self.chosen.given.get, ("workers", "executor")))
-        session.config.add_cleanup(self.ahead.close)
-        # Under `--happysim-for`: the end of the current share of the time, and the commands that
-        # repeat the failures.
-        self._deadline, self.repeat_lines = math.inf, dict[Property, str]()
-        self._others = UnusedCodeWarnings(each.prop for each in self._tests)
-
-    @property
-    def seconds_left(self) -> float:
-        """The seconds until the current searches must end, and a few more than 0 after that."""
-        return max(1e-9, self._deadline - time.perf_counter())
+        # The searches, by the fixtures of their tests and by the `id` of each of their properties.
+        self._by_fixtures: dict[frozenset[str], list[TestsSearch]] = {}
+        self._by_property: dict[int, TestsSearch] = {}
+        # The searches of the current suite, which workers may make in advance.
+        self._for_workers: list[TestsSearch] = []
+        # The search whose test is running, and will show its violations.
+        self._awaited: TestsSearch | None = None
+        self.runner = Runner(self, *map(self.chosen.given.get, ("workers", "executor")))
+        config.add_cleanup(self.runner.close)
+        # Under `--happysim-for`: the commands that repeat the failures.
+        self.repeat_lines: dict[Property, str] = {}
+        self._shown_by_jobs: set[int] = set()
+        self._unused_code = UnusedCodeWarnings(each.prop for each in self._tests)
 
     def report(self, item: PropertyTest) -> Report:
         """Return the report on the property of `item`. Re-raises an error of the search."""
         self._pending.pop(item.prop, None)
-        self._search(item)
-        if id(item.prop) not in self.reports:
-            return self._report_before_exit(item)
-        report = self.reports[id(item.prop)]
-        if isinstance(report, Exception):
+        queued = self._search(item)
+        if queued.error is not None:
             # Restore the original traceback, which grows each time that an item re-raises.
-            raise report.with_traceback(self.tracebacks[id(report)])
+            raise queued.error.with_traceback(self._tracebacks[queued])
+        if (report := self._report_of(item)) is None:
+            return self._report_before_exit(item)
         return self._with_peers(item, report) if missing_in(report, item.prop) else report
+
+    def growth_of(self, item: PropertyTest) -> str:
+        """Return why the search of `item` cannot end, or "" if that is not known."""
+        return self.grown.get(self._by_property[id(item.prop)], "")
+
+    def _report_of(self, item: PropertyTest) -> Report | None:
+        """Return the report of the search for `item`, if that has ended without an error."""
+        queued = self._by_property.get(id(item.prop))
+        if queued is None or queued.error is not None or queued.is_interrupted:
+            return None
+        return queued.report
 
     def _with_peers(self, item: PropertyTest, report: Report) -> Report:
         """Return the `report` of `item`, inconclusive if no member of its invariant has evidence.
@@ -235,8 +158,8 @@ class SharedSearches:
                 continue
             if peers_of(each.prop) is peers and _fixtures(each) == _fixtures(item):
                 self._search(each)
-                other = self.reports.get(id(each.prop))
-                if not (isinstance(other, Report) and missing_in(other, each.prop)):
+                other = self._report_of(each)
+                if other is None or not missing_in(other, each.prop):
                     return report
                 reports.append(other)
         return with_inconclusive(reports)[0]
@@ -247,76 +170,129 @@ class SharedSearches:
         """Yield each property that was searched with the fixtures `variant`, and its report."""
         for item in self._tests:
             if item.variant == variant:
-                report = self.reports.get(id(item.prop))
-                if isinstance(report, Report) and item.prop in report.verdicts:
+                report = self._report_of(item)
+                if report is not None and item.prop in report.verdicts:
                     yield item.prop, report
 
-    def _search(self, item: PropertyTest) -> None:
-        """Run the search for `item`, unless it has run or the session is about to end."""
-        if id(item.prop) not in self.reports and not self.fatal:
-            groups = [
-                each
-                for each in self._groups_sharing_fixtures(item)
-                if id(each[1][0]) not in self.reports
-            ]
-            # The search of `item` goes first. The others get a turn if it takes long.
-            groups.sort(key=lambda group: item.prop not in group[1])
-            if not has_terminal(self.session.config):
-                del groups[1:]  # Their results would not be shown, and another worker may run them.
-            searches = [_GroupSearch(self, *group) for group in groups]
-            self._choose_for_workers(item, searches)
-            if self.session.config.option.happysim_for or self.session.config.option.happysim_job:
-                self._search_for_long(searches)
-            else:
-                self._search_until(item.prop, searches, math.inf)
+    def _search(self, item: PropertyTest) -> TestsSearch:
+        """Run and return the search for `item`, unless it has run or the session is ending."""
+        config, alike = self.session.config, self._searches_sharing_fixtures(item)
+        own = self._by_property[id(item.prop)]
+        if not own.is_pending or self.fatal:
+            return own
+        # The search of `item` goes first, and the others get a turn if it takes long. Without a
+        # terminal, their results would not be shown, and another worker of xdist may run them.
+        queue = [own]
+        if has_terminal(config):
+            queue += [each for each in alike if each.is_pending and each is not own]
+        if own not in self._for_workers:
+            self.runner.close()
+            self._for_workers = []
+            if item.prop.is_in_suite and not item.has_own_fixtures:  # Else they would outlast one.
+                self._for_workers = [e for e in queue if key_of(e.items[0]) == key_of(item)]
+        if config.option.happysim_for or config.option.happysim_job:
+            self._search_for_long(queue)
+        else:
+            self._awaited = own
+            self.runner.run(queue, own)
+        if self.runner.is_interrupted and not self.fatal:
+            _exit_with_verdicts(queue)
+        return own
 
-    def _search_until(
-        self, awaited: Property | None, searches: list[_GroupSearch], until: float
-    ) -> None:
-        """Let `searches` take turns until all end, or that of `awaited`; see `interleave`."""
-        for search, made in interleave(searches, until):
-            if self.fatal:
-                break
-            whole = self._others.applied(made)
-            self.reports.update((id(prop), whole) for prop in search.properties)
-            if id(awaited) in self.reports:
-                break
-            # Its own test runs only after the awaited search has ended.
-            self.announce_all(search.properties, made)
-            if self.fatal:
-                break
+    def _search_for_long(self, queue: list[TestsSearch]) -> None:
+        """Make the searches of `queue`, and then their jobs, in their share of the time."""
+        from happysim.front.plugin.long_session import share_of  # noqa: PLC0415 - seldom needed
 
-    def _choose_for_workers(self, item: PropertyTest, searches: list[_GroupSearch]) -> None:
-        """Let workers make the `searches` of the suite of `item`, unless they outlast a fixture."""
-        if searches[0] not in self.for_workers:
-            self.ahead.close()
-            is_safe = item.prop.is_in_suite and not item.has_own_fixtures
-            alike = (each for each in searches if key_of(each.items[0]) == key_of(item))
-            self.for_workers = [*alike] if is_safe else []
-
-    def _search_for_long(self, searches: list[_GroupSearch]) -> None:
-        """Make `searches`, and then their jobs, in their share of the session's time."""
-        from happysim.front.plugin.long_session import go_on, share_of  # noqa: PLC0415 - seldom needed
-
+        config, runner = self.session.config, self.runner
         tests = [each for each in self.items.values() if not _is_left_out(each)]
         numbers = search_numbers(tests)  # type: ignore[arg-type]
-        left = {numbers[each.nodeid] for each in tests if id(each.prop) not in self.reports}
-        counts = len(searches), len(left), len({*numbers.values()})
-        check = share_of(self.session.config, self.chosen.given, *counts)
-        self._deadline, until = check.deadline, check.ordinary_end(e.arguments() for e in searches)
-        self._search_until(None, [] if check.job else searches, until)
-        self.ahead.close()
-        every = {
-            check.series(each.arguments(), report): each.items
-            for each in searches
-            if not isinstance(report := self.reports.get(id(each.properties[0])), Exception)
-        }
-        if not self.fatal:
-            self.repeat_lines |= go_on(check, every, self.failures)
-        for series in () if self.fatal else every:
-            if series.error is not None:
-                self.tracebacks[id(series.error)] = series.error.__traceback__
-            self.reports |= {id(e): series.error or series.report for e in series.search.properties}
+        ended = {key for key, queued in self._by_property.items() if not queued.is_pending}
+        left = {numbers[each.nodeid] for each in tests if id(each.prop) not in ended}
+        counts = len(queue), len(left), len({*numbers.values()})
+        long = runner.long = share_of(config, self.chosen.given, *counts)
+        self._awaited = None
+        runner.run(queue)
+        series, limit = [], self.failures.seconds
+        try:
+            series = runner.run_jobs(queue)
+        finally:  # Ctrl-C during shrinking exits at once.
+            self.failures.seconds = limit
+            if series and runner.is_interrupted:
+                reporter_of(config).write(summary_lines(long, series, reporter_of(config)))
+
+    # -- the events of the runner ------------------------------------------------------------------
+
+    @property
+    def is_interrupted(self) -> bool:
+        """See `Observer`."""
+        return bool(self.fatal) or reporter_of(self.session.config).is_interrupted
+
+    def display(self, title: str) -> ProgressLog:
+        """See `Observer`."""
+        return reporter_of(self.session.config).screen.progress(title)
+
+    def listener(
+        self, queued: TestsSearch, scenario: Scenario, display: ProgressLog
+    ) -> SearchListener:
+        """Return the listener that prints violations during one turn; see `Observer`."""
+        return SearchListener(display, _Turn(self, queued, scenario))
+
+    def known_violations(self, queued: TestsSearch) -> dict[Property, Broken]:
+        """Return the violations that saved traces still show."""
+        return self._saved.still_violated(queued.scenario, queued.properties)
+
+    def suits_workers(self, queued: TestsSearch) -> bool:
+        """See `Observer`."""
+        return queued in self._for_workers
+
+    def on_turn(self, queued: TestsSearch, report: Report, scenario: Scenario) -> None:
+        """See `Observer`."""
+        if report.stopped == "turn":
+            self.announce_all(queued.properties, report)
+        if report.stopped in OUT_OF_BUDGET and not scenario.bounds.unknown_passes:
+            _Turn(self, queued, scenario).growth()  # The failure of each test will show it.
+        scenario.renew()  # The report is kept until pytest ends; the cached steps need not be.
+
+    def on_end(self, queued: TestsSearch) -> None:
+        """Add notes to the report of `queued`, and announce its violations if their tests wait."""
+        search, report = queued.search, queued.report
+        if report is None or self.runner.is_interrupted:
+            return
+        unused = self.chosen.unused(search.scenario.bounds.by)
+        unused += unused_limits(self.limits, search.options)
+        queued.report = self._unused_code.applied(self.chosen.noted(report, search.policy, unused))
+        if queued is not self._awaited:
+            self.announce_all(queued.properties, report)
+
+    def on_error(self, queued: TestsSearch, error: Exception) -> None:
+        """Keep `error` for the tests of `queued`."""
+        if isinstance(error, pytest.exit.Exception):
+            raise error
+        self._tracebacks[queued] = error.__traceback__
+
+    def on_jobs(self, queued: TestsSearch, series: Series, job: Job | None) -> None:
+        """Print the new failures of `series`, and the command that repeats their `job`."""
+        from happysim.front.plugin.long_session import repeat_line_of  # noqa: PLC0415 - as above
+
+        config, failures = self.session.config, self.failures
+        if self.runner.long is not None and self.runner.long.is_interrupted:
+            reporter_of(config).hurry()
+        line = repeat_line_of(config, queued.items, series, job) if job else ""
+        failures.seconds = shrinking_seconds(self.limits["seconds"], self.runner.seconds_left)
+        for item in queued.items:
+            result = result_of(item.prop, series.report)
+            found, has_failed = result.verdict, result.status is ResultStatus.FAILED
+            if not (has_failed and isinstance(found, Broken) and found.schedule is not None):
+                continue
+            self.repeat_lines.setdefault(item.prop, line)
+            if id(found) not in self._shown_by_jobs:
+                self._shown_by_jobs.add(id(found))
+                test = item, series.report
+                text = failures.shown(found, test, [test]).text
+                if has_terminal(config):
+                    reporter_of(config).write(filter(None, [text, line]))
+
+    # -- failures ----------------------------------------------------------------------------------
 
     def _report_before_exit(self, item: PropertyTest) -> Report:
         """Return the report for `item` if `-x` or `--maxfail` is about to end the session.
@@ -347,23 +323,37 @@ class SharedSearches:
                 is_due = item.prop.is_in_suite and has_terminal(config)
                 if is_due and _fixtures(each) == _fixtures(item):
                     self._search(each)
-                report = self.reports.get(id(each.prop))
-                found.append((each, report if isinstance(report, Report) else None))
+                found.append((each, self._report_of(each)))
         return found
 
-    def _groups_sharing_fixtures(self, item: PropertyTest) -> list[_Group]:
-        """Return the searches for `item` and for all other items with the same fixtures."""
+    def _searches_sharing_fixtures(self, item: PropertyTest) -> list[TestsSearch]:
+        """Return the searches of all tests with the fixtures of `item`, and create its own."""
         fixtures = _fixtures(item)
         if fixtures not in self._by_fixtures:
             alike = [
                 e.prop for e in self._tests if _fixtures(e) == fixtures and not _is_left_out(e)
             ]
-            searches = group_by_policy(alike, self.chosen.for_default)
-            self._by_fixtures[fixtures] = [(scenario, some) for scenario, some, _ in searches]
-        groups = self._by_fixtures[fixtures]
-        if any(item.prop in properties for _, properties in groups):
-            return groups
-        return [(item.prop.scenario, [item.prop]), *groups]  # It runs in spite of its marks.
+            groups = group_by_policy(alike, self.chosen.for_default)
+            self._by_fixtures[fixtures] = [self._queued(*group) for group in groups]
+        if id(item.prop) not in self._by_property:  # It runs in spite of its marks.
+            scenario = item.prop.scenario
+            self._queued(scenario, [item.prop], self.chosen.for_default(scenario.bounds.by))
+        return self._by_fixtures[fixtures]
+
+    def _queued(
+        self, scenario: Scenario, properties: list[Property], policy: Policy | None
+    ) -> TestsSearch:
+        """Create the search for `properties`. The scenario's bounds override pytest's settings."""
+        options = {
+            name: value
+            for name, value in self.limits.items()
+            if value is not None and getattr(scenario.bounds, name) is None
+        }
+        items = [self.items[each] for each in properties]
+        search = Search(replace(scenario, errors={}), properties, policy, options, items[0].module)
+        queued = TestsSearch(search, items)
+        self._by_property.update((id(prop), queued) for prop in properties)
+        return queued
 
     def policy_note(self, scenario: Scenario) -> str:
         """Return a line that names the policy of `scenario` if a setting changed it, else ""."""
@@ -405,61 +395,15 @@ class SharedSearches:
             if draws:
                 reporter.write([self.failures.shown(verdict, (item, None), [(item, None)]).text])
 
-    # -- saved counterexamples --------------------------------------------------------------------
 
-    def still_violated(
-        self, scenario: Scenario, properties: Sequence[Property]
-    ) -> dict[Property, Broken]:
-        """Return the `properties` that a saved trace still violates. They need no search."""
-        # Finding the names of their traces would scan all loaded modules for each property.
-        if scenario.name not in map(self._scenario_of, self.folder.rglob("*.trace")):
-            return {}
-        raised = self._saved_violation(no_handler_raises(scenario))
-        found = {}
-        for prop in properties:
-            if not prop.must_break and prop.sort is not Sort.REACHABLE:
-                verdict = self._saved_violation(prop)
-                verdict = raised if verdict is None else verdict
-                if verdict is not None:
-                    found[prop] = verdict
-        return found
-
-    def _scenario_of(self, path: Path) -> str:
-        """Return the name of the scenario of the trace at `path`, or "" if it is unreadable."""
-        if path not in self._scenarios:
-            try:
-                self._scenarios[path] = renamed(read(path), self.session.config.rootpath).scenario
-            except HappysimError:
-                self._scenarios[path] = ""
-        return self._scenarios[path]
-
-    def _saved_violation(self, prop: Property) -> Broken | None:
-        """Return the newest saved counterexample that still violates `prop`, or None."""
-        home, root = home_of(prop), self.session.config.rootpath
-        paths = saved(home, self.folder)
-        shared = SharedSearch(root, paths)
-        for path in newest_first(paths):
-            try:
-                trace = read(path)
-                if (current := renamed(trace, root)).prop != home or not _is_of(current, prop):
-                    continue
-                # The fixtures of the running test are those of `prop`.
-                replayed = replay(replace(trace, bound=prop), root, Effort.NEARBY, shared)
-            except HappysimError:
-                continue  # The trace is stale, and the search that follows does not need it.
-            if replayed.broken:
-                verdict = verdict_of(replayed)
-                assert isinstance(verdict, Broken)
-                return verdict
-        return None
-
-
-def _is_of(trace: Trace, prop: Property) -> bool:
-    """Return True if `trace` is of the scenario of `prop`. A simulation may add drawn arguments."""
-    wanted, given = prop.scenario.arguments, trace.arguments
-    return trace.scenario == prop.scenario.name and (
-        all(each in given for each in wanted) if trace.loose else wanted == given
-    )
+def _exit_with_verdicts(queue: Sequence[TestsSearch]) -> NoReturn:
+    """Stop pytest with the verdicts so far, because the runner has caught its Ctrl-C."""
+    lines = []
+    for queued in queue:
+        if (report := queued.report) is not None:
+            said = "; ".join(f"{prop.name}: {report[prop]}" for prop in queued.properties)
+            lines.append(f"{queued.scenario}, {said}")
+    pytest.exit("\n".join(lines) or "interrupted", pytest.ExitCode.INTERRUPTED)
 
 
 def search_numbers(items: Sequence[pytest.Item]) -> dict[str, int]:

@@ -1,0 +1,82 @@
+"""The violations that saved traces still show, so that their properties need no search."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from happysim.errors import HappysimError
+from happysim.front.reporting.replay_text import verdict_of
+from happysim.spec.property import Property, Sort, no_handler_raises
+from happysim.spec.scenario import Scenario
+from happysim.spec.verdict import Broken
+from happysim.trace.bug_search import Effort
+from happysim.trace.file.apply_renames import renamed
+from happysim.trace.file.format import Trace
+from happysim.trace.file.record import home_of
+from happysim.trace.file.storage import newest_first, read, saved
+from happysim.trace.replay import replay
+from happysim.trace.shared_search import SharedSearch
+
+
+class SavedViolations:
+    """Replays the traces in `folder`, below the `root` of a project, for given properties."""
+
+    def __init__(self, root: Path, folder: str) -> None:
+        self.root, self.folder = root, root / folder
+        self._scenarios: dict[Path, str] = {}
+
+    def still_violated(
+        self, scenario: Scenario, properties: Sequence[Property]
+    ) -> dict[Property, Broken]:
+        """Return the `properties` that a saved trace still violates. They need no search."""
+        # Finding the names of their traces would scan all loaded modules for each property.
+        if scenario.name not in map(self._scenario_of, self.folder.rglob("*.trace")):
+            return {}
+        raised = self._saved_violation(no_handler_raises(scenario))
+        found = {}
+        for prop in properties:
+            if not prop.must_break and prop.sort is not Sort.REACHABLE:
+                verdict = self._saved_violation(prop)
+                verdict = raised if verdict is None else verdict
+                if verdict is not None:
+                    found[prop] = verdict
+        return found
+
+    def _scenario_of(self, path: Path) -> str:
+        """Return the name of the scenario of the trace at `path`, or "" if it is unreadable."""
+        if path not in self._scenarios:
+            try:
+                self._scenarios[path] = renamed(read(path), self.root).scenario
+            except HappysimError:
+                self._scenarios[path] = ""
+        return self._scenarios[path]
+
+    def _saved_violation(self, prop: Property) -> Broken | None:
+        """Return the newest saved counterexample that still violates `prop`, or None."""
+        home, root = home_of(prop), self.root
+        paths = saved(home, self.folder)
+        shared = SharedSearch(root, paths)
+        for path in newest_first(paths):
+            try:
+                trace = read(path)
+                if (current := renamed(trace, root)).prop != home or not _is_of(current, prop):
+                    continue
+                # The fixtures of the running test are those of `prop`.
+                replayed = replay(replace(trace, bound=prop), root, Effort.NEARBY, shared)
+            except HappysimError:
+                continue  # The trace is stale, and the search that follows does not need it.
+            if replayed.broken:
+                verdict = verdict_of(replayed)
+                assert isinstance(verdict, Broken)
+                return verdict
+        return None
+
+
+def _is_of(trace: Trace, prop: Property) -> bool:
+    """Return True if `trace` is of the scenario of `prop`. A simulation may add drawn arguments."""
+    wanted, given = prop.scenario.arguments, trace.arguments
+    return trace.scenario == prop.scenario.name and (
+        all(each in given for each in wanted) if trace.loose else wanted == given
+    )

@@ -1,0 +1,79 @@
+"""`Observer`: all that the runner tells a front end, and all that it asks of one."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
+from typing import TYPE_CHECKING, Any, Protocol
+
+from happysim.search.checked_search import Progress
+from happysim.spec.property import Property
+from happysim.spec.report import Report
+from happysim.spec.scenario import Scenario
+from happysim.spec.verdict import Broken
+
+if TYPE_CHECKING:
+    from happysim.runner.long_check import Series
+    from happysim.runner.seeded_jobs import Job
+
+
+class Display(Protocol):
+    """A line that shows the progress of the current work."""
+
+    def update(self, describe: Callable[[float], str]) -> None:
+        """Show `describe(seconds elapsed)`, if a new text is due."""
+
+    def paused(self) -> AbstractContextManager[None]:
+        """Return a context in which other output can be printed."""
+
+
+class _NoDisplay:
+    def update(self, describe: Callable[[float], str]) -> None:
+        pass
+
+    def paused(self) -> AbstractContextManager[None]:
+        return nullcontext()
+
+
+class Observer:
+    """The base class of a front end. It shows nothing, and raises the error of a search.
+
+    Each event is about one search, which is of the front end's own subclass of `QueuedSearch`.
+    """
+
+    @property
+    def is_interrupted(self) -> bool:
+        """Whether Ctrl-C has arrived while the front end was working."""
+        return False
+
+    def display(self, title: str) -> AbstractContextManager[Display]:
+        """Return a context that shows the progress of the work that is called `title`."""
+        return nullcontext(_NoDisplay())
+
+    def listener(self, queued: Any, scenario: Scenario, display: Any, /) -> Progress | None:
+        """Return the `progress` of one turn of `queued`, which searches this copy `scenario`."""
+        return None
+
+    def known_violations(self, queued: Any, /) -> dict[Property, Broken]:
+        """Return the violations of the properties of `queued` that need no search."""
+        return {}
+
+    def suits_workers(self, queued: Any, /) -> bool:
+        """Return whether a worker may make the search `queued`, even before it is due."""
+        return False
+
+    def on_turn(self, queued: Any, report: Report, scenario: Scenario, /) -> None:
+        """Take the `report` of a turn in the copy `scenario`. It may have `stopped == "turn"`."""
+
+    def on_end(self, queued: Any, /) -> None:
+        """Take note that `queued` has its report. The observer may replace that."""
+
+    def on_error(self, queued: Any, error: Exception, /) -> None:
+        """Take the `error` that has ended `queued`. Unless this raises, the others go on."""
+        raise error
+
+    def on_jobs(self, queued: Any, series: Series, job: Job | None, /) -> None:
+        """Take the `series` of `queued` before any job, and after each `job` with a finding."""
+
+    def on_interrupt(self) -> None:
+        """Take note that Ctrl-C or SIGTERM has arrived, so that no further work starts."""
