@@ -21,7 +21,7 @@ HELP_FOR = (
     "after the ordinary check, go on with fresh seeds on all cores until DURATION has passed, such "
     "as 90s, 30m or 8h; only properties that are sampled get more runs"
 )
-HELP_JOB = "repeat only job N of such a check, with its seed, in this process"
+HELP_JOB = "repeat only job N of a check with --for, with its seed, in this process"
 
 
 def duration(text: str) -> float:

@@ -12,6 +12,7 @@ from typing import Any, get_args
 
 from happysim._lazy import imported
 from happysim.front.options import UsageError, count, positive
+from happysim.runner.worker_searches import Search
 from happysim.search.check import group_by_scenario
 from happysim.search.engines import with_ignored
 from happysim.search.exhaustive import Memory
@@ -22,6 +23,7 @@ from happysim.search.strategies.guided import guided  # noqa: F401
 from happysim.search.strategies.pct import pct  # noqa: F401
 from happysim.search.strategies.portfolio import Portfolio, portfolio  # noqa: F401
 from happysim.search.strategies.uniform import uniform  # noqa: F401
+from happysim.spec.budget import SECONDS
 from happysim.spec.policy import POLICIES, Policy, capabilities
 from happysim.spec.property import Property
 from happysim.spec.report import Report
@@ -100,6 +102,28 @@ def load_policies() -> None:
         imported(f"happysim.{module}")
 
 
+def add_budget(add: Callable[..., object]) -> None:
+    """Add the option for the default budget, by the method `add` of a parser or of a group."""
+    add(
+        "--budget",
+        type=_budget,
+        metavar="S",
+        help="give each search without a strategy or limits of its own about S CPU seconds, after "
+        f"which it passes as sampled; none lifts the budget (default: {SECONDS:g})",
+    )
+
+
+def _budget(text: str) -> float:
+    if text.lower() == "none":
+        return inf
+    try:
+        return positive(text)
+    except argparse.ArgumentTypeError:
+        raise argparse.ArgumentTypeError(
+            f"{text!r} is not a budget; give CPU seconds above 0, such as 60, or none"
+        ) from None
+
+
 def add_search(command: argparse.ArgumentParser) -> None:
     """Add the options that select the search strategy and its bounds.
 
@@ -110,7 +134,7 @@ def add_search(command: argparse.ArgumentParser) -> None:
     add("--by", metavar="STRATEGY", help=text)
     for name, how in _PARAMETERS.items():
         add(f"--{name}", **{**how, "help": f"{how['help']}; for {_fitting(name)}"})
-    add = command.add_argument_group("bounds").add_argument
+    add = command.add_argument_group("limits that replace the default budget").add_argument
     add("--max-depth", type=count, metavar="N", help="depth bound; the initial state has depth 1")
     add(
         "--max-worlds",
@@ -123,9 +147,9 @@ def add_search(command: argparse.ArgumentParser) -> None:
         type=positive,
         metavar="S",
         help="wall-clock time limit for each scenario, and for shrinking each counterexample; "
-        "undecided properties are Unknown; taking turns with other scenarios adds up to a third",
+        "undecided properties are Unknown",
     )
-    add(
+    command.add_argument_group("memory").add_argument(
         "--memory-mib",
         type=positive,
         metavar="M",
@@ -133,7 +157,7 @@ def add_search(command: argparse.ArgumentParser) -> None:
     )
 
 
-def budgets_of(options: argparse.Namespace) -> dict[str, Any]:
+def limits_of(options: argparse.Namespace) -> dict[str, Any]:
     """Return the keywords of `explore` that bound a search."""
     names = ("max_depth", "max_worlds", "seconds", "memory_mib")
     return {name: getattr(options, name) for name in names}
@@ -151,11 +175,13 @@ class PolicyOptions:
     """The search options of a command: the strategy named by `--by`, and its `given` parameters.
 
     Those `of_jobs` apply to the jobs of a long check, even if no strategy takes them.
+    `budget` is the size of the default budget in seconds, if it was given. Infinity lifts it.
     """
 
     by: str | None
     given: Mapping[str, Any]
     of_jobs: tuple[str, ...] = ()
+    budget: float | None = None
 
     @classmethod
     def of(cls, options: argparse.Namespace) -> PolicyOptions:
@@ -185,7 +211,14 @@ class PolicyOptions:
             raise UsageError("--every needs --checkpoint FILE or --resume FILE")
         if by == "guided" and options.seconds:
             given.setdefault("runs", None)  # The time is the budget, whatever a scenario declares.
-        return cls(by, given, of_jobs)
+        return cls(by, given, of_jobs, values.get("budget"))
+
+    @property
+    def default_budget(self) -> float | None:
+        """The `Search.budget` that these options give."""
+        if self.by is not None or self.budget == inf:
+            return None
+        return SECONDS if self.budget is None else self.budget
 
     def applied(self, own: Policy | None) -> Policy | None:
         """Return the policy `own` of a scenario with these options applied.
@@ -241,9 +274,11 @@ class PolicyOptions:
             return ["by", *self.flags]
         return [name for name in self.flags if name not in ("seed", *self._taken(own))]
 
-    def noted(self, report: Report, policy: Policy | None, unused: Sequence[str] = ()) -> Report:
-        """Return the `report` of `policy` with notes on its ignored and `unused` options."""
-        return with_ignored(report, Bounds(by=policy or Portfolio()), self.flags, unused)
+    def noted(self, report: Report, search: Search, unused: Sequence[str] = ()) -> Report:
+        """Return the `report` of `search` with notes on its ignored and `unused` options."""
+        if self.budget not in (None, inf) and not (search.has_budget or search.is_of_suite):
+            unused = [*unused, "budget"]
+        return with_ignored(report, Bounds(by=search.policy or Portfolio()), self.flags, unused)
 
     def check_used(self, declared: Sequence[Policy | None]) -> None:
         """Raise `UsageError` for an option that changes the policy of none of the scenarios."""

@@ -65,6 +65,9 @@ class Observer:
     def on_turn(self, queued: Any, report: Report, scenario: Scenario, /) -> None:
         """Take the `report` of a turn in the copy `scenario`. It may have `stopped == "turn"`."""
 
+    def on_overrun(self, queued: Any, text: str, /) -> None:
+        """Show the `text` that says why `queued` goes on after its budget, and how to limit it."""
+
     def on_end(self, queued: Any, /) -> None:
         """Take note that `queued` has its report. The observer may replace that."""
 

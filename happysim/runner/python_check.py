@@ -13,7 +13,7 @@ from happysim.model.note import info
 from happysim.runner.long_check import LongCheck
 from happysim.runner.observer import Observer
 from happysim.runner.queued_search import QueuedSearch
-from happysim.runner.runner import Runner
+from happysim.runner.runner import Runner, Stage
 from happysim.runner.worker_searches import Search, with_arguments
 from happysim.search.checked_search import Progress
 from happysim.search.runs.random_runs import check_arguments
@@ -62,20 +62,20 @@ def reports_of(
         queue.append(QueuedSearch(Search(scenario, group, policy, rest, home, checks_each=False)))
         queue[-1].is_preflighted = True
     caller = _Caller(options.get("progress"))
-    runner = Runner(caller, workers, executor, takes_turns=False, stops_at_violation=True)
+    runner = Runner(caller, workers, executor, first=Stage.TO_THE_END, stops_at_violation=True)
     if given.keys() & {"duration", "job"}:
         duration, job, seed = map(given.get, ("duration", "job", "seed"))
         runner.long = LongCheck.of(duration, job, seed, workers, executor)
     with closing(runner):
         runner.run(queue)
-        has_jobs = bool(runner.run_jobs(queue))
+        runner.run_jobs(queue)
     reports = []
     for each in queue:
         if each.report is None:
             if runner.is_interrupted:
                 reports.append(Report.empty(each.scenario, each.properties, "interrupt"))
             break
-        reports.append(_with_seed(each.report, runner.long) if has_jobs else each.report)
+        reports.append(_with_seed(each.report, runner.long) if runner.series else each.report)
     return reports
 
 

@@ -20,6 +20,7 @@ class QueuedSearch:
         error: The exception that has ended it instead.
         is_skipped: Whether the front end has no more use for it.
         is_preflighted: Whether its first steps have been tried.
+        is_waiting: Whether it has gone on after its default budget, and may never end.
         turns: The number of turns that it has had.
         last_report: The report of the last of them.
     """
@@ -29,6 +30,7 @@ class QueuedSearch:
     error: Exception | None = field(default=None, init=False)
     is_skipped: bool = field(default=False, init=False)
     is_preflighted: bool = field(default=False, init=False)
+    is_waiting: bool = field(default=False, init=False)
     turns: int = field(default=0, init=False)
     last_report: Report | None = field(default=None, init=False)
     # By `place_of`: the violations of all turns. A turn starts over, and may not get as far.
@@ -53,6 +55,11 @@ class QueuedSearch:
     def is_interrupted(self) -> bool:
         """True if Ctrl-C has ended it."""
         return self.report is not None and self.report.stopped == "interrupt"
+
+    @property
+    def may_pass_as_sample(self) -> bool:
+        """True while the default budget is expected to end it, so that it needs no bound."""
+        return self.search.has_budget and not self.is_waiting
 
     def place_of(self, prop: Property) -> int:
         """Return the index of `prop` among its properties. `no_handler_raises` comes last."""

@@ -1,7 +1,17 @@
-"""`Runner`: gives searches their turns, on workers or here, and then their jobs."""
+"""`Runner`: gives searches their turns, on workers or here, and then their jobs.
+
+A search has at most three turns, and starts over in each:
+
+1. The command takes a first look of about a second, so that a shallow bug shows at once.
+2. It runs up to its default budget. Without one, it gets as many wall-clock seconds.
+3. If it needs more, it goes on to its end, once all others have had their second turn.
+
+A turn is left out if no other search would gain by it. `turns.py` makes one.
+"""
 
 from __future__ import annotations
 
+import enum
 import time
 from collections.abc import Sequence
 from contextlib import closing
@@ -10,22 +20,32 @@ from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, Any
 
-from happysim.runner import time_slicing
 from happysim.runner.observer import Display, Observer
 from happysim.runner.queued_search import QueuedSearch
-from happysim.runner.time_slicing import Limits, take_turn
+from happysim.runner.samples import overrun_text
+from happysim.runner.turns import Limits, take_turn
 from happysim.runner.worker_searches import SearchesAhead
 from happysim.sandbox.signals import sigterm_as_ctrl_c
 from happysim.search.check import preflight
+from happysim.spec.budget import SECONDS, Overrun
 from happysim.spec.policy import announcer_of
 from happysim.spec.report import Report
 
 if TYPE_CHECKING:
     from happysim.runner.long_check import LongCheck, Series
 
-_GROWTH = 4
+# The wall-clock seconds of a first look, and of the second turn of a search without a budget.
+FIRST_SECONDS, TURN_SECONDS = 1.0, SECONDS
 # While enough searches wait, one of a suite gets one of so many shares of the time that is left.
 _SUITE_SHARES = 3
+
+
+class Stage(enum.IntEnum):
+    """The turns of a search, in order."""
+
+    FIRST_LOOK = 0
+    BUDGET = 1
+    TO_THE_END = 2
 
 
 class Runner:
@@ -35,11 +55,12 @@ class Runner:
         observer: The front end.
         workers: The number of processes for the searches that suit workers.
         executor: Takes their place.
-        takes_turns: Whether a long search lets the others go first.
+        first: The turn with which each search begins.
         stops_at_violation: Whether the first violation ends all work.
 
     Attributes:
         long: The long check that the current searches are part of, if any.
+        series: The jobs of each search, in the last call of `run_jobs`.
     """
 
     def __init__(
@@ -48,12 +69,13 @@ class Runner:
         workers: int | None = None,
         executor: Any = None,
         *,
-        takes_turns: bool = True,
+        first: Stage = Stage.BUDGET,
         stops_at_violation: bool = False,
     ) -> None:
         self.observer = observer
         self.long: LongCheck | None = None
-        self._takes_turns, self._stops_at_violation = takes_turns, stops_at_violation
+        self.series: list[Series] = []
+        self._first, self._stops_at_violation = first, stops_at_violation
         self._ahead = SearchesAhead(workers, executor)
         self._is_interrupted = False
         self._queue: Sequence[QueuedSearch] = ()
@@ -112,27 +134,36 @@ class Runner:
 
     # -- turns -------------------------------------------------------------------------------------
 
+    def _stage_of(self, queued: QueuedSearch) -> int:
+        return self._first + queued.turns
+
     def _limits_of(self, queued: QueuedSearch) -> Limits:
         """Return the limits of the next turn of `queued`."""
         others = [each for each in self._queue if each.is_pending and each is not queued]
+        stage = self._stage_of(queued)
+        must_yield = stage <= Stage.BUDGET and any(
+            self._stage_of(e) <= Stage.BUDGET for e in others
+        )
         seconds = inf
-        if others and self._takes_turns:
-            seconds = time_slicing.FIRST_SECONDS * _GROWTH**queued.turns
-        share = self._jobs_begin - time.perf_counter()
-        if not self._takes_turns:
-            share /= 1 + len(others)
-        seconds = max(time_slicing.FIRST_SECONDS, min(seconds, share))
+        if stage == Stage.FIRST_LOOK and others:
+            seconds = FIRST_SECONDS
+        elif must_yield and not queued.search.has_budget:
+            seconds = TURN_SECONDS
+        # In a long check, the searches of a stage share the time that the jobs leave them.
+        sharing = 1 + sum(self._stage_of(each) <= max(stage, Stage.BUDGET) for each in others)
+        share = (self._jobs_begin - time.perf_counter()) / sharing
+        seconds = min(seconds, max(FIRST_SECONDS, share))
         left = self.seconds_left
         if queued.search.is_of_suite:  # Its samples take no turns, so they must leave some time.
             later = self._queue[self._queue.index(queued) + 1 :]
             left /= min(1 + sum(each.is_pending for each in later), _SUITE_SHARES)
-        return Limits(seconds, left)
+        return Limits(seconds, left, must_yield)
 
     def _give_turn(self, queued: QueuedSearch) -> None:
         self.try_first_steps(queued)
         if not queued.is_pending or self.is_interrupted:
             return
-        if queued.turns and (time.perf_counter() >= self._jobs_begin or not self._takes_turns):
+        if queued.last_report is not None and not self._is_worth_a_turn(queued, queued.last_report):
             self._end(queued, queued.cut_short("seconds"))
             return
         try:
@@ -145,6 +176,14 @@ class Runner:
             queued.turns += 1
             if report.stopped != "turn":
                 self._end(queued, report)
+
+    def _is_worth_a_turn(self, queued: QueuedSearch, last: Report) -> bool:
+        """Return whether a long check has time for a longer turn of `queued` than its `last`."""
+        if self.long is None:
+            return True
+        has_time = time.perf_counter() < self._jobs_begin
+        is_longer = self._limits_of(queued).seconds > last.seconds
+        return has_time and is_longer and self._stage_of(queued) <= Stage.TO_THE_END
 
     def _turn_of(self, queued: QueuedSearch) -> Report:
         """Let `queued` take its next turn, and return the report."""
@@ -161,10 +200,17 @@ class Runner:
             report = None if known else self._report_of_worker(queued, display)
             if report is None:
                 search = replace(queued.search, scenario=scenario, properties=unknown)
-                report = take_turn(search, self._limits_of(queued), listener)
+                on_overrun = partial(self._tell_overrun, queued, display)
+                report = take_turn(search, self._limits_of(queued), listener, on_overrun)
             report = queued.take(replace(report, verdicts={**known, **report.verdicts}))
         observer.on_turn(queued, report, scenario)
         return report
+
+    def _tell_overrun(self, queued: QueuedSearch, display: Display, overrun: Overrun) -> None:
+        if text := overrun_text(overrun, queued.search.limit("within") is not None):
+            queued.is_waiting = True
+            with display.paused():
+                self.observer.on_overrun(queued, text)
 
     def _report_of_worker(self, queued: QueuedSearch, display: Display) -> Report | None:
         """Return a worker's report on the next turn of `queued`, or None to take it here."""
@@ -205,20 +251,21 @@ class Runner:
 
     # -- jobs --------------------------------------------------------------------------------------
 
-    def run_jobs(self, queue: Sequence[QueuedSearch]) -> list[Series]:
-        """Give jobs to the searches of `queue` until the long check ends. Return their series."""
+    def run_jobs(self, queue: Sequence[QueuedSearch]) -> None:
+        """Give jobs to the searches of `queue` until the long check ends."""
         from happysim.runner.long_check import progress_text  # noqa: PLC0415 - for a quick start
 
         long, observer = self.long, self.observer
         self.close()
+        self.series = []
         if long is None or self.is_interrupted or self._has_violation(queue):
-            return []
+            return
         searches = {
             long.series(each.search, each.report): each
             for each in queue
             if each.report is not None or (long.job and each.is_pending)
         }
-        every = [*searches]
+        every = self.series = [*searches]
 
         def tick() -> None:
             if observer.is_interrupted:
@@ -244,7 +291,6 @@ class Runner:
         _keep_reports(searches)
         if long.is_interrupted:
             self._interrupt()
-        return every
 
 
 def _keep_reports(searches: dict[Series, QueuedSearch]) -> None:

@@ -32,6 +32,9 @@ class Search:
             patches.
         then: A second strategy, for the properties in which the first finds nothing.
         checks_each: Whether simulations go on after a violation, for the other properties.
+        budget: The size of the default budget in seconds, or None if that is lifted, or if the
+            user has named a strategy.
+        is_strict: Whether strict mode is on.
     """
 
     scenario: Scenario
@@ -41,6 +44,16 @@ class Search:
     home: ModuleType | None = None
     then: Policy | None = None
     checks_each: bool = True
+    budget: float | None = None
+    is_strict: bool = False
+
+    @property
+    def has_budget(self) -> bool:
+        """Whether the default budget applies: the default strategy has no other limit on work."""
+        has_limit = any(self.limit(name) for name in ("max_depth", "max_worlds", "seconds"))
+        is_default = self.policy is None or type(self.policy) is Portfolio
+        is_default &= self.scenario.bounds.by is None
+        return self.budget is not None and is_default and not has_limit
 
     @property
     def is_of_suite(self) -> bool:

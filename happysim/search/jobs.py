@@ -13,7 +13,7 @@ from happysim.model.note import NoteKind, as_notes
 from happysim.model.program_control import WrongMerge
 from happysim.model.uncaught import Uncaught
 from happysim.search.checked_search import Progress
-from happysim.search.engines import ADVERSARY, engine_for
+from happysim.search.engines import ADVERSARY, engine_for, subject_of
 from happysim.search.exhaustive import OBJECTS_PER_COLLECTION
 from happysim.search.initial_states import initial_violations
 from happysim.search.liveness.dispatch import Job, jobs_for, merged, sharing_time
@@ -26,6 +26,7 @@ from happysim.search.timing.strategy import under_timing
 from happysim.search.vacuity.required import with_more_work, with_work_required
 from happysim.search.vacuity.witnesses import Witnesses
 from happysim.search.validation import validate
+from happysim.spec.budget import SLOW_MODELS, Budget
 from happysim.spec.evidence import RunsSeen, counted_by, sometimes_of
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort
@@ -117,10 +118,11 @@ def run_job(scenario: Scenario, job: Job, progress: Progress | None) -> Report:
         scenario = scenario.with_endless_daemons(all(p.scenario.is_endless for p in properties))
     progress = WithoutCutOff(progress, scenario) if hasattr(progress, "found") else progress
     while True:
+        _begin_budget(scenario, bounds.budget)
         try:
             counted = counted_by(seen := RunsSeen(), bounds)
             report = bounds.by.explore(scenario, properties, counted, progress)
-            report = _with_evidence(report, seen)
+            report = _with_evidence(report, seen, bounds.budget)
             if not capabilities(bounds.by).confirms_schedules:
                 _confirm_all(scenario, report)
             report = _with_merges_audited(scenario, with_samples(report, bounds, progress))
@@ -148,9 +150,24 @@ def run_job(scenario: Scenario, job: Job, progress: Progress | None) -> Report:
             bounds = replace(bounds, history=True)
 
 
-def _with_evidence(report: Report, seen: RunsSeen) -> Report:
+def _begin_budget(scenario: Scenario, budget: Budget | None) -> None:
+    if budget is not None:
+        budget.begin(SLOW_MODELS if _is_slow_model(scenario) else 1)
+
+
+def _is_slow_model(scenario: Scenario) -> bool:
+    """Return whether `scenario` is timed, or a cluster of programs."""
+    subject, tables = subject_of(scenario), scenario.tables
+    if subject != "programs":
+        return subject != "nodes"
+    return len(tables.names) > 1 or (tables.programs is not None and not tables.programs.is_alone)
+
+
+def _with_evidence(report: Report, seen: RunsSeen, budget: Budget | None) -> Report:
     """Return `report` with the totals of `seen`, which replace shorter notes on its exceptions."""
     evidence = seen.evidence(report.scenario)
+    if budget is not None:
+        budget.faults |= evidence.faults
     if not evidence.raised and sometimes_of(report.scenario) is None:
         return report
     names = {each.name for each in evidence.uncaught}

@@ -30,6 +30,7 @@ from happysim.sim.overtime import DefaultCalm, overtime
 from happysim.sim.run_coverage import RunCoverage, actions_taken
 from happysim.sim.simulation import Simulation
 from happysim.sim.single_run import Knobs, Plans, course_of, run_once, start_of
+from happysim.spec.budget import Decision, Outlook
 from happysim.spec.determinism.hidden_state import (
     check_hidden_state,
     ownership_of,
@@ -41,6 +42,7 @@ from happysim.spec.evidence import (
     RunObserver,
     Seen,
     count_run,
+    faults_among,
     recovery_from,
     sometimes_of,
 )
@@ -195,7 +197,9 @@ class RunSeries:
             simulation, broken = run_once(
                 world, checked, knobs, trace=covered is not None, is_limited=True, observer=observer
             )
-        seen: Seen | None = UNCAUGHT.take() if programs else None
+        seen: Seen | None = None
+        if programs:
+            seen = faults_among(simulation.struck).union(UNCAUGHT.take())
         if observer is not None and not broken:
             seen = observer.finish(simulation.world, simulation.struck).union(seen or ())
             if knobs.checks_liveness and any(each.sort is Sort.EVENTUALLY for each in checked):
@@ -285,12 +289,26 @@ class RunSeries:
                     self.dropped = frozenset(self.broken)
                     return True
                 self.take(result)
-                if self.handled >= self.steps_max or (result.broken and not self.policy.keep_going):
+                if result.broken and not self.policy.keep_going:
+                    break
+                if self._is_over_budget(undecided) or self.handled >= self.steps_max:
                     break
                 if self.seconds_left is not None and self.seconds_left < 0:
                     self.stopped = "seconds"
                     break
         return False
+
+    def _is_over_budget(self, undecided: set[int]) -> bool:
+        """Return whether the default budget ends the runs. `undecided` has property indexes."""
+        if (budget := self.bounds.budget) is None:
+            return False
+        policy: Any = self.policy  # Only `Adversarial` gets that budget.
+        properties = [self.properties[at] for at in undecided]
+        work = policy.step_work * self.handled + policy.run_work * self.made
+        if budget.decide(work, lambda: properties, lambda: Outlook.ENDLESS) is Decision.STOP:
+            self.stopped = "budget"
+            return True
+        return bool(budget.used >= 1 and self.handled >= policy.steps_after_budget)
 
     def report(self) -> Report:
         try:

@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from happysim.spec.property import Property, Sort
+from happysim.spec.verdict import Verdict
 from happysim.spec.witness import is_companion, is_required
 
 # The default budget, in nominal CPU seconds, and the work of one such second.
@@ -64,6 +65,28 @@ class Overrun(NamedTuple):
     names: tuple[str, ...]
 
 
+class BudgetSample(NamedTuple):
+    """The `Note.detail` on an `Unknown` verdict that passes as sampled, within the default budget.
+
+    Attributes:
+        work: The work of its search, in nominal microseconds.
+        faults: The names of the faults that were injected.
+        may_be_finite: Whether a larger budget might give a proof.
+        is_capped: Whether the cap on time has ended the search.
+    """
+
+    work: int
+    faults: tuple[str, ...]
+    may_be_finite: bool
+    is_capped: bool
+
+
+def budget_sample_of(verdict: Verdict) -> BudgetSample | None:
+    """Return the details of `verdict` if it is a sample within the default budget."""
+    details = (note.detail for note in verdict.notes if verdict.unknown)
+    return next((each for each in details if isinstance(each, BudgetSample)), None)
+
+
 @dataclass(eq=False)
 class Budget:
     """The budget of one search, and its account of that search.
@@ -105,7 +128,7 @@ class Budget:
         self.cap_seconds = max(_CAP_SECONDS_MIN, _CAP_FACTOR * factor * self.seconds)
         self._began = time.process_time(), time.perf_counter()
         self._time_used, self._next_reading, self._next_outlook = 0.0, 0, 1
-        self.work, self.outlook = 0, Outlook.UNCLEAR
+        self.work, self.outlook, self._is_stopped = 0, Outlook.UNCLEAR, False
 
     @property
     def used(self) -> float:
@@ -120,10 +143,17 @@ class Budget:
         `undecided` returns its properties without a verdict. `outlook` may be costly, because it is
         called only at the end of each budget.
         """
+        if self._is_stopped:
+            return Decision.STOP
         self._count(work)
-        if (used := self.used) < 1:
+        if self.used < 1:
             return Decision.GO_ON
-        properties = [*undecided()]
+        decision = self._after_budget([*undecided()], outlook)
+        self._is_stopped = decision is Decision.STOP
+        return decision
+
+    def _after_budget(self, properties: list[Property], outlook: Callable[[], Outlook]) -> Decision:
+        used = self.used
         if sought := [each for each in properties if _needs_run(each)]:
             return self._go_on(Awaited.RUN, sought)
         if used >= self._next_outlook:
@@ -135,7 +165,7 @@ class Budget:
         untested = [each for each in properties if is_required(each)]
         if untested and not self.wants_proof and used < _BUDGETS_FOR_EVIDENCE:
             return self._go_on(Awaited.EVIDENCE, untested)
-        self.is_capped = self._time_used > work / self.limit
+        self.is_capped = self._time_used > self.work / self.limit
         return Decision.STOP
 
     def _count(self, work: int) -> None:
@@ -154,6 +184,34 @@ class Budget:
             self.has_yielded = True
             return Decision.STOP
         return Decision.FINISH if awaited is Awaited.END else Decision.GO_ON
+
+
+class BudgetPart:
+    """Stands in for the `whole` budget in a search that is one part of another.
+
+    It keeps the arguments of that search's last `decide`, and leaves the decision to
+    `decide_for_whole`.
+    """
+
+    def __init__(self, whole: Budget, decide_for_whole: Callable[[], Decision]) -> None:
+        self._whole, self._decide_for_whole = whole, decide_for_whole
+        self.work, self.faults = 0, whole.faults
+        self.undecided: Callable[[], Iterable[Property]] | None = None
+        self.outlook: Callable[[], Outlook] = lambda: Outlook.UNCLEAR
+
+    __reduce__ = Budget.__reduce__
+
+    @property
+    def used(self) -> float:
+        """See `Budget`."""
+        return self._whole.used
+
+    def decide(
+        self, work: int, undecided: Callable[[], Iterable[Property]], outlook: Callable[[], Outlook]
+    ) -> Decision:
+        """See `Budget`."""
+        self.work, self.undecided, self.outlook = work, undecided, outlook
+        return self._decide_for_whole()
 
 
 def _needs_run(prop: Property) -> bool:

@@ -83,6 +83,11 @@ class Evidence:
         return counts and f"{counts} (runs observed: {self.runs:,})"
 
     @property
+    def faults(self) -> set[str]:
+        """The names in `counts` of the faults that were injected."""
+        return {name for name in _FAULTS.values() if self.counts.get(name)}
+
+    @property
     def uncaught(self) -> list[Uncaught]:
         """The exceptions of `raised`, the most frequent first, that deserve a warning."""
         return sorted(filter(self._is_uncaught, self.raised), key=lambda each: -self.raised[each])

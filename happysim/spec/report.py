@@ -87,8 +87,8 @@ class Report:
             without deepening, the length of the longest path. A simulation repeats `runs` here.
         seconds: The duration of the search.
         complete: True if every state within the bounds was visited.
-        stopped: What ended the search early, such as `"worlds"`, `"seconds"`, `"memory"`,
-            `"worker"` (one died) or `"interrupt"`, or None.
+        stopped: What ended the search early, such as `"worlds"`, `"seconds"`, `"budget"`,
+            `"memory"`, `"worker"` (one died) or `"interrupt"`, or None.
         handler_calls: The number of times that the protocol's Python code ran.
         evaluations: The number of times that a property's function ran.
         quiescent_worlds: The number of quiescent states that were checked.

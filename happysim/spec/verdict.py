@@ -223,7 +223,10 @@ class Unknown(Verdict):
 
     @property
     def is_sampled(self) -> bool:
-        """True if every schedule was checked, but only for some values of the random draws."""
+        """True if every schedule was checked, but only for some values of the random draws.
+
+        Under `eventual_synchrony`, it is also true if only timed runs are left to decide.
+        """
         return kind_of(self.reason) is NoteKind.SAMPLED
 
     def __str__(self) -> str:

@@ -11,7 +11,6 @@ import pytest
 
 from happysim.front.commands import check_results
 from happysim.front.reporting import progress, search_listener
-from happysim.runner import time_slicing
 from happysim.trace import bug_search, whole_scenario_search
 from tests.support.project import LOCK, Project
 
@@ -29,7 +28,7 @@ def _other_imports(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.fixture(autouse=True)
 def _no_hurry(monkeypatch: pytest.MonkeyPatch) -> None:
     """Disable time slicing, so that a slow machine prints in the same order."""
-    monkeypatch.setattr(time_slicing, "FIRST_SECONDS", 600.0)
+    monkeypatch.setattr("happysim.runner.runner.FIRST_SECONDS", 600.0)
     monkeypatch.setattr(search_listener, "PATIENCE", 600.0)
     monkeypatch.setattr(progress, "_FIRST_SECONDS", 600.0)
     monkeypatch.setattr(check_results, "_LONG", 600.0)

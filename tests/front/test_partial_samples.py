@@ -5,7 +5,7 @@ import re
 import pytest
 
 from happysim import explore
-from happysim.runner import time_slicing
+from happysim.runner import turns
 from happysim.search.liveness.graph_search import GraphSearch
 from happysim.sim.run_series import RunSeries
 
@@ -74,7 +74,7 @@ def test_every_kind_of_sample_needs_one_run(project, monkeypatch, member, states
     def cut_short(*judged, **options):
         return explore(*judged, **options | {"max_worlds": states}).stopped_by("seconds")
 
-    monkeypatch.setattr(time_slicing, "explore", cut_short)
+    monkeypatch.setattr(turns, "explore", cut_short)
     # Only the end of a state budget is followed by further runs.
     monkeypatch.setattr(GraphSearch, "_finish_timed_runs", lambda self: None)
     project.count("p.py", SUITE)

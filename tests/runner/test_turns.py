@@ -21,8 +21,8 @@ from happysim import (
     smt,
 )
 from happysim.invariants import monotonic
-from happysim.runner import time_slicing
-from happysim.runner.time_slicing import Limits, take_turn
+from happysim.runner import turns
+from happysim.runner.turns import Limits, take_turn
 from happysim.runner.worker_searches import Search
 from happysim.sim.run_series import RunSeries
 from happysim.spec.scenario import scenario_of
@@ -75,7 +75,7 @@ def test_a_policy_gets_turns_by_declaring_that_it_can_pause() -> None:
     ],
 )
 def test_a_turn_shortens_only_a_search_that_will_have_another(policy, own, turn, given, stopped):
-    with mock.patch.object(time_slicing, "explore", return_value=report("seconds")) as explore:
+    with mock.patch.object(turns, "explore", return_value=report("seconds")) as explore:
         found = take_turn(Search(scenario_of(World.of), [], policy, {"seconds": own}), Limits(turn))
     assert found.stopped == stopped
     assert [call.kwargs["seconds"] for call in explore.call_args_list] == [given]

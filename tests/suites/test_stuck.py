@@ -23,7 +23,7 @@ from happysim import (
     unlimited,
 )
 from happysim.front.reporting.results import is_clean_sample, result_of
-from happysim.runner.time_slicing import Limits, take_turn
+from happysim.runner.turns import Limits, take_turn
 from happysim.runner.worker_searches import Search
 from happysim.suites import Suite
 from happysim.suites.protocols.swim.invariants import converges

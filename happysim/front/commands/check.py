@@ -6,6 +6,7 @@ import argparse
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 from rich.console import Console
 
@@ -28,10 +29,11 @@ from happysim.front.long_checks import (
 from happysim.front.options import EXIT_CODES, UsageError, count
 from happysim.front.policy_options import (
     PolicyOptions,
+    add_budget,
     add_search,
-    budgets_of,
     check_shared,
     group_by_policy,
+    limits_of,
     loses_faults,
 )
 from happysim.front.reporting.errors_as_text import error_as_text
@@ -48,6 +50,7 @@ def add_arguments(check: argparse.ArgumentParser) -> None:
         "Properties of the same scenario share one search."
     )
     check.epilog = EXIT_CODES
+    check.usage = "%(prog)s [OPTIONS] [FILE[::PROPERTY] ...]"
     add = check.add_argument
     add(
         "targets",
@@ -55,6 +58,43 @@ def add_arguments(check: argparse.ArgumentParser) -> None:
         default=[FOLDER],
         metavar="FILE[::PROPERTY]",
         help=f"files, folders or single properties to check (default: the folder {FOLDER})",
+    )
+    add_budget(add)
+    add("--for", dest="duration", type=duration, metavar="DURATION", help=HELP_FOR)
+    add(
+        "--strict",
+        action="store_true",
+        help="ask for a proof instead of a sample, and treat a pass as inconclusive if it has a "
+        "warning: it is vacuous, some behavior was not explored, or its emulation is approximate",
+    )
+    add(
+        "--save",
+        type=Path,
+        metavar="FOLDER",
+        help=f"save the traces of failures in FOLDER instead of {TRACE_FOLDER}, and also print and "
+        "save expected failures and witnesses",
+    )
+    add(
+        "-v",
+        "--verbose",
+        action="store_true",
+        help="give every note of a verdict in full, and the transitions and depth of its search",
+    )
+    _add_output(check.add_argument_group("output"))
+    add_search(check)
+    check.add_argument_group("long checks").add_argument(
+        "--job", type=count, metavar="N", help=HELP_JOB
+    )
+    check.set_defaults(run=_check)
+
+
+def _add_output(group: Any) -> None:
+    add = group.add_argument
+    add(
+        "--summary",
+        action="store_true",
+        help="end with the counts of each file, and list only the properties that failed, are "
+        "inconclusive, or have a mark or a warning; clean samples are only counted",
     )
     add(
         "--show",
@@ -68,40 +108,11 @@ def add_arguments(check: argparse.ArgumentParser) -> None:
         "default a suite or scenario gets one report of about 100 lines at most",
     )
     add(
-        "--save",
-        type=Path,
-        metavar="FOLDER",
-        help=f"save the traces of failures in FOLDER instead of {TRACE_FOLDER}, and also print and "
-        "save expected failures and witnesses",
-    )
-    add(
-        "--summary",
-        action="store_true",
-        help="end with the counts of each file, and list only the properties that failed, are "
-        "inconclusive, or have a mark or a warning; clean samples are only counted",
-    )
-    add(
-        "--strict",
-        action="store_true",
-        help="treat a pass as inconclusive if it has a warning: it is vacuous, some behavior was "
-        "not explored, or the emulation that it used is approximate",
-    )
-    add(
-        "-v",
-        "--verbose",
-        action="store_true",
-        help="give every note of a verdict in full, and the transitions and depth of its search",
-    )
-    add(
         "--coverage",
         action="store_true",
         help="list the messages, timers, actions, faults and branches that never happened",
     )
-    add("--for", dest="duration", type=duration, metavar="DURATION", help=HELP_FOR)
-    add("--job", type=count, metavar="N", help=HELP_JOB)
-    add_json(check)
-    add_search(check)
-    check.set_defaults(run=_check)
+    add_json(group)
 
 
 def _check(options: argparse.Namespace, console: Console) -> int:
@@ -115,7 +126,7 @@ def _check(options: argparse.Namespace, console: Console) -> int:
             options.duration, options.job, options.seed, options.workers, options.executor
         )
         options.seed = long.seed
-    limits = {**budgets_of(options), "coverage": options.coverage}
+    limits = {**limits_of(options), "coverage": options.coverage}
     errors: list[str] = []
     found = collect_properties(
         [parse_target(text) for text in options.targets],
@@ -144,6 +155,8 @@ def _check(options: argparse.Namespace, console: Console) -> int:
             limits,
             home=import_file(path, Path.cwd()),
             then=scenario.bounds.by if loses_faults(scenario.bounds.by, policy) else None,
+            budget=chosen.default_budget,
+            is_strict=options.strict,
         )
         results.searches.append(ScenarioSearch(search, number, path))
     notes = (each.policy_note for each in results.searches)
@@ -153,7 +166,7 @@ def _check(options: argparse.Namespace, console: Console) -> int:
     with closing(runner):
         results.try_first_steps()
         runner.run(results.searches)
-        series = runner.run_jobs(results.searches)
-    if long is None or (runner.is_interrupted and not series):
+        runner.run_jobs(results.searches)
+    if long is None or (runner.is_interrupted and not runner.series):
         return results.conclude(skipped)
-    return results.conclude(skipped, summary_lines(long, series, reporter))
+    return results.conclude(skipped, summary_lines(long, runner.series, reporter))

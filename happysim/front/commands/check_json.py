@@ -10,9 +10,11 @@ from happysim.front.reporting.evidence_text import evidence_fields
 from happysim.front.reporting.json_output import Document, Fields, verdict_fields
 from happysim.front.reporting.reporter import Shown
 from happysim.front.reporting.results import PropertyResult, ResultStatus, error_behind
+from happysim.spec.budget import budget_sample_of
 from happysim.spec.property import Property
 from happysim.spec.report import JobTotals, Report
 from happysim.spec.suite import left_out_of
+from happysim.spec.verdict import Verdict
 
 Unchecked = Literal["skipped", "error", "interrupted"]
 
@@ -52,6 +54,7 @@ def add_result(
             "stopped": report.stopped,
             "violated": verdict.of.name if verdict.broken and not is_error else None,
             "evidence": evidence_fields(result.prop, report),
+            "budget": _budget_fields(verdict),
             "jobs": report.jobs and _job_fields(report.jobs, verdict.of),
         },
     )
@@ -81,7 +84,19 @@ def _details(prop: Property, mark: Expectation | None) -> Fields:
         "stopped": None,
         "violated": None,
         "evidence": None,
+        "budget": None,
         "jobs": None,
+    }
+
+
+def _budget_fields(verdict: Verdict) -> Fields | None:
+    if (sample := budget_sample_of(verdict)) is None:
+        return None
+    return {
+        "work": sample.work,
+        "faults": [*sample.faults],
+        "may_be_finite": sample.may_be_finite,
+        "capped": sample.is_capped,
     }
 
 

@@ -36,13 +36,13 @@ from happysim.front.reporting.results import (
 )
 from happysim.front.reporting.rows import Row, row_of
 from happysim.front.reporting.search_listener import SearchListener
-from happysim.front.reporting.state_growth import OUT_OF_BUDGET, growth_in
+from happysim.front.reporting.state_growth import growth_in, needs_bound
 from happysim.front.reporting.summary import Summary
 from happysim.front.reporting.totals import Outcome
 from happysim.front.unused_code_warnings import UnusedCodeWarnings
 from happysim.kernel.switch import kernel, slower_kernel
 from happysim.runner.observer import Observer
-from happysim.runner.runner import Runner
+from happysim.runner.runner import Runner, Stage
 from happysim.search.runs.work import SECOND, work_of
 from happysim.search.vacuity.required import with_inconclusive
 from happysim.spec.property import Property, Sort
@@ -102,7 +102,9 @@ class CheckResults(Observer):
     began: float = field(default_factory=lambda: time.perf_counter())  # noqa: PLW0108
 
     def __post_init__(self) -> None:
-        self.runner = Runner(self, self.options.workers, self.options.executor)
+        self.runner = Runner(
+            self, self.options.workers, self.options.executor, first=Stage.FIRST_LOOK
+        )
 
     @cached_property
     def _unused_code(self) -> UnusedCodeWarnings:
@@ -135,6 +137,10 @@ class CheckResults(Observer):
         """Record the `error` that ended `queued`, to be printed after the verdicts."""
         self.errors.append(f"{queued.where}: {(text := error_as_text(error))}")
         self.alike.setdefault(text, []).append(self.errors[-1])
+
+    def on_overrun(self, queued: ScenarioSearch, text: str) -> None:
+        """See `Observer`."""
+        _log(f"{queued.where}: {text}")
 
     def on_jobs(self, queued: ScenarioSearch, series: Series, job: Job | None) -> None:
         """Print the new failures of `series`, and the command that repeats their `job`."""
@@ -196,14 +202,13 @@ class CheckResults(Observer):
                 is_failure = prop.sort is Sort.NO_RAISE and Sort.NO_RAISE in failures
                 self.note(search, prop, with_approximations(report[prop], report), is_failure)
             self.show_or_announce(search, goes_on=report.stopped == "turn")
-        is_cut_short = report.stopped in OUT_OF_BUDGET and not search.scenario.bounds.unknown_passes
-        if is_cut_short and (why := self.growth(search, scenario_copy)):
+        if needs_bound(report) and (why := self.growth(search, scenario_copy)):
             _log(why)
 
     def on_end(self, search: ScenarioSearch, /) -> None:
         """Add notes to the report of `search`. Log its verdicts at once, if the check is slow."""
         assert search.report is not None
-        noted = self.chosen.noted(search.report, search.search.policy)
+        noted = self.chosen.noted(search.report, search.search)
         search.report = self._unused_code.applied(noted)
         is_last = not any(each.report is None and not each.is_skipped for each in self.searches)
         if is_last or self.runner.is_interrupted or time.perf_counter() - self.began < _LONG:
@@ -457,6 +462,8 @@ class _Turn:
         self.results.show_first_failures()
         if self.results.reporter.is_interrupted:
             raise KeyboardInterrupt
+        if self.search.may_pass_as_sample:
+            return ""
         return self.results.growth(self.search, self.scenario_copy)
 
 

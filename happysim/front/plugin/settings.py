@@ -12,7 +12,7 @@ import pytest
 
 from happysim.errors import HappysimError
 from happysim.front.options import UsageError
-from happysim.front.policy_options import PolicyOptions, add_search, budgets_of
+from happysim.front.policy_options import PolicyOptions, add_budget, add_search, limits_of
 from happysim.front.pytest_plugin import SETTINGS, lines_of, setting_of
 
 # The values of a setting that is a flag on the command line.
@@ -33,13 +33,13 @@ def search_settings(config: pytest.Config) -> tuple[PolicyOptions, dict[str, Any
     Raises `pytest.UsageError` for an invalid setting.
     """
     given = {name: setting_of(config, f"happysim_{name}") for name in SETTINGS}
-    given.pop("budget")
     if os.environ.get("CI"):
         given.update(map(_name_and_value, lines_of(config, "happysim_ci")))
     for name in ("seed", "budget"):
         if (value := config.getoption(f"happysim_{name}")) is not None:
             given[name] = value
     parser = _Parser(add_help=False)
+    add_budget(parser.add_argument)
     add_search(parser)
     options, where = parser.parse_args([]), ""
     options.duration, options.job = config.option.happysim_for, config.option.happysim_job
@@ -49,7 +49,7 @@ def search_settings(config: pytest.Config) -> tuple[PolicyOptions, dict[str, Any
             if value is not None:
                 parser.parse_args(_arguments(name, value), options)
         where = ""
-        return PolicyOptions.of(options), budgets_of(options)
+        return PolicyOptions.of(options), limits_of(options)
     except HappysimError as error:
         raise pytest.UsageError(f"happysim settings: {where}{error}") from error
 

@@ -20,7 +20,7 @@ from happysim.front.policy_options import group_by_policy, policy_text
 from happysim.front.reporting.progress import ProgressLog
 from happysim.front.reporting.results import ResultStatus, result_of
 from happysim.front.reporting.search_listener import SearchListener
-from happysim.front.reporting.state_growth import OUT_OF_BUDGET, growth_in
+from happysim.front.reporting.state_growth import growth_in, needs_bound
 from happysim.front.unused_code_warnings import UnusedCodeWarnings
 from happysim.runner.observer import Observer
 from happysim.runner.queued_search import QueuedSearch
@@ -85,10 +85,9 @@ class _Turn:
             raise KeyboardInterrupt
 
     def growth(self) -> str:
-        if self.queued in self.shared.grown:
+        if self.queued.may_pass_as_sample:
             return ""
-        if why := plain(growth_in(self.scenario_copy, self.queued.properties)):
-            self.shared.grown[self.queued] = why
+        why = self.shared.new_growth(self.queued, self.scenario_copy)
         return why and f"{plain(str(self.scenario_copy))}: {why}"
 
 
@@ -135,6 +134,14 @@ class SharedSearches(Observer):
         if (report := self._report_of(item)) is None:
             return self._report_before_exit(item)
         return self._with_peers(item, report) if missing_in(report, item.prop) else report
+
+    def new_growth(self, queued: TestsSearch, scenario_copy: Scenario) -> str:
+        """Return and record what keeps growing in a turn of `queued`, unless that is known."""
+        if queued in self.grown:
+            return ""
+        if why := plain(growth_in(scenario_copy, queued.properties)):
+            self.grown[queued] = why
+        return why
 
     def growth_of(self, item: PropertyTest) -> str:
         """Return why the search of `item` cannot end, or "" if that is not known."""
@@ -212,13 +219,13 @@ class SharedSearches(Observer):
         long = runner.long = share_of(config, self.chosen.given, *counts)
         self._awaited = None
         runner.run(queue)
-        series, limit = [], self.failures.seconds
+        limit = self.failures.seconds
         try:
-            series = runner.run_jobs(queue)
+            runner.run_jobs(queue)
         finally:  # Ctrl-C during shrinking exits at once.
             self.failures.seconds = limit
-            if series and runner.is_interrupted:
-                reporter_of(config).write(summary_lines(long, series, reporter_of(config)))
+            if runner.series and runner.is_interrupted:
+                reporter_of(config).write(summary_lines(long, runner.series, reporter_of(config)))
 
     # -- the events of the runner ------------------------------------------------------------------
 
@@ -249,9 +256,15 @@ class SharedSearches(Observer):
         """See `Observer`."""
         if report.stopped == "turn":
             self.announce_all(queued.properties, report)
-        if report.stopped in OUT_OF_BUDGET and not scenario.bounds.unknown_passes:
-            _Turn(self, queued, scenario).growth()  # The failure of each test will show it.
+        if needs_bound(report):
+            self.new_growth(queued, scenario)  # The failure of each test will show it.
         scenario.renew()  # The report is kept until pytest ends; the cached steps need not be.
+
+    def on_overrun(self, queued: TestsSearch, text: str) -> None:
+        """See `Observer`."""
+        if has_terminal(config := self.session.config):
+            reporter = reporter_of(config)
+            reporter.write(reporter.screen.wrapped(f"{queued.scenario}: {text}"))
 
     def on_end(self, queued: TestsSearch) -> None:
         """Add notes to the report of `queued`, and announce its violations if their tests wait."""
@@ -260,7 +273,7 @@ class SharedSearches(Observer):
             return
         unused = self.chosen.unused(search.scenario.bounds.by)
         unused += unused_limits(self.limits, search.options)
-        queued.report = self._unused_code.applied(self.chosen.noted(report, search.policy, unused))
+        queued.report = self._unused_code.applied(self.chosen.noted(report, search, unused))
         if queued is not self._awaited:
             self.announce_all(queued.properties, report)
 
@@ -350,7 +363,15 @@ class SharedSearches(Observer):
             if value is not None and getattr(scenario.bounds, name) is None
         }
         items = [self.items[each] for each in properties]
-        search = Search(replace(scenario, errors={}), properties, policy, options, items[0].module)
+        search = Search(
+            replace(scenario, errors={}),
+            properties,
+            policy,
+            options,
+            items[0].module,
+            budget=self.chosen.default_budget,
+            is_strict=self.strict,
+        )
         queued = TestsSearch(search, items)
         self._by_property.update((id(prop), queued) for prop in properties)
         return queued

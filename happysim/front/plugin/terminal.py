@@ -16,7 +16,7 @@ from happysim.front.reporting.reporter import Reporter, not_checked, warned
 from happysim.front.reporting.rows import Row, is_warning
 from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.totals import Outcome, totals
-from happysim.front.reporting.verdict_lines import ignored_lines, verdict_lines
+from happysim.front.reporting.verdict_lines import ignored_lines, unfinished_lines, verdict_lines
 
 _REPORTER = pytest.StashKey[Reporter]()
 
@@ -82,7 +82,8 @@ def summarize(terminal: Any, reports: Sequence[Any]) -> None:
         for line in lines:
             terminal.line(line)
     last = screen.wrapped(f"happysim: {totals(outcomes, *more)}")
-    for line in (*ignored_lines(rows, screen), *last):
+    unfinished = unfinished_lines(rows, screen, "--happysim-budget")
+    for line in (*ignored_lines(rows, screen), *unfinished, *last):
         terminal.line(line)
 
 

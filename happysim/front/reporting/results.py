@@ -10,6 +10,8 @@ from happysim.errors import HappysimError
 from happysim.model.adopted_outside import CLOCKS_ASSUMED
 from happysim.model.note import NoteKind
 from happysim.model.raised import is_deadlock
+from happysim.search.vacuity.required import missing_in
+from happysim.spec.budget import budget_sample_of
 from happysim.spec.partial_samples import partial_sample_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
@@ -46,11 +48,21 @@ class PropertyResult:
 
 
 def is_clean_sample(result: PropertyResult, report: Report) -> bool:
-    """Return whether `result` passes on a whole sample: its runs, or a suite's state budget."""
+    """Return whether `result` passes on a whole sample: its runs, or a budget that we have set."""
     is_budgeted = report.stopped == "worlds" and result.prop.is_in_suite
+    is_budgeted |= budget_sample_of(result.verdict) is not None
     is_sample = report.runs > 0 or report.stopped == "runs" or is_budgeted
     is_whole = is_sample and partial_sample_of(result.verdict) is None
     return result.status is ResultStatus.PASSED and result.verdict.unknown and is_whole
+
+
+def is_vacuous_sample(verdict: Verdict, report: Report) -> bool:
+    """Return whether `verdict` would pass as sampled, but lacks the evidence that it requires.
+
+    A member of a suite passes if another scenario has that evidence; see `with_inconclusive`.
+    """
+    is_alone = budget_sample_of(verdict) is not None and not verdict.of.is_in_suite
+    return is_alone and bool(missing_in(report, verdict.of))
 
 
 def error_behind(verdict: Verdict) -> HappysimError | None:
@@ -100,6 +112,7 @@ def result_of(prop: Property, report: Report, *, strict: bool = False) -> Proper
         return PropertyResult(prop, broken, ResultStatus.FAILED, str(broken))
     if isinstance(verdict, Unknown):
         passes = prop.scenario.bounds.unknown_passes and prop.sort is not Sort.REACHABLE
+        passes |= budget_sample_of(verdict) is not None and not is_vacuous_sample(verdict, report)
         passes &= all(note.detail != INCONCLUSIVE for note in verdict.notes)
         # A scenario can allow a partial search, but not one that has checked nothing.
         part = partial_sample_of(verdict)

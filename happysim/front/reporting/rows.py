@@ -7,9 +7,16 @@ from dataclasses import dataclass, replace
 
 from happysim.content.plain_text import count_of
 from happysim.front.reporting.evidence_text import Sample, sample_of
-from happysim.front.reporting.results import PropertyResult, ResultStatus, is_clean_sample
+from happysim.front.reporting.results import (
+    PropertyResult,
+    ResultStatus,
+    is_clean_sample,
+    is_vacuous_sample,
+)
 from happysim.front.reporting.totals import Outcome
 from happysim.model.note import Note, NoteKind, as_notes, info
+from happysim.runner.samples import has_hung
+from happysim.spec.budget import budget_sample_of
 from happysim.spec.evidence import is_raised
 from happysim.spec.partial_samples import partial_sample_of
 from happysim.spec.property import Sort
@@ -32,6 +39,7 @@ class Row:
         own: The notes on this property alone.
         shared: The notes on its whole scenario.
         sample: The evidence of its search, which is shown for its whole scenario or suite.
+        may_be_finite: Whether the default budget has stopped a search that might end with a proof.
     """
 
     home: str
@@ -43,6 +51,7 @@ class Row:
     own: tuple[Note, ...] = ()
     shared: tuple[Note, ...] = ()
     sample: Sample | None = None
+    may_be_finite: bool = False
 
     @property
     def has_warning(self) -> bool:
@@ -53,15 +62,17 @@ class Row:
         """Return the row as JSON."""
         notes = [[(n.kind.value, n, n.brief) for n in some] for some in (self.own, self.shared)]
         texts = self.home, self.name, self.outcome.value, self.headline
-        return json.dumps([*texts, self.counts, self.details, self.sample, *notes])
+        return json.dumps(
+            [*texts, self.counts, self.details, self.sample, self.may_be_finite, *notes]
+        )
 
     @classmethod
     def loads(cls, text: str) -> Row:
         """Return the row that `dumps` has written."""
-        home, name, outcome, headline, counts, details, sample, *notes = json.loads(text)
+        home, name, outcome, headline, counts, details, sample, is_finite, *notes = json.loads(text)
         own, shared = (tuple(Note(NoteKind(k), *rest) for k, *rest in some) for some in notes)
         row = cls(home, name, Outcome(outcome), headline, (*counts,), (*details,), own, shared)
-        return replace(row, sample=sample and Sample(*sample))
+        return replace(row, sample=sample and Sample(*sample), may_be_finite=is_finite)
 
 
 def is_warning(note: Note) -> bool:
@@ -88,12 +99,29 @@ def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -
     details = [verdict.reason] if isinstance(verdict, Unknown) else []
     if isinstance(verdict, Holds) and len(verdict.bounds) > _BOUNDS_MAX:
         details.append(f"within {verdict.bounds}")
+    if result.status is ResultStatus.UNDECIDED and (remedy := _how_to_pass(result, report)):
+        details.append(remedy)
+    if (budgeted := budget_sample_of(verdict)) and outcome is Outcome.SAMPLED:
+        row = replace(row, may_be_finite=budgeted.may_be_finite)
     if result.status is not ResultStatus.PASSED and place:
         details.append(f"property: {place}")
     notes = [each for each in report.notes_on(prop) if not is_raised(each)]
     own = (*_qualifications(verdict), *verdict.notes, *(note for note in notes if note.subject))
     shared = (note for note in notes if not note.subject and note not in own)
     return replace(row, details=tuple(details), own=own, shared=tuple(dict.fromkeys(shared)))
+
+
+def _how_to_pass(result: PropertyResult, report: Report) -> str:
+    """Say why the undecided `result` is not a pass as a sample, or return "" if it is no sample."""
+    prop, verdict = result.prop, result.verdict
+    if is_vacuous_sample(verdict, report):
+        return "this sample does not pass, because it has never tested the invariant"
+    is_sought = prop.must_break or prop.sort is Sort.REACHABLE
+    is_allowed = prop.is_in_suite or prop.scenario.bounds.unknown_passes
+    is_sample = verdict.unknown and report.stopped in ("worlds", "seconds", "runs", "budget")
+    if is_sought or is_allowed or not is_sample or has_hung(report):
+        return ""
+    return "to accept this sample, add unknown_passes=True to the scenario's @bounded"
 
 
 def outcome_of(result: PropertyResult, report: Report) -> Outcome:

@@ -6,16 +6,16 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from typing import Any
 
-from happysim.content.strong_components import components
-from happysim.model.choice import Choice
 from happysim.model.timer import DataTimer
 from happysim.search.dict_order import dict_order_hint
+from happysim.search.outlook import unbounded_sends
+from happysim.spec.budget import budget_sample_of
 from happysim.spec.property import Property, Sort
+from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
 from happysim.spec.suite import is_of_suite
 from happysim.step.local_step import NodeState, ScriptState
 from happysim.step.process import NodeProcess, Process
-from happysim.worlds.tables.rows import NOWHERE
 from happysim.worlds.tables.tables import Tables
 
 # At most _STATES_MAX states are examined, in the order visited. Fewer than _STATES_MIN show no
@@ -25,7 +25,14 @@ _PARTS = 4
 # The suggested bound on the messages in flight.
 _IN_FLIGHT_MAX = 5
 # The values of `Report.stopped` that an infinite state space can cause.
-OUT_OF_BUDGET = ("seconds", "memory", "worlds")
+_OUT_OF_BUDGET = ("seconds", "memory", "worlds", "budget")
+
+
+def needs_bound(report: Report) -> bool:
+    """Return whether a limit has stopped the search of `report`, and that is not a pass."""
+    is_sample = any(map(budget_sample_of, report.verdicts.values()))
+    passes = is_sample or report.scenario.bounds.unknown_passes
+    return report.stopped in _OUT_OF_BUDGET and not passes
 
 
 def growth_in(scenario: Scenario, properties: Sequence[Property] = ()) -> str:
@@ -77,7 +84,7 @@ def _growth(scenario: Scenario, tables: Tables) -> str:
         value = f"len(each.{field})" if is_length else f"each.{field}"
         limits.append(f"all({value} <= {_bound(most)} for each in world.nodes({kind}))")
     # Unlike the growth of a field, this is certain.
-    if resent := next(_unbounded_sends(scenario, tables), None):
+    if resent := next(unbounded_sends(scenario, scenario.bounds.within), None):
         choice, text = resent
         why = f"`{choice}` can send {text} any number of times before it arrives"
         causes.insert(0, f"{why}, and each copy in flight is a new state")
@@ -135,35 +142,6 @@ def _growing_timers(tables: Tables) -> Iterator[tuple[str, str]]:
                 if isinstance(timer, DataTimer):
                     sizes.setdefault(timer.name, []).append(_measure(timer.data)[0])
         yield from ((process.name, timer) for timer, each in sizes.items() if _grows(each))
-
-
-def _unbounded_sends(scenario: Scenario, tables: Tables) -> Iterator[tuple[Choice, str]]:
-    """Yield each step that can send a message forever, with the text of that message.
-
-    Those are the steps on a cycle of a node's local states in which it receives nothing. A
-    `within` that reads the receiver's messages is taken to bound them.
-    """
-    reads: list[tuple[Any, ...]] = []
-    if within := scenario.bounds.within:
-        within(next(iter(scenario.worlds.values())).watched(reads))
-    if tables.network.kind == "duplicating" or any(key[0] == "all" for key in reads):
-        return
-    for slot, numbering in enumerate(tables.states):
-        own = [
-            (before, effect)
-            for before, taken, effect in tables.free_effects(slot)
-            if taken == NOWHERE and effect.state >= 0
-        ]
-        after: list[list[int]] = [[] for _ in numbering.values]
-        for before, effect in own:
-            after[before].append(effect.state)
-        place = components(after)
-        for before, effect in own:
-            if place[before] == place[effect.state]:
-                batches = [(to, tables.batches.values[each]) for to, each in effect.sends]
-                for to, batch in (slot, effect.own), *batches:
-                    for sent in batch if ("inbox", to) not in reads else ():
-                        yield effect.choice, tables.envelopes.values[sent].text
 
 
 def _growing_fields(tables: Tables) -> list[tuple[str, str, bool, int]]:

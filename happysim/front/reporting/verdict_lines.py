@@ -41,6 +41,15 @@ def ignored_lines(rows: Sequence[Row], screen: Screen) -> Iterator[str]:
         yield from screen.wrapped(f"note: {note} (for {first}{others})")
 
 
+def unfinished_lines(rows: Sequence[Row], screen: Screen, option: str) -> list[str]:
+    """Return lines that name the sampled `rows` which may be finite, and the budget's `option`."""
+    names = [*dict.fromkeys(row.name for row in rows if row.may_be_finite)]
+    if not names:
+        return []
+    text = f"note: sampled, but may be finite: {', '.join(names)}; for a proof, try {option}=none"
+    return screen.wrapped(text)
+
+
 def _width(screen: Screen) -> int:
     return min(screen.width or COLUMNS, COLUMNS)
 

@@ -22,11 +22,13 @@ from happysim.search.interleaved.shares import Shares, Spent
 from happysim.search.interleaved.unknown import with_coverage_text
 from happysim.search.liveness.recovery_runs import RecoveryRuns
 from happysim.search.liveness.stuck_search import stuck_work
+from happysim.search.outlook import Frontier, outlook_of
 from happysim.search.runs.meter import Meter
 from happysim.search.runs.mixed_runs import MixedRuns
 from happysim.search.runs.sampler import ReportingSampler, marks
 from happysim.search.runs.work import RANDOM_CALL
 from happysim.search.strategies.guided import Guided
+from happysim.spec.budget import Budget, Decision, Outlook
 from happysim.spec.liveness.recovery_search import RecoverySearch, recoveries_in
 from happysim.spec.property import Property
 from happysim.spec.report import Report
@@ -35,6 +37,9 @@ from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 
 _FIRST_PAUSE, _GROWTH = 2, 1.25
 _RUNS_PER_TICK = 16
+# Once this part of the default budget is used, the search also pauses to ask for more each time it
+# has grown by the second part.
+_SMALL_PART, _GROWTH_PER_DECISION = 1 / 64, 1 / 32
 # A state costs this many others if `recovers` searches from it. So the search for dead states gets
 # its first turn after only `_FEW` of them.
 _RECOVERY_STATE, _FEW = 4, 64
@@ -76,6 +81,8 @@ class Interleaving:
         self.is_decided = self.is_interrupted = False
         self.guided: GuidedSearch | None = None
         self.cleanup = ExitStack()
+        self.budget: Budget | None = search.bounds.budget
+        self.frontier, self.decision, self.search_work = Frontier(), Decision.GO_ON, 0
 
     @cached_property
     def entries(self) -> list[Entry]:
@@ -103,7 +110,7 @@ class Interleaving:
     def visit(self) -> Exploration:
         """Alternate between the search and the samplers, and return the search's counts.
 
-        It ends when the search does, or when every property is decided.
+        It ends when the search does, when every property is decided, or at the default budget.
         """
         pauses = marks(_FIRST_PAUSE, _GROWTH)
         with self.search.start(self.plan) as search:
@@ -115,15 +122,41 @@ class Interleaving:
                         self.take_late_runs(self.guided)
             except KeyboardInterrupt:
                 self.is_interrupted = True
-            return search.finish()
+            explored = search.finish()
+        is_over_budget = self.decision is Decision.STOP and not self.is_interrupted
+        return replace(explored, stopped="budget") if is_over_budget else explored
 
     def advance_to(self, search: Search, expanded: int) -> bool:
         """Advance `search` until so many states are `expanded`. Return False if it ends."""
-        before = self.search.checker.evaluations
-        explored = self.explored = search.advance(expanded)
-        self.evaluations += self.search.checker.evaluations - before
-        self.spent = self.shares.spent(explored, self.meter, self.evaluations)
-        return bool(explored.waiting) and explored.stopped is None
+        while self.decision is not Decision.STOP:
+            before = self.search.checker.evaluations
+            explored = self.explored = search.advance(self.next_pause(expanded))
+            self.evaluations += self.search.checker.evaluations - before
+            self.spent = self.shares.spent(explored, self.meter, self.evaluations)
+            if not explored.waiting or explored.stopped is not None:
+                return False
+            calls = self.meter.calls + self.meter.field_calls
+            self.frontier.record(explored.expanded, explored.waiting, explored.depth, calls)
+            self.search_work = self.shares.budget_work(explored, self.meter, self.evaluations)
+            self.ask_budget()
+            if explored.expanded >= expanded:
+                break
+        return self.decision is not Decision.STOP
+
+    def next_pause(self, expanded: int) -> int:
+        """Return the expanded states at the next pause, on the way to so many `expanded`."""
+        if self.budget is None or self.budget.used < _SMALL_PART:
+            return expanded
+        return min(expanded, math.floor(self.explored.expanded * (1 + _GROWTH_PER_DECISION)) + 1)
+
+    def ask_budget(self) -> None:
+        """Update `decision`, if the search has the default budget."""
+        if self.budget is not None and (self.undecided() or not self.properties):
+            work = self.search_work + sum(each.budget_work for each in self.samplers)
+            self.decision = self.budget.decide(work, self.undecided, self.outlook)
+
+    def outlook(self) -> Outlook:
+        return outlook_of(self.frontier, self.search.scenario, self.search.bounds.within)
 
     def give_turns(self) -> None:
         for entry in self.entries:
@@ -131,6 +164,7 @@ class Interleaving:
                 for _ in self.runs_of(self.started(entry), work):
                     self.announce()
                     self.tick()
+                    self.ask_budget()
                     if not self.wants_runs():
                         break
         self.announce()
@@ -152,6 +186,7 @@ class Interleaving:
 
     def wants_runs(self) -> bool:
         is_open = bool(self.undecided()) and not self.is_catching_up()
+        is_open &= self.decision is Decision.GO_ON
         return is_open and time.perf_counter() <= self.deadline
 
     def undecided(self) -> set[Property]:

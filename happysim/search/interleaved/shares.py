@@ -64,6 +64,7 @@ class Shares:
         # A search with `max_depth` is sure to end, and has no use for the steps beyond its depth.
         self._has_depth = bounds.max_depth is not None
         self._head_work = head_start * _WORK_PER_HEAD_STATE * (_BOUNDED if self._is_bounded else 1)
+        self._budget_call = prices.budget_of_call(search)
         self._has_max_worlds = bounds.max_worlds is not None
         is_small = bounds.max_worlds is not None and bounds.max_worlds <= head_start
         # `recovers` has runs of its own, which start much sooner.
@@ -77,6 +78,12 @@ class Shares:
         check = prices.FIELD_CHECK if meter.field_calls else prices.CHECK
         work = self._call * calls + check * evaluations + states // prices.CACHED_STATES
         return Spent(work, explored.expanded, explored.worlds)
+
+    def budget_work(self, explored: Exploration, meter: Meter, evaluations: int) -> int:
+        """Return what the default budget counts for the same search as in `spent`."""
+        check = prices.FIELD_CHECK if meter.field_calls else prices.CHECK
+        calls = self._budget_call * meter.calls + prices.BUDGET_FIELD_CALL * meter.field_calls
+        return int(prices.BUDGET_STATE * explored.worlds) + calls + check * evaluations
 
     def is_young(self, spent: Spent) -> bool:
         """Return whether the search should go on alone if a run has found something."""

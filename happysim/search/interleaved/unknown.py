@@ -21,7 +21,7 @@ def with_coverage_text(
     # An initial state has depth 1, and the deepest level is incomplete. Quiescence is detected one
     # level later, when a state is expanded.
     choices = report.depth - 2 - (verdict.of.sort is Sort.QUIESCENT)
-    if not samplers and (choices < 1 or report.stopped != "seconds"):
+    if not samplers and (choices < 1 or report.stopped not in ("seconds", "budget")):
         return verdict
     runs = f"run of up to {max(choices, 0):,} {'step' if choices == 1 else 'steps'}"
     if bounds.within is not None:

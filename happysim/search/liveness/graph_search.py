@@ -12,26 +12,28 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from happysim.model.note import assumption, vacuous
+from happysim.content.plain_text import count_of
+from happysim.model.note import assumption, sampled, vacuous
 from happysim.search.exhaustive_verdict import infinite_space_advice
 from happysim.search.guided.guided_search import GuidedSearch
 from happysim.search.interleaved.shares import Shares, Spent
 from happysim.search.liveness.explorer import PlainExplorer, explorer_of
 from happysim.search.liveness.graph import ASKED, HOT, Path
+from happysim.search.liveness.graph_budget import GraphBudget
 from happysim.search.liveness.stuck_search import StuckSearch, stuck_work
 from happysim.search.liveness.temporal_search import TemporalSearch
 from happysim.search.liveness.walk import Walk
+from happysim.search.runs import work as prices
 from happysim.search.runs.sampler import HEAD_START, Sampler, Searcher, Turn, marks, samplers_of
 from happysim.search.runs.side_jobs import SideJobs
 from happysim.search.runs.walk import RandomStrategy
-from happysim.search.runs.work import MONITOR_STEP
 from happysim.spec.policy import LivenessSearch
 from happysim.spec.stop_reason import Stop
 from happysim.spec.suite import advice
 from happysim.spec.verdict import Holds, Unknown, Verdict
 
 # The states expanded, or the guided runs made, between two checks of the limits.
-_WORLDS_PER_TICK, _RUNS_PER_TICK = 256, 16
+_WORLDS_PER_TICK, _PROGRAM_WORLDS_PER_TICK, _RUNS_PER_TICK = 256, 16, 16
 # The graph is checked at this many states, and then each time it has grown by this factor.
 _FIRST_CHECK, _GROWTH = 1024, 4
 # Interleaved random runs get one step for this many states.
@@ -102,13 +104,14 @@ class _RandomLassos:
 
     def __init__(self, search: TemporalSearch, policy: RandomStrategy) -> None:
         self.search, self.policy, self.found = search, policy, search.found
-        self.runs = self.work = 0
+        self.runs = self.work = self.budget_work = 0
 
     def advance(self, work: int) -> Iterator[None]:
         """See `Sampler`. Steps beyond `work` are not charged to the next turn."""
         while self.work < work:
             steps = self.search.random_run(self.policy, needs_proof=True)
             self.runs, self.work = self.runs + 1, min(work, self.work + steps + 1)
+            self.budget_work += prices.BUDGET_LASSO_STEP * (steps + 1)
             yield
 
 
@@ -131,6 +134,11 @@ class DeadStateRuns:
     def runs(self) -> int:
         """See `Sampler`."""
         return self.stuck.runs
+
+    @property
+    def budget_work(self) -> int:
+        """See `Sampler`."""
+        return prices.BUDGET_STUCK * self.stuck.work
 
     @property
     def summary(self) -> str:
@@ -171,6 +179,13 @@ class GraphSearch:
             self.starts.setdefault(self.explorer.start(state), at)
         # The evidence that the view is unsound, if there is any.
         self.view_error = ""
+        self._budget = GraphBudget(search, lambda: self._samplers)
+        search.is_over_budget = self._budget.is_over
+
+    @property
+    def _samplers(self) -> list[Sampler]:
+        """The searches beside the graph that have had a turn."""
+        return [*samplers_of(self.searchers), *filter(None, [self._guided])]
 
     def run(self) -> None:
         """Search until a counterexample is found, no state is left, or a limit is reached."""
@@ -210,12 +225,14 @@ class GraphSearch:
         done = self.exploration
         bounds = self.search.bounds
         level_end, next_check = 0, _FIRST_CHECK
+        per_tick = _PROGRAM_WORLDS_PER_TICK if self.search.tables.has_programs else _WORLDS_PER_TICK
         while graph.expanded < graph.worlds and self.search.should_continue():
             if graph.expanded == level_end:
                 level_end, done.depth = graph.worlds, done.depth + 1
             is_last = done.depth == bounds.max_depth
             room = 0 if is_last else min(bounds.max_worlds or _WORLDS_MAX, _WORLDS_MAX)
-            explorer.expand(min(level_end, graph.expanded + _WORLDS_PER_TICK), room)
+            with self._budget.counting():
+                explorer.expand(min(level_end, graph.expanded + per_tick), room)
             done.worlds, done.steps = graph.worlds, graph.steps
             done.waiting = graph.worlds - graph.expanded
             done.outside |= explorer.outside
@@ -226,7 +243,7 @@ class GraphSearch:
             if graph.expanded >= next_check and done.waiting and not self.search.found:
                 self._look_for_lasso()
                 next_check *= _GROWTH
-            if done.waiting:
+            if done.waiting and not self._budget.is_finishing:
                 self._give_turns()
 
     def _give_turns(self) -> None:
@@ -241,7 +258,7 @@ class GraphSearch:
 
     def _give_guided_turn(self, policy: Any) -> None:
         search, graph, shares = self.search, self.graph, self._shares
-        spent = Spent(MONITOR_STEP * graph.steps, graph.expanded, graph.worlds)
+        spent = Spent(prices.MONITOR_STEP * graph.steps, graph.expanded, graph.worlds)
         if not (at_least := shares.for_waiting_states(spent)) or search.found:
             return
         if (runs := self._guided) is None:
@@ -250,7 +267,7 @@ class GraphSearch:
             self._cleanup.callback(self._take_guided_findings, runs)
         runs.other_work, runs.may_run_ahead = spent.work, shares.is_far_from_end(spent)
         for _ in () if runs.found else runs.advance(shares.for_new_states(spent), at_least):
-            if runs.found or (runs.runs % _RUNS_PER_TICK == 0 and not search.should_continue()):
+            if runs.found or (runs.runs % _RUNS_PER_TICK == 0 and not self._wants_runs()):
                 break
         # A young search goes on, because it may find a shortest schedule.
         if not shares.is_young(spent):
@@ -264,8 +281,11 @@ class GraphSearch:
         search = self.search
         for _ in sampler.advance(work) if search.should_continue() else ():
             search.found |= sampler.found
-            if not search.should_continue():
+            if not self._wants_runs():
                 break
+
+    def _wants_runs(self) -> bool:
+        return self.search.should_continue() and not self._budget.is_finishing
 
     def _note_single_steps(self) -> None:
         """Record a violation of the monitor, or an exception in a handler, if there was one."""
@@ -344,7 +364,7 @@ class GraphSearch:
         if self.view_error:
             return self.view_error
         runs = f" and {search.runs:,} random runs" if search.runs else ""
-        samplers = [*samplers_of(self.searchers), *filter(None, [self._guided])]
+        samplers = self._samplers
         runs += "".join(f" and {each.summary}" for each in samplers if each.summary)
         runs += "".join(f"; {each.outlook}" for each in samplers if each.outlook)
         if stopped is not None:
@@ -352,9 +372,13 @@ class GraphSearch:
             remedy = infinite_space_advice(search.prop.scenario, ", or view=") if has_advice else ""
             # The graph alone cannot show that a cluster is stuck.
             made = sum(each.runs for each in samplers) if self.space.is_synchronous else None
-            return Stop(stopped, "", f" after {graph.worlds:,} states{runs}", remedy, made).reason
+            after = f" after {graph.worlds:,} states{runs}"
+            if stopped == "budget":
+                depth = count_of(max(0, self.exploration.depth - 1), "step")
+                after += f"; the graph has every run of up to {depth}"
+            return Stop(stopped, "", after, remedy, made).reason
         if search.has_untimely_cycle:
-            return (
+            return sampled(
                 f"no dead state was found in {graph.worlds:,} states{runs}; the goal can be missed "
                 "only while timers fire or faults go on, and timed runs cannot prove that it is not"
             )
@@ -382,6 +406,9 @@ class GraphSearch:
     def vacuous(self) -> list[str]:
         """Return a warning if the property never had to wait for its goal."""
         search, graph, done = self.search, self.graph, self.exploration
+        if done.stopped == "budget" and not self._samplers:
+            seen = sum(mark for mark in (ASKED, HOT) if graph.count(mark))
+            return search.never_waited(seen, f" in {graph.worlds:,} states")
         if done.stopped:
             return search.never_waited(ASKED | HOT, "")
         if self.space.stays and not search.found and graph.count(ASKED) == graph.worlds:

@@ -11,6 +11,7 @@ from happysim.search.checked_search import CheckedSearch
 from happysim.search.liveness.stuck_search import StuckSearch
 from happysim.search.liveness.walk import Lasso
 from happysim.search.property_checker import Finding
+from happysim.search.runs.work import BUDGET_STUCK
 from happysim.search.schedule import follow
 from happysim.spec.liveness.fairness import Liveness, eventual_synchrony
 from happysim.spec.liveness.recovery_search import RecoverySearch, recoveries_in
@@ -42,6 +43,11 @@ class RecoveryRuns:
     def runs(self) -> int:
         """See `Sampler`."""
         return self._stuck.runs
+
+    @property
+    def budget_work(self) -> int:
+        """See `Sampler`."""
+        return BUDGET_STUCK * self._stuck.work
 
     @property
     def summary(self) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
 from functools import cached_property
@@ -81,6 +81,8 @@ class TemporalSearch(CheckedSearch):
         self.marks_in_runs = 0
         # Stops the workers of its runs.
         self.cleanup = ExitStack()
+        # Returns whether the default budget stops the search.
+        self.is_over_budget: Callable[[], bool] = lambda: False
         self._memory_mib = self.bounds.memory_mib or default_budget_mib()
 
     def should_continue(self) -> bool:
@@ -94,6 +96,8 @@ class TemporalSearch(CheckedSearch):
             exploration.stopped = "seconds"
         elif used_mib() > self._memory_mib:
             exploration.stopped = "memory"
+        elif exploration.stopped is None and self.is_over_budget():
+            exploration.stopped = "budget"
         return exploration.stopped is None
 
     def note_lasso(self, start: str, lasso: Lasso) -> None:

@@ -11,6 +11,7 @@ from happysim.content.plain_text import count_of
 from happysim.errors import HappysimError, ScenarioError
 from happysim.model.node import ON_LINKS
 from happysim.search.engines import ADVERSARY
+from happysim.search.runs.work import BUDGET_PROGRAM_START, BUDGET_TIMED_PROGRAM_STEP
 from happysim.spec.scenario import Bounds, Scenario
 
 # The steps of all runs if nothing else limits them.
@@ -34,22 +35,28 @@ def adversarial(bounds: Bounds) -> Bounds:
             "programs in a world with timing= or cuts= run in virtual time, and their states are "
             "not searched; use the default strategy, guided() or swarm(), without within="
         )
-    has_limit = "runs" in own or bounds.has_time_limit
+    has_limit = "runs" in own or bounds.has_time_limit or bounds.budget is not None
     own = {"runs": 10**9, **own, "steps_max": bounds.max_worlds or (inf if has_limit else _STEPS)}
-    return replace(bounds, by=Adversarial(checks_each=True, **own))
+    if bounds.budget is not None:
+        own["steps_after_budget"] = _STEPS
+    policy = Adversarial(
+        checks_each=True, step_work=BUDGET_TIMED_PROGRAM_STEP, run_work=BUDGET_PROGRAM_START, **own
+    )
+    return replace(bounds, by=policy)
 
 
 class AdversarialRuns:
     """Adversarial runs for a world without a timing, in which packets take their programs' latency.
 
-    `found` has their verdicts, and `notes` say what they have left out.
+    `found` has their verdicts, and `notes` say what they have left out. They have taken `steps`.
     """
 
     outlook, summary, runs, notes, found = "", "", 0, tuple[str, ...](), dict[Any, Any]()
+    steps = 0
 
     def __init__(self, scenario: Scenario, properties: Any, bounds: Bounds) -> None:
         scenario = replace(scenario, form=ON_LINKS, errors=None)
-        policy: Any = adversarial(bounds).by
+        policy: Any = adversarial(replace(bounds, budget=None)).by
         self._series = cache(lambda: policy.series(policy, scenario, properties, bounds, None))
 
     def advance(self, steps: int, steps_if_finite: int) -> None:
@@ -65,8 +72,8 @@ class AdversarialRuns:
             return
         if report.stopped == "interrupt":
             raise KeyboardInterrupt
-        self.runs = runs = report.runs
-        self.summary = count_of(runs, "timed run")
+        self.steps, self.runs = report.steps, report.runs
+        self.summary = count_of(report.runs, "timed run")
         self.found = {p: v for p, v in report.verdicts.items() if getattr(v, "schedule", None)}
         most = min(declared.latency_ns(name, name)[1] for name in declared.programs) / 1e9
         scales = series.knobs.probe.scales

@@ -31,6 +31,7 @@ from happysim.search.checked_search import CheckedSearch
 from happysim.search.programs.live_walk import LiveWalker, RunResult
 from happysim.search.programs.mixed_scheduler import MixedScheduler, Profile
 from happysim.search.programs.run_script import RunScript
+from happysim.search.runs.work import BUDGET_COMPLETE_STEP
 from happysim.spec.evidence import count_run
 from happysim.spec.property import Property
 from happysim.spec.scenario import Bounds, Scenario
@@ -147,6 +148,11 @@ class CompleteRuns:
     def warnings(self) -> tuple[Note, ...]:
         """Warnings from the runs, such as that a failure did not repeat."""
         return self._plan.walker.warnings
+
+    @property
+    def budget_work(self) -> int:
+        """See `Sampler`."""
+        return BUDGET_COMPLETE_STEP * self.work
 
     @property
     def summary(self) -> str:

@@ -19,19 +19,25 @@ from functools import cached_property, partial
 from types import SimpleNamespace
 from typing import Any
 
-from happysim.kernel.contract import Exploration
+from happysim.kernel.contract import Exploration, Search
 from happysim.model.note import NoteKind, info, kind_of
 from happysim.model.program_node import is_searched_program, members_of
 from happysim.model.program_runs import PickKind
 from happysim.sandbox.watchdog import interruptible
 from happysim.search.checked_search import CheckedSearch, Progress
+from happysim.search.exhaustive import Exhaustive
 from happysim.search.programs.adversarial import AdversarialRuns
 from happysim.search.programs.complete_runs import CompleteRuns
 from happysim.search.programs.live_walk import PATIENCE_SECONDS, has_live_runs
+from happysim.search.programs.rounds_account import RoundsAccount
 from happysim.search.programs.sampling import EARLY, Samples
 from happysim.search.property_checker import is_decided
+from happysim.search.runs.meter import Meter
 from happysim.search.runs.mixed_runs import MixedRuns
-from happysim.search.strategies.bfs import Bfs
+from happysim.search.runs.sampler import marks
+from happysim.search.runs.work import BUDGET_COMPLETE_STEP, BUDGET_TIMED_PROGRAM_STEP
+from happysim.search.strategies.bfs import report_of
+from happysim.spec.budget import Decision
 from happysim.spec.policy import announcer_of
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
@@ -57,10 +63,15 @@ _PROOF_WORLDS = 512
 _TIMED_STEPS = {False: 8, True: 300}
 # They take at most so many steps for each state of `max_worlds`.
 _TIMED_STEPS_MAX = 16
-# They stop at so many steps until the narrowed search has had the round of `_EARLY_WORLDS`. It
-# reaches a dozen steps in seconds, and would otherwise wait for minutes of runs.
-_EARLY_TIMED_STEPS, _EARLY_WORLDS = 1200, 2048
-_CUT_SHORT = "seconds", "memory", "interrupt"
+# Until the narrowed search has had the round of `_EARLY_WORLDS`, they get only this share of the
+# other work, and at least so many steps. That search reaches a dozen steps in seconds, and would
+# otherwise wait for minutes of runs.
+_EARLY_WORLDS, _EARLY_TIMED_SHARE, _EARLY_TIMED_STEPS = 2048, 1 / 2, 1200
+# A search of states pauses, for them and for the default budget, whenever it has grown so much.
+_PAUSE_GROWTH = 1 + 1 / 16
+# The runs take their turn in a pause if their steps can grow this much, because workers must start.
+_TIMED_GROWTH = 1.25
+_CUT_SHORT = "seconds", "memory", "interrupt", "budget"
 _NO_TIME = 1e-9
 _SAMPLE_STEPS = 200
 _DECIDED = "the search ended when every other property was decided"
@@ -110,6 +121,7 @@ class ProgramRounds:
         self.timed: AdversarialRuns | None = None
         self.left_out: set[PickKind] = set()
         self.narrows = not (self.programs.is_alone or self.programs.has_servers)
+        self.account = RoundsAccount(bounds.budget, self.tables, self._undecided)
 
     def report(self) -> Report:
         """Search until every property is decided or a budget is used up, and return the report."""
@@ -126,6 +138,8 @@ class ProgramRounds:
                 return self._joined(report.stopped_by("interrupt"))
             if is_last or (self._is_decided and not self._may_be_shorter(report, worlds)):
                 break
+            if self.account.decision is Decision.STOP:
+                return self._joined(report.stopped_by("budget"))
             worlds = _SECOND_WORLDS if worlds == _FIRST_WORLDS else _GROWTH * worlds
             last, report = report, self._search(worlds)
             self._last_depth = last.depth
@@ -139,13 +153,15 @@ class ProgramRounds:
         They are random runs, and a search with fewer nondeterministic choices. Return `report`, the
         exhaustive search's, with the counts of that other search if it decided every property.
         """
+        if self.account.decision is not Decision.GO_ON:
+            return report
         narrows = self.narrows and not is_last
         if narrows and worlds >= _SECOND_WORLDS:
             last = self._search_narrowed(worlds)
             if self._is_decided:  # Keep only its counts: a pass in it proves nothing.
                 return replace(report, worlds=last.worlds, steps=last.steps, depth=last.depth)
         is_early = narrows and self.narrows and worlds < _EARLY_WORLDS
-        self._adversarial_runs(worlds, _EARLY_TIMED_STEPS if is_early else math.inf)
+        self._adversarial_runs(worlds, self._early_timed_steps if is_early else math.inf)
         is_large = any(len(members_of(each.kind)) > 2 for each in self.scenario.tables.nodes)
         if narrows and worlds < _SECOND_WORLDS and is_large:
             return report  # In a larger cluster, the first narrowed search pays best.
@@ -204,7 +220,12 @@ class ProgramRounds:
 
     @property
     def _should_continue(self) -> bool:
-        return not self._is_decided and self._left().seconds != _NO_TIME
+        """Whether runs, and the narrowed search, may go on."""
+        has_time = self._left().seconds != _NO_TIME
+        return not self._is_decided and has_time and self.account.decision is Decision.GO_ON
+
+    def _undecided(self) -> list[Property]:
+        return [prop for prop in self.properties if prop not in self.found]
 
     def _announce(self) -> None:
         """Pass the verdicts so far to `progress.found`, before a long search for the others."""
@@ -215,15 +236,50 @@ class ProgramRounds:
 
     # -- state searches ----------------------------------------------------------------------------
 
-    def _bfs(self, scenario: Scenario, worlds: int) -> tuple[Report, dict[Property, Verdict]]:
-        """Search at most `worlds` states breadth first.
+    def _bfs(
+        self, scenario: Scenario, worlds: int, factor: int = 1
+    ) -> tuple[Report, dict[Property, Verdict]]:
+        """Search breadth first, in the round of `worlds` states, up to `factor` times as many.
 
         Return the report, and its verdicts on the properties that were violated or reached.
         """
-        bounds = replace(self._left(), max_worlds=min(worlds, self.bounds.max_worlds or worlds))
-        report = Bfs().explore(scenario, self.properties, bounds, self.progress)
+        most = min(factor * worlds, self.bounds.max_worlds or factor * worlds)
+        bounds = replace(self._left(), max_worlds=most)
+        search = Exhaustive(scenario, self.properties, bounds, self.progress, "exact", False)
+        plan, search.meter = search.plan(), Meter(len(search.tables.names))
+        with search.start(plan) as traversal:
+            try:
+                stopped = self._advance_in_turns(search, traversal, worlds)
+            except KeyboardInterrupt:
+                stopped = "interrupt"
+            explored = traversal.finish()
+        report = report_of(search, plan, replace(explored, stopped=stopped))
         verdicts = report.verdicts.items()
         return report, {p: v for p, v in verdicts if getattr(v, "schedule", None) is not None}
+
+    def _advance_in_turns(self, search: Exhaustive, traversal: Search, worlds: int) -> str | None:
+        """Advance `traversal`, with turns for the timed runs. Return why it has stopped early."""
+        account, is_full = self.account, search.scenario is self.scenario
+        account.begin_search(search, is_full)
+        pauses = marks(1, _PAUSE_GROWTH)
+        while True:
+            explored = traversal.advance(next(pauses))
+            account.count_search(explored)
+            if explored.stopped is not None or not explored.waiting:
+                return explored.stopped
+            if self._is_decided:  # It only looks for a shorter run.
+                continue
+            decision = account.ask()
+            if decision is Decision.STOP or (decision is Decision.FINISH and not is_full):
+                return "budget"
+            steps = self._early_timed_steps
+            if steps >= _TIMED_GROWTH * max(
+                _EARLY_TIMED_STEPS, self.timed.steps if self.timed else 0
+            ):
+                with interruptible(PATIENCE_SECONDS):
+                    self._adversarial_runs(worlds, steps)
+                if self._is_decided:
+                    return "worlds"
 
     def _search(self, worlds: int) -> Report:
         report, found = self._bfs(self.scenario, worlds)
@@ -244,13 +300,13 @@ class ProgramRounds:
             if has_one_value != (_ONE_VALUE in self._restrictions):
                 continue
             with self.programs.narrowed() as left_out:
-                report, found = self._bfs(self._narrowed, factor * worlds)
+                report, found = self._bfs(self._narrowed, worlds, factor)
             self.left_out |= left_out
             self._note_narrowed(found)
             if report.stopped == "interrupt":
                 raise KeyboardInterrupt
-            self.narrows = report.stopped == "worlds" and bool(self.left_out)
-            if not self.narrows or self._is_decided:
+            self.narrows = report.stopped in ("worlds", "budget") and bool(self.left_out)
+            if not (self.narrows and self._should_continue):
                 break
         return report
 
@@ -275,15 +331,24 @@ class ProgramRounds:
     def _side_search(self) -> CheckedSearch:
         return CheckedSearch(self.scenario, self.properties, replace(self.bounds, max_worlds=None))
 
+    @property
+    def _early_timed_steps(self) -> float:
+        """The steps of all adversarial runs that their share of the work so far allows."""
+        work = _EARLY_TIMED_SHARE * self.account.work_without_timed_runs
+        return max(_EARLY_TIMED_STEPS, work / BUDGET_TIMED_PROGRAM_STEP)
+
     def _adversarial_runs(self, worlds: int, steps_max: float) -> None:
         """Run a cluster in virtual time up to `steps_max`, after a search of `worlds` states."""
         is_alone = self.programs.is_alone and not self.tables.names[1:]
         if is_alone or self.programs.has_servers or self.tables.externals or self.bounds.within:
             return
+        if self.account.decision is not Decision.GO_ON:
+            return
         is_sampled = kind_of(self.tables.gap) is NoteKind.SAMPLED
         proof_worlds = worlds if worlds >= _PROOF_WORLDS else 0
         if steps := _TIMED_STEPS[is_sampled] * (worlds if is_sampled else proof_worlds):
-            bounds = replace(self._left(), by=SimpleNamespace(seed=self.seed, **self.places))
+            policy = SimpleNamespace(seed=self.seed, **self.places)
+            bounds = replace(self._left(), by=policy, budget=self.account.of_timed_runs)
             self.timed = self.timed or AdversarialRuns(self.scenario, self.properties, bounds)
             most = _TIMED_STEPS_MAX * (self.bounds.max_worlds or steps)
             self.timed.advance(int(min(steps, most, steps_max)), proof_worlds)
@@ -325,6 +390,10 @@ class ProgramRounds:
             return
         for _ in self.sampler.advance(work):
             self.found = self.sampler.found | self.found
+            self.account.of_runs = self.sampler.budget_work
+            self.account.run_length = getattr(self.sampler, "length", 0)
+            if not self._is_decided:
+                self.account.ask()
             if not self._should_continue:
                 return
             if self.progress is not None and report is not None:
@@ -348,3 +417,4 @@ class ProgramRounds:
             if samples.take(_SAMPLE_STEPS, self._left().seconds) == "interrupt":
                 raise KeyboardInterrupt
             self.found = samples.found | self.found
+            self.account.of_samples = BUDGET_COMPLETE_STEP * samples.steps

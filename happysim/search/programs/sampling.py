@@ -16,8 +16,10 @@ from happysim.content.plain_text import count_of
 from happysim.kernel.contract import Exploration
 from happysim.model.note import NoteKind, info, kind_of, sampled
 from happysim.search.checked_search import Progress
+from happysim.search.runs.work import BUDGET_PROGRAM_CALL
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.uniform import uniform
+from happysim.spec.budget import Decision, Outlook
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
@@ -43,7 +45,7 @@ class Samples:
         self, scenario: Scenario, properties: Sequence[Property], bounds: Bounds, first: int = 1
     ) -> None:
         self.scenario, self.properties, self.first = scenario, properties, first
-        self.bounds = replace(bounds, seconds=None, max_worlds=None)
+        self.bounds = replace(bounds, seconds=None, max_worlds=None, budget=None)
         self.tables = scenario.tables
         self.found: dict[Property, Verdict] = {}
         self.count = self.worlds = self.steps = 0
@@ -55,6 +57,10 @@ class Samples:
         raised = any(each.sort is Sort.NO_RAISE for each in self.found)
         asked = [each for each in self.properties if each.sort is not Sort.NO_RAISE]
         return raised or (bool(asked) and all(each in self.found for each in asked))
+
+    def undecided(self) -> list[Property]:
+        """Return the properties that no sample has violated or reached."""
+        return [prop for prop in self.properties if prop not in self.found]
 
     def take(self, worlds_max: int, seconds: float | None) -> str | None:
         """Search once more, with new values for the random draws that are too large to enumerate.
@@ -148,12 +154,13 @@ def _sample(
     """Search with new values of large random draws until a limit in `bounds` is reached.
 
     `first` is the report of the original search, which started at the time `began`. Return
-    "seconds", "memory" or "interrupt" if that ended the sampling, and otherwise None.
+    "seconds", "memory", "interrupt" or "budget" if that ended the sampling, and otherwise None.
     """
     has_time = bounds.seconds and type(bounds.seconds) is not Turn
     has_budget = has_time or bounds.max_worlds or bounds.samples is not None
     most = bounds.samples if bounds.samples is not None else math.inf if has_budget else _SAMPLES
     steps = math.inf if has_budget else max(_STEPS, first.steps)
+    first_work = bounds.budget.work if bounds.budget else 0
     while samples.count < most and samples.steps < steps and not samples.is_decided:
         seconds = bounds.seconds and bounds.seconds - (time.perf_counter() - began)
         worlds = (bounds.max_worlds or math.inf) - first.worlds - samples.worlds
@@ -161,6 +168,10 @@ def _sample(
             return "seconds"
         if worlds <= 1:
             break
+        if (budget := bounds.budget) is not None:
+            work = first_work + BUDGET_PROGRAM_CALL * samples.steps
+            if budget.decide(work, samples.undecided, lambda: Outlook.ENDLESS) is Decision.STOP:
+                return "budget"
         stopped = samples.take(int(min(worlds, 2 * first.worlds + _SPARE_WORLDS)), seconds)
         if stopped in ("seconds", "memory", "interrupt"):
             return stopped

@@ -19,7 +19,7 @@ from happysim.search.checked_search import CheckedSearch
 from happysim.search.property_checker import Finding
 from happysim.search.runs.random_runs import RandomRuns
 from happysim.search.runs.walk import Schedules
-from happysim.search.runs.work import RANDOM_CALL
+from happysim.search.runs.work import BUDGET_RANDOM, RANDOM_CALL, budget_of_call
 from happysim.search.schedule import follow
 from happysim.search.strategies.delays import delays
 from happysim.search.strategies.pct import pct
@@ -60,7 +60,8 @@ class MixedRuns:
         self._walks = uniform(seed).walks(search, self._schedules)
         self._runs = dict.fromkeys([*_STRATEGIES, _SIMULATED], 0)
         self._spent = dict.fromkeys(_STRATEGIES, 0)
-        self._stale_runs = 0
+        self._stale_runs = self._simulated_steps = 0
+        self._call_work = budget_of_call(search)
         self._swarms: dict[str, Any] = {}
         has_timers = any(each.kind.happysim_handlers.timers for each in search.tables.nodes)
         # A simulated run would soon leave any bound.
@@ -73,6 +74,13 @@ class MixedRuns:
     def runs(self) -> int:
         """The number of runs so far."""
         return sum(self._runs.values())
+
+    @property
+    def budget_work(self) -> int:
+        """See `Sampler`."""
+        walks = self._walks
+        steps = walks.steps + self._simulated_steps
+        return BUDGET_RANDOM * steps + self._call_work * walks.calls
 
     @property
     def summary(self) -> str:
@@ -157,6 +165,7 @@ class MixedRuns:
         except HappysimError as error:
             self.notes = (f"simulated runs were abandoned: {error}",)
             return None
+        self._simulated_steps += events
         for prop in [each for each in suspects if each not in self.found]:
             with search.tables.using_up(True):
                 run = follow(world, schedule, prop, skip_missing=True)

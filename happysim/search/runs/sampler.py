@@ -30,6 +30,10 @@ class Sampler(Protocol):
         """The number of runs so far."""
 
     @property
+    def budget_work(self) -> int:
+        """What the default budget counts for them; see `search/runs/work.py`."""
+
+    @property
     def notes(self) -> tuple[str, ...]:
         """Remarks for the verdicts that stay `Unknown`."""
 

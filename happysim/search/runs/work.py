@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.search.checked_search import CheckedSearch
+from happysim.spec.budget import SECOND as SECOND  # noqa: PLC0414 - exported
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Property
 from happysim.spec.report import Report
@@ -17,7 +18,6 @@ from happysim.worlds.world import World
 
 # -- in *work*, which is about a microsecond of CPU time with the native kernel --------------------
 
-SECOND = 1_000_000
 # An evaluation of a property, and one in a search by fields.
 CHECK, FIELD_CHECK = 50, 16
 # A step of a guided run whose handler call and checks are cached.
@@ -52,6 +52,25 @@ STUCK_STEP = 20
 _SUITE_PROGRAM_STEP, _SUITE_SIMULATED_STEP, _SUITE_STEP = 3000, 40, 2
 # A handler call in those: of programs, which are often run again from their start, and of nodes.
 _SUITE_PROGRAM_CALL, _SUITE_CALL = 15_000, 600
+
+# -- in work, as the default budget counts it ------------------------------------------------------
+
+# The prices above divide the time among searches, and were chosen for the bugs that they find.
+# These are fitted to CPU time; `benchmarks/default_budget.py` measures how well.
+
+# A visited state, a call of an action in a search by fields, and a call of an external node.
+BUDGET_STATE, BUDGET_FIELD_CALL, BUDGET_EXTERNAL_CALL = 0.25, 40, 800
+# A step of a guided run, and of a random or simulated one.
+BUDGET_GUIDED_STEP, BUDGET_RANDOM = 5, 30
+# A step of the graph for liveness, if the native kernel can build that, and otherwise.
+BUDGET_GRAPH_STEP, BUDGET_PLAIN_GRAPH_STEP = 0.5, 60
+# A step of a random run that looks for a cycle, and a unit of work of the search for dead states.
+BUDGET_LASSO_STEP, BUDGET_STUCK = 400, 20
+# Programs: a new step and a state of their search, and a step of a complete run and of a timed one.
+BUDGET_PROGRAM_CALL, BUDGET_PROGRAM_STATE = 800, 20
+BUDGET_COMPLETE_STEP, BUDGET_TIMED_PROGRAM_STEP = 400, 400
+# The start of a timed run of programs.
+BUDGET_PROGRAM_START = 2000
 
 # -- in steps of a random run, or simulated events -------------------------------------------------
 
@@ -121,6 +140,13 @@ def state_weight(prop: Property, world: World) -> float:
 def call_work(search: CheckedSearch) -> int:
     """Return the work of a new handler call in `search`, from the size of its initial state."""
     return CALL * call_cost(next(iter(search.starts.values())))
+
+
+def budget_of_call(search: CheckedSearch) -> int:
+    """Return what the default budget counts for a new handler call in `search`."""
+    if search.tables.has_programs:
+        return BUDGET_PROGRAM_CALL
+    return BUDGET_EXTERNAL_CALL if search.tables.externals else call_work(search)
 
 
 def work_of(report: Report) -> int:

@@ -106,7 +106,7 @@ class Portfolio(Bfs):
         rounds = ProgramRounds(scenario, properties, bounds, progress, self.seed, **places)
         report = rounds.report()
         samplers: list[Any] = [each for each in (rounds.sampler, rounds.timed) if each]
-        if not samplers or report.stopped not in STOPPED:
+        if report.stopped not in STOPPED or not (samplers or report.stopped == "budget"):
             return report
         verdicts = {
             prop: with_coverage_text(each, report, bounds, samplers)

@@ -37,7 +37,7 @@ from happysim.search.runs.work import CHECK, TIMED_OBSERVATION, TIMED_STEP, call
 from happysim.search.timing.adversary import Adversary, AdversaryState
 from happysim.search.timing.plans import Follower, Manner, plan_of
 from happysim.search.timing.steps import RESUME, Clocks, Moment, Steps
-from happysim.search.vacuity.observed_runs import ObservedRuns, is_observed
+from happysim.search.vacuity.observed_runs import ObservedRuns, faults_of, is_observed
 from happysim.spec.evidence import STRIDE, Seen
 from happysim.spec.property import Property, Sort
 from happysim.step.local_step import NodeState
@@ -118,8 +118,10 @@ class GuidedRuns:
     def seen(self) -> Seen | None:
         """What happened in the last run, if that is observed."""
         observed, (_, steps, moments) = self._episode and self._episode.observed, self.last
-        if not (observed and steps and moments and is_observed(self.runs)):
+        if not (steps and moments and is_observed(self.runs)):
             return None
+        if not observed:
+            return faults_of(steps.schedule_of(moments[-1]))
         states: list[Sequence[int]] = [each.states for each in moments[::-STRIDE]]
         return observed.seen(states, moments[-1].history, steps.schedule_of(moments[-1]))
 

@@ -13,10 +13,12 @@ from happysim.model.choice import Choice, unlimited
 from happysim.model.note import assumption, info
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.liveness.stuck_search import has_timers, stuck_work
+from happysim.search.outlook import Frontier
 from happysim.search.runs import work as prices
 from happysim.search.timing.guided_runs import GuidedRuns
 from happysim.search.zones.checks import looks_ahead
 from happysim.search.zones.search import ZoneSearch
+from happysim.spec.budget import BudgetPart, Outlook
 from happysim.spec.evidence import count_run, counted_by, sometimes_of
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.liveness.stall import Suspicion
@@ -70,6 +72,20 @@ class Search:
         self.errors: dict[Property, PropertyError] = {}
         self.suspicion: Suspicion | None = None
         self._hits: list[Hit] = []
+
+    @property
+    def budget_work(self) -> int:
+        """What the default budget counts for its turns so far."""
+        return self.work
+
+    def outlook(self) -> Outlook:
+        """Return whether it will end with a proof, if it can still check a property."""
+        return Outlook.ENDLESS
+
+    @property
+    def depth_in_full(self) -> int:
+        """The most steps up to which it has checked every run, for properties not `declined`."""
+        return 0
 
     def can_check(self, properties: Sequence[Property]) -> bool:
         """Return whether a further turn may decide one of `properties`."""
@@ -127,6 +143,23 @@ class Untimed(Search):
         self._states = _FIRST_STATES if in_rounds else None
         self._is_alone = is_alone
         self.impossible: dict[Property, Verdict] = {}
+        # The part of the default budget for its current round, and the work of the earlier ones.
+        self.part: BudgetPart | None = None
+        self._earlier_work = self._depth_in_full = 0
+
+    @property
+    def budget_work(self) -> int:
+        """See `Search`."""
+        return self._earlier_work + (self.part.work if self.part else 0)
+
+    @property
+    def depth_in_full(self) -> int:
+        """See `Search`."""
+        return self._depth_in_full
+
+    def outlook(self) -> Outlook:
+        """See `Search`."""
+        return self.part.outlook() if self.part else Outlook.UNCLEAR
 
     def advance(self, properties: list[Property]) -> None:
         """See `Search`."""
@@ -136,11 +169,19 @@ class Untimed(Search):
         is_last = self._states is None or (bounds.max_worlds or unlimited) <= self._states
         left = bounds.seconds and max(1e-9, bounds.seconds - (time.perf_counter() - search.began))
         states = bounds.max_worlds if is_last else self._states
-        limits = replace(bounds, by=self._policy, max_worlds=states, seconds=left)
+        limits = replace(bounds, by=self._policy, max_worlds=states, seconds=left, budget=self.part)
+        if self.part is not None:
+            self._earlier_work, self.part.work = self.budget_work, 0
         limits = counted_by(None, limits)  # Untimed runs may be impossible.
         report = self.report = self._policy.explore(search.scenario, asked, limits, None)
         if report.stopped == "interrupt":
             raise KeyboardInterrupt
+        if self.part is not None:
+            outlook = self.part.outlook()
+            # The round's own functions would keep its states alive.
+            self.part.outlook, self.part.undecided = lambda: outlook, None
+        # An initial state has depth 1, and the deepest level is incomplete.
+        self._depth_in_full = max(self._depth_in_full, report.depth - 2)
         calls = min(report.worlds // _STATES_PER_CALL, _CALLS_MAX)
         self.work += 1 + prices.UNTIMED_STATE * report.worlds + prices.UNTIMED_RUN * report.runs
         self.work += prices.call_work(search) * calls
@@ -217,6 +258,18 @@ class Zones(Search):
         self._zones: ZoneSearch | None = None
         self._states_max = search.bounds.max_worlds or (unlimited if is_alone else _ZONES_MAX)
         self.declined = {each: "" for each in search.properties if looks_ahead(each)}
+        self._frontier = Frontier()
+
+    @property
+    def depth_in_full(self) -> int:
+        """See `Search`. With drift, it may not have searched all rates of the clocks yet."""
+        timing = self.search.tables.declared.timing
+        has_drift = timing is not None and any(map(timing.drift_of, self.search.tables.names))
+        return 0 if has_drift else self.explored.depth - 2
+
+    def outlook(self) -> Outlook:
+        """See `Search`."""
+        return Outlook.ENDING if self._frontier.is_ending else Outlook.UNCLEAR
 
     def advance(self, properties: list[Property]) -> None:
         """See `Search`."""
@@ -225,6 +278,8 @@ class Zones(Search):
         zones.keep_only(properties)
         zones.advance(self.work + _TURN)
         counts = zones.counts
+        expanded = max(0, counts.states - counts.waiting)
+        self._frontier.record(expanded, counts.waiting, counts.depth, counts.calls)
         self.work, self.is_complete = counts.work, zones.is_complete
         self.share = Zones.share if self.work < _SMALL_PROOF else Zones.share / 2
         self.is_over = zones.is_over or counts.states >= self._states_max

@@ -43,6 +43,7 @@ from happysim.search.timing.searches import Search, Untimed, Zones
 from happysim.search.timing.side_runs import SideRuns, timed_runs
 from happysim.search.timing.stuck_runs import with_lasso
 from happysim.search.timing.validation import forbidden_by_timing
+from happysim.spec.budget import Budget, BudgetPart, Decision, Outlook
 from happysim.spec.liveness.stall import Suspicion
 from happysim.spec.policy import Policy, announcer_of, capabilities
 from happysim.spec.property import Property, PropertyError, Sort
@@ -112,6 +113,9 @@ class TimedCheck:
         self._deadline = search.began + (bounds.seconds or math.inf)
         # The properties with a run that did not replay. It had possible times, so that is odd.
         self._unconfirmed = set[Property]()
+        self._budget: Budget | None = bounds.budget
+        if self._budget is not None:
+            self.untimed.part = BudgetPart(self._budget, self._ask_budget)
         self._ticks, self._suspicions = 0, dict[Property, Suspicion | None]()
 
     @property
@@ -187,7 +191,9 @@ class TimedCheck:
                 return "done" if asked else None
             if time.perf_counter() > self._deadline:
                 return "seconds"
-            limit = self._limit_of_runs()
+            if (decision := self._ask_budget()) is Decision.STOP:
+                return "budget"
+            limit = "budget" if decision is Decision.FINISH else self._limit_of_runs()
             searches = self.proofs if limit else (*self.proofs, *self.runs)
             able = [each for each in searches if each.can_check(wanted)]
             if not able:
@@ -199,6 +205,19 @@ class TimedCheck:
             if self._progress is not None and work // _WORK_PER_TICK > self._ticks:
                 self._ticks = work // _WORK_PER_TICK
                 self._progress(self._explored(None))
+
+    def _ask_budget(self) -> Decision:
+        if self._budget is None:
+            return Decision.GO_ON
+        work = sum(each.budget_work for each in (*self.proofs, *self._all_runs))
+        return self._budget.decide(work, lambda: self.open, self._outlook)
+
+    def _outlook(self) -> Outlook:
+        """Return the best outlook of the searches that may still prove a property."""
+        *asked, no_raise = self.search.properties
+        wanted = [each for each in asked if each not in self.verdicts and not is_companion(each)]
+        outlooks = {each.outlook() for each in self.proofs if each.can_check(wanted or [no_raise])}
+        return next((each for each in Outlook if each in outlooks), Outlook.ENDLESS)
 
     def _next_of(self, able: list[Search]) -> Search:
         """Return the search that is furthest behind its share. The jobs share that of the runs."""
@@ -212,6 +231,8 @@ class TimedCheck:
         most, every = self.search.bounds.max_worlds, self._all_runs
         if most is not None and self.runs and sum(e.explored.steps for e in every) >= most:
             return "worlds"
+        if self._budget is not None and self._budget.used < 1:
+            return ""
         work, runs = sum(each.work for each in every), sum(each.runs for each in every)
         return "runs" if self.runs and (work >= self._work_max or runs >= self._runs_max) else ""
 
@@ -305,9 +326,17 @@ class TimedCheck:
             said += " was found"
         why = next((e.why_not(prop) for e in reversed(self.proofs) if e.why_not(prop)), "")
         more = f"; {'only sampled' if runs else 'not proved'}, because {why}" if why else ""
+        if stopped == "budget" and (depth := self._depth_in_full(prop)) > 0:
+            more += f"; no violation in any run of up to {count_of(depth, 'step')}"
         if not self.runs and stopped == "done":
             more += "; the default strategy makes timed runs"
         return Unknown(prop, reason=after_runs(said, stopped, more, runs))
+
+    def _depth_in_full(self, prop: Property) -> int:
+        """Return the most steps up to which every run was checked for the invariant `prop`."""
+        if prop.sort.is_of_runs or prop.sort is Sort.QUIESCENT:
+            return 0
+        return max((e.depth_in_full for e in self.proofs if prop not in e.declined), default=0)
 
 
 def timed_like(follower: Follower, schedule: Sequence[Choice]) -> tuple[Choice, ...]:

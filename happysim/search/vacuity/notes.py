@@ -101,7 +101,7 @@ def _scope(
     within = " within the state constraint" if bounds.within is not None else ""
     if report.complete:
         return None if tables.gap else within
-    is_sample = report.stopped == "runs" and report.runs and not tables.has_programs
+    is_sample = report.stopped in ("runs", "budget") and report.runs and not tables.has_programs
     is_cut = bounds.max_depth is not None or any(each.broken for each in report.verdicts.values())
     return in_runs(report.runs) if is_sample and not is_cut else None
 

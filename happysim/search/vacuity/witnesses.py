@@ -42,6 +42,8 @@ class Witnesses:
             if not prop.must_break
             for witness in (*witnesses_of(prop.function), *_inferred(prop, scenario, by))
         ]
+        for _, witness, (companion, *_) in self._checks:
+            companion.function.happysim_is_required = bool(witness.name)  # type: ignore[attr-defined]
         self.companions = dict.fromkeys(each for _, _, own in self._checks for each in own)
 
     def hidden_from(self, progress: Any) -> Any:
@@ -60,7 +62,7 @@ class Witnesses:
         is_cut_short = report.stopped == "interrupt" or (
             not report.complete and any(each.broken for each in verdicts.values())
         )
-        is_sample = report.stopped == "runs" and report.runs > 0
+        is_sample = report.stopped in ("runs", "budget") and report.runs > 0
         within = " within the state constraint" if self._is_constrained else ""
         scope = in_runs(report.runs) if is_sample else within
         has_raised = any(p.sort is Sort.NO_RAISE and v.broken for p, v in verdicts.items())

@@ -43,6 +43,8 @@ class Counts:
     states: int = 0
     steps: int = 0
     depth: int = 0
+    waiting: int = 0
+    calls: int = 0
     was_cut: bool = False
 
 
@@ -66,6 +68,7 @@ class ZoneGraph:
             yield self._take(None, name, [[0]], edge)
         while self.queue:
             visit = self.queue.popleft()
+            self.counts.waiting = len(self.queue)
             if visit.bounds is not None:
                 yield self._expand(visit, visit.bounds)
 
@@ -80,7 +83,9 @@ class ZoneGraph:
                 for edge in steps.edges(state, option):
                     if (final := constrained(guarded, edge.guards)) is not None:
                         found += self._take(visit, visit.start, final, edge)
-        self.counts.work += self.checks.call_work * (steps.effects.cache_info().misses - calls)
+        calls = steps.effects.cache_info().misses - calls
+        self.counts.calls += calls
+        self.counts.work += self.checks.call_work * calls
         return found
 
     def _take(self, parent: Visit | None, start: str, zone: Zone, edge: Edge) -> list[Violation]:

@@ -14,8 +14,9 @@ A suite may add runs of the styles `Scatter` and `Chase`. They lie between those
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
+from math import inf
 from typing import Any, ClassVar
 
 from happysim.content.prng import Random
@@ -132,7 +133,17 @@ class Draws:
 
 @dataclass(frozen=True)
 class Adversarial(Swarm):
-    """Makes adversarial runs of a world whose programs obey a timing."""
+    """Makes adversarial runs of a world whose programs obey a timing.
+
+    Attributes:
+        step_work: What the default budget counts for a step.
+        run_work: What it counts for the start of a run.
+        steps_after_budget: The steps of all runs, if that budget is used up and lets them go on.
+    """
+
+    step_work: int = field(default=0, kw_only=True, repr=False)
+    run_work: int = field(default=0, kw_only=True, repr=False)
+    steps_after_budget: float = field(default=inf, kw_only=True, repr=False)
 
     series: ClassVar = RunSeries
     # The reason of the verdict on a property that no single run can check.

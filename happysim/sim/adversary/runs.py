@@ -34,7 +34,7 @@ from happysim.sim.runtime.event_queue import NS
 from happysim.sim.runtime.node import LiveNode
 from happysim.sim.runtime.world import LiveWorld
 from happysim.sim.step_checker import StepChecker
-from happysim.spec.evidence import RunObserver, Seen, Sometimes
+from happysim.spec.evidence import RunObserver, Seen, Sometimes, faults_among
 from happysim.spec.property import Property, Sort
 from happysim.spec.seen_states import note_states
 from happysim.step.local_step import FAILING
@@ -142,7 +142,7 @@ class LiveRuns:
             hits = run.finish(min(_STEPS_MAX, max(1200 if is_probe else 2000, self._steps // 8)))
         self._learn(plan, run)
         note_states(e.state_text() for e in run.adversary.nodes if not e.raised)
-        seen = None
+        seen = faults_among(run.adversary.struck) if run.observer is None else None
         if run.observer is not None and not any(e.raised for e in run.adversary.processes.values()):
             seen = run.observer.finish(LiveWorld(run.adversary.cluster), run.adversary.struck)
         return LiveResult(run.work, run.steps, hits, seen)

@@ -10,7 +10,7 @@ import pytest
 from happysim import Report, explore
 from happysim.front.commands import check_results
 from happysim.front.reporting import search_listener
-from happysim.runner import time_slicing
+from happysim.runner import turns
 from tests.support.project import Project
 
 ENDLESS = """
@@ -45,8 +45,8 @@ def explore_by_worlds(*judged: Any, seconds: float, **options: Any) -> Report:
 
 @pytest.fixture(autouse=True)
 def _in_a_hurry(monkeypatch: pytest.MonkeyPatch, _no_hurry: None) -> None:
-    monkeypatch.setattr(time_slicing, "explore", explore_by_worlds)
-    monkeypatch.setattr(time_slicing, "FIRST_SECONDS", 0.05)
+    monkeypatch.setattr(turns, "explore", explore_by_worlds)
+    monkeypatch.setattr("happysim.runner.runner.FIRST_SECONDS", 0.05)
     monkeypatch.setattr(search_listener, "PATIENCE", 0.0)
     monkeypatch.setattr(search_listener, "GROWTH_AFTER", 0.0)
 

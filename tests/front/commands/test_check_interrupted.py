@@ -8,7 +8,7 @@ import pytest
 from happysim import explore
 from happysim.front.commands import check_results, shrink
 from happysim.front.reporting import failure_group, reporter, search_listener
-from happysim.runner import time_slicing
+from happysim.runner import turns
 from happysim.spec.report import Report
 from tests.front.test_cli import interrupted
 
@@ -34,9 +34,9 @@ def in_order(*functions):
     return call
 
 
-def in_turns(monkeypatch, *turns):
-    """Replace the successive calls of `explore` by `turns`, and then by Ctrl-C."""
-    monkeypatch.setattr(time_slicing, "explore", in_order(*turns, interrupted))
+def in_turns(monkeypatch, *calls):
+    """Replace the successive calls of `explore` by `calls`, and then by Ctrl-C."""
+    monkeypatch.setattr(turns, "explore", in_order(*calls, interrupted))
 
 
 def announces(scenario, *properties, progress, **options):

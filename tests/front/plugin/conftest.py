@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from happysim.runner import time_slicing
+from happysim.runner import turns
 from tests.support.project import Project, fresh_imports
 
 
@@ -44,11 +44,11 @@ def run(pytester: pytest.Pytester) -> Runner:
 def searches(monkeypatch: pytest.MonkeyPatch) -> list[tuple[str, list[str]]]:
     """A list of the searches made, each with its scenario and its properties."""
     made = []
-    explore = time_slicing.explore
+    explore = turns.explore
 
     def counted(scenario: Any, *properties: Any, **options: Any) -> Any:
         made.append((str(scenario), [prop.name for prop in properties]))
         return explore(scenario, *properties, **options)
 
-    monkeypatch.setattr(time_slicing, "explore", counted)
+    monkeypatch.setattr(turns, "explore", counted)
     return made

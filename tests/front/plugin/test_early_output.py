@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from happysim.front.reporting import search_listener
-from happysim.runner import time_slicing
+from happysim.runner import turns
 from happysim.trace import minimize
 from properties.support.sizes import sized
 from tests.front.commands.test_check_early_output import AFTER, BESIDE, ENDLESS, explore_by_worlds
@@ -19,8 +19,8 @@ from tests.support.project import Project
 def test_a_counterexample_does_not_wait_for_its_turn(
     project: Project, run: Runner, monkeypatch: pytest.MonkeyPatch, more: str
 ) -> None:
-    monkeypatch.setattr(time_slicing, "explore", explore_by_worlds)
-    monkeypatch.setattr(time_slicing, "FIRST_SECONDS", 0.05)
+    monkeypatch.setattr(turns, "explore", explore_by_worlds)
+    monkeypatch.setattr("happysim.runner.runner.FIRST_SECONDS", 0.05)
     monkeypatch.setattr(search_listener, "PATIENCE", 0.0)
     monkeypatch.setattr(search_listener, "GROWTH_AFTER", 0.0)
     project.write("properties/p.py", ENDLESS + more)
@@ -35,8 +35,8 @@ def test_a_counterexample_does_not_wait_for_its_turn(
 
 @pytest.fixture
 def _in_a_hurry(monkeypatch: pytest.MonkeyPatch, _no_hurry: None) -> None:
-    monkeypatch.setattr(time_slicing, "explore", explore_by_worlds)
-    monkeypatch.setattr(time_slicing, "FIRST_SECONDS", 0.05)
+    monkeypatch.setattr(turns, "explore", explore_by_worlds)
+    monkeypatch.setattr("happysim.runner.runner.FIRST_SECONDS", 0.05)
     monkeypatch.setattr(search_listener, "PATIENCE", 0.0)
 
 

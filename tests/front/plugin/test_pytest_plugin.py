@@ -9,7 +9,7 @@ import pytest
 
 from happysim.front.cli import main
 from happysim.kernel.contract import Exploration
-from happysim.runner import time_slicing
+from happysim.runner import turns
 from properties.support.sizes import sized
 from tests.front.plugin.conftest import Runner
 from tests.support.project import COUNTER, LOCK, Project, fresh_imports
@@ -246,14 +246,14 @@ def test_ctrl_c_in_a_search_ends_the_session(
     project: Project, run: Runner, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     project.count("properties/p.py", f"{HOLDS}over = small.over(lambda: counting())\n")
-    explore = time_slicing.explore
+    explore = turns.explore
 
     def pressed(*asked: Any, **options: Any) -> Any:
         report = explore(*asked, max_worlds=2, **options)
         object.__setattr__(report, "stopped", "interrupt")  # as a search reports Ctrl-C
         return report
 
-    monkeypatch.setattr(time_slicing, "explore", pressed)
+    monkeypatch.setattr(turns, "explore", pressed)
     result = run()
     assert result.ret is pytest.ExitCode.INTERRUPTED
     result.assert_outcomes()
@@ -263,14 +263,14 @@ def test_ctrl_c_in_a_search_ends_the_session(
 def test_a_search_that_takes_long_says_how_far_it_is(
     project: Project, run: Runner, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    explore = time_slicing.explore
+    explore = turns.explore
 
     def long(*asked: Any, progress: Any, **options: Any) -> Any:
         progress(Exploration(worlds=7))
         return explore(*asked, **options)
 
     monkeypatch.setattr("happysim.front.reporting.progress._FIRST_SECONDS", 0.0)
-    monkeypatch.setattr(time_slicing, "explore", long)
+    monkeypatch.setattr(turns, "explore", long)
     project.count("properties/p.py", HOLDS)
     said = ["counting(): 7 states, * transitions/s, *; Ctrl-C stops with partial results"]
     run().stdout.fnmatch_lines(said)

@@ -46,16 +46,16 @@ test_of_sets = suites.state_crdt(
 # Notes each search, with the seconds that it is given.
 NOTING = """
 import pytest
-from happysim.runner import time_slicing
+from happysim.runner import turns
 
 @pytest.fixture(autouse=True)
-def noting(monkeypatch, explore=time_slicing.explore):
+def noting(monkeypatch, explore=turns.explore):
     def noted(scenario, *properties, **options):
         with open("searches", "a") as file:
             file.write(f"{scenario} {options.get('seconds')}\\n")
         return explore(scenario, *properties, **options)
 
-    monkeypatch.setattr(time_slicing, "explore", noted)
+    monkeypatch.setattr(turns, "explore", noted)
 """
 
 

@@ -18,7 +18,7 @@ from happysim import (
     shrink,
     uniform,
 )
-from happysim.runner.time_slicing import Limits, take_turn
+from happysim.runner.turns import Limits, take_turn
 from happysim.runner.worker_searches import Search
 from happysim.spec.property import no_handler_raises
 from happysim.spec.scenario import scenario_of

@@ -6,21 +6,23 @@ search would keep its memory, its watchdog and its child processes.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import fields, is_dataclass, replace
 from math import inf
 from typing import NamedTuple
 
+from happysim.runner.samples import as_sample
 from happysim.runner.worker_searches import Search
 from happysim.search.checked_search import Progress
 from happysim.search.explore import explore
 from happysim.search.strategies.portfolio import Portfolio
+from happysim.spec.budget import Budget, Overrun
 from happysim.spec.partial_samples import with_partial_samples
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.report import Report
 from happysim.spec.scenario import Turn
 from happysim.spec.verdict import Verdict
 
-FIRST_SECONDS = 1.0
 # A search with a time limit is started twice only if that limit is this many times its turn.
 _RESTART_FACTOR = 4
 
@@ -31,17 +33,31 @@ class Limits(NamedTuple):
     Attributes:
         seconds: Its length, for a search that can be started again.
         seconds_left: The part of a long check after which any search ends.
+        must_yield: Whether the turn also ends with the default budget, because others are waiting.
     """
 
     seconds: float = inf
     seconds_left: float = inf
+    must_yield: bool = False
 
 
-def take_turn(search: Search, limits: Limits, progress: Progress | None = None) -> Report:
+def take_turn(
+    search: Search,
+    limits: Limits,
+    progress: Progress | None = None,
+    on_overrun: Callable[[Overrun], None] | None = None,
+) -> Report:
     """Make `search` within `limits`. The report has `stopped == "turn"` if it needs another turn.
 
-    If the scenario's own strategy injects faults that the selected one cannot, it runs afterwards.
+    `on_overrun` is called if it goes on after the default budget.
     """
+    if search.budget is not None and search.has_budget:
+        wants_proof = search.is_strict or search.limit("within") is not None
+        budget = Budget(search.budget, wants_proof, limits.must_yield, on_overrun)
+        report = _explore(search, limits, progress, budget)
+        if budget.has_yielded and report.stopped == "budget":
+            report = replace(report, stopped="turn")
+        return as_sample(report, budget)
     report = _explore(search, limits, progress)
     if search.then is None or report.stopped in ("turn", "interrupt"):
         return report
@@ -54,7 +70,9 @@ def take_turn(search: Search, limits: Limits, progress: Progress | None = None) 
     return replace(report, verdicts={**report.verdicts, **found}, stopped=stopped)
 
 
-def _explore(search: Search, limits: Limits, progress: Progress | None) -> Report:
+def _explore(
+    search: Search, limits: Limits, progress: Progress | None, budget: Budget | None = None
+) -> Report:
     by, policy = search.policy, search.policy or search.scenario.bounds.by or Portfolio()
     if search.checks_each and hasattr(policy, "for_each_property"):
         by = policy.for_each_property()
@@ -65,7 +83,7 @@ def _explore(search: Search, limits: Limits, progress: Progress | None) -> Repor
     allowed = limits.seconds if is_sliced else limits.seconds_left
     if allowed < own_limit:
         seconds = Turn(allowed) if own_limit == inf else allowed
-    options = {**search.options, "seconds": seconds, "progress": progress}
+    options = {**search.options, "seconds": seconds, "progress": progress, "budget": budget}
     report = explore(search.scenario, *search.properties, by=by, **options)
     if is_sliced and report.stopped == "seconds":
         return replace(report, stopped="turn")

@@ -1,0 +1,113 @@
+"""What a search under the default budget says if it ends without a proof, or goes on."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from happysim.content.plain_text import count_of
+from happysim.model.choice import BUDGETS
+from happysim.model.note import Note, NoteKind, kind_of
+from happysim.sandbox.watchdog import Hang
+from happysim.spec.budget import Awaited, Budget, BudgetSample, Outlook, Overrun
+from happysim.spec.property import Sort
+from happysim.spec.report import Report
+from happysim.spec.stop_reason import stop_in
+from happysim.spec.verdict import Unknown
+
+# The values of `Report.stopped` after which a search has been a sample. Under the default budget,
+# its only limit on time is that of a long check, whose jobs come next.
+_ENDS_OF_SAMPLE = "budget", "runs", "seconds", "turn"
+
+
+def has_hung(report: Report) -> bool:
+    """Return whether a call that did not return has ended the search of `report`."""
+    return any(isinstance(getattr(note, "detail", None), Hang) for note in report.warnings)
+
+
+def as_sample(report: Report, budget: Budget) -> Report:
+    """Return `report` with what was covered in each verdict that `budget` has left `Unknown`.
+
+    Those pass as sampled, unless the user wants a proof.
+    """
+    if has_hung(report):
+        return report
+    verdicts = dict(report.verdicts)
+    for prop in report.undecided:
+        verdict = verdicts[prop]
+        assert isinstance(verdict, Unknown)
+        has_ended = report.stopped is None and kind_of(verdict.reason) is NoteKind.SAMPLED
+        if has_ended or report.stopped in _ENDS_OF_SAMPLE:
+            is_sought = prop.must_break or prop.sort is Sort.REACHABLE
+            verdicts[prop] = _sampled(
+                verdict, report, budget, not (budget.wants_proof or is_sought)
+            )
+    return replace(report, verdicts=verdicts)
+
+
+def _sampled(verdict: Unknown, report: Report, budget: Budget, passes: bool) -> Unknown:
+    faults = _injected(report, budget)
+    is_stopped = report.stopped == "budget"
+    may_be_finite = is_stopped and budget.outlook is not Outlook.ENDLESS
+    occurred = "".join(f"; {each}" for each in (_fault_text(faults), _handler_text(report)) if each)
+    reason = verdict.reason
+    if (stop := stop_in(reason)) is not None:
+        advice = "; this search cannot end with a proof" if is_stopped else ""
+        if may_be_finite:
+            advice = "; it may be finite"
+        reason = replace(stop, after=stop.after + occurred, advice=advice).reason
+    elif occurred:
+        reason = Note(kind_of(reason) or NoteKind.INFO, reason + occurred)
+    notes = [*verdict.notes]
+    if budget.is_capped:
+        notes.append(Note(NoteKind.UNEXPLORED, _cap_text(budget)))
+    if passes:
+        sample = BudgetSample(budget.work, (*sorted(faults),), may_be_finite, budget.is_capped)
+        text = "it has passed as a sample, within the default budget"
+        notes.append(Note(NoteKind.INFO, text, detail=sample))
+        gap = report.scenario.tables.gap if "worlds" in vars(report.scenario) else ""
+        if gap and kind_of(gap) is not NoteKind.SAMPLED:
+            notes.append(Note(NoteKind.UNEXPLORED, gap))
+    return replace(verdict, reason=reason, notes=(*notes,))
+
+
+def _injected(report: Report, budget: Budget) -> set[str]:
+    """Return the names of the faults that occurred in the search of `report`."""
+    faults = set(budget.faults)
+    if "worlds" in vars(report.scenario) and not report.is_simulated:
+        tables = report.scenario.tables
+        # Under a timing, the tables have the steps of the search that ignores time.
+        if tables.declared.timing is None:
+            declared = (at for at, count in enumerate(tables.budgets) if count)
+            faults.update([*BUDGETS][at] for at in declared if tables.fault_budgets.was_paid(at))
+    return faults
+
+
+def _fault_text(faults: set[str]) -> str:
+    return f"faults injected: {', '.join(sorted(faults))}" if faults else "no fault was injected"
+
+
+def _handler_text(report: Report) -> str:
+    idle = [name for name, has_run in report.handlers.items() if not has_run]
+    if not report.handlers:
+        return ""
+    ran = f"{len(report.handlers) - len(idle)} of {count_of(len(report.handlers), 'handler')} ran"
+    return f"{ran}, but not {', '.join(idle)}" if idle else ran
+
+
+def _cap_text(budget: Budget) -> str:
+    return (
+        f"the cap of {budget.cap_seconds:g} CPU seconds for each budget cut this search after "
+        f"{budget.work / budget.limit:.0%} of a budget's work, so its size depends on the machine"
+    )
+
+
+def overrun_text(overrun: Overrun, has_within: bool) -> str:
+    """Say what a search waits for after its budget, or return "" if it will soon end by itself."""
+    names = ", ".join(overrun.names)
+    if overrun.awaited is Awaited.RUN:
+        awaited = f"a run that reaches or breaks {names}"
+    elif overrun.awaited is Awaited.PROOF:
+        awaited = f"a proof of {names}, which {'within=' if has_within else 'strict mode'} asks for"
+    else:
+        return ""
+    return f"its budget is used up, and it waits for {awaited}; @bounded(seconds=...) limits it"

@@ -1,0 +1,128 @@
+"""Predicts whether a breadth-first search will end, from its frontier and from its messages."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Iterator
+from typing import Any, NamedTuple
+
+from happysim.content.strong_components import components
+from happysim.model.choice import Choice
+from happysim.spec.budget import Outlook
+from happysim.spec.scenario import Scenario
+from happysim.worlds.tables.rows import NOWHERE
+from happysim.worlds.world import World
+from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp
+
+# A point is compared with the one that had this many times fewer expanded states.
+_SPAN = 4
+# The search nears its end if the waiting states for each expanded one have fallen to this share
+# over a span. Measured shares were 0.66 to 0.81 in finite models, and about 1 in endless ones.
+_FALL = 0.85
+# Unbounded counters give a deep search, whose frontier grows by a constant power of its states. In
+# a finite model that power falls by more than this from span to span.
+_DEEP, _POWER_FALL = 48, 0.03
+# A frontier that grows by a power below this one is shrinking, and does not just waver.
+_SHRINKING = -0.1
+# The growth between two recorded points.
+_RESOLUTION = 1.05
+
+
+class _Point(NamedTuple):
+    expanded: int
+    waiting: int
+    depth: int
+    calls: int
+
+
+class Frontier:
+    """The history of the waiting states of one breadth-first search."""
+
+    def __init__(self) -> None:
+        self._points: list[_Point] = []
+
+    def record(self, expanded: int, waiting: int, depth: int, calls: int) -> None:
+        """Add the current counts of the search. `calls` are its distinct handler calls."""
+        if not (expanded and waiting):
+            return
+        points = self._points
+        if len(points) >= 2 and points[-1].expanded < _RESOLUTION * points[-2].expanded:
+            points.pop()
+        points.append(_Point(expanded, waiting, depth, calls))
+
+    @property
+    def is_ending(self) -> bool:
+        """Whether the search is on course to end, after a few times its states so far."""
+        if not self._points:
+            return False
+        now = self._points[-1]
+        before = self._span_before(now)
+        ratio, ratio_before = now.waiting / now.expanded, before.waiting / before.expanded
+        if ratio >= 1 and ratio >= _FALL * ratio_before:
+            return False
+        return not self._only_counts(now, before)
+
+    def _only_counts(self, now: _Point, before: _Point) -> bool:
+        """Return whether the states grow steadily and polynomially, as unbounded counters do."""
+        if now.depth < _DEEP or now.calls == before.calls:
+            return False
+        power, power_before = _power(before, now), _power(self._span_before(before), before)
+        return power > _SHRINKING and power > power_before - _POWER_FALL
+
+    def _span_before(self, point: _Point) -> _Point:
+        earlier = (each for each in self._points if _SPAN * each.expanded <= point.expanded)
+        return max(earlier, default=self._points[0])
+
+
+def _power(first: _Point, second: _Point) -> float:
+    """Return the power of the expanded states by which the waiting ones grew between two points."""
+    if first.expanded == second.expanded:
+        return 1.0
+    return math.log(second.waiting / first.waiting) / math.log(second.expanded / first.expanded)
+
+
+def outlook_of(
+    frontier: Frontier, scenario: Scenario, within: Callable[[World], bool] | None
+) -> Outlook:
+    """Return the outlook of a search of nodes with this `frontier`, in which any timer may fire."""
+    # A constraint may limit the messages in a way that `unbounded_sends` does not see.
+    if within is not None and frontier.is_ending:
+        return Outlook.ENDING
+    if next(unbounded_sends(scenario, within), None):
+        return Outlook.ENDLESS
+    return Outlook.ENDING if frontier.is_ending else Outlook.UNCLEAR
+
+
+def unbounded_sends(
+    scenario: Scenario, within: Callable[[World], bool] | None
+) -> Iterator[tuple[Choice, str]]:
+    """Yield each cached step of `scenario` that can send a message forever, with its text.
+
+    Those are the steps on a cycle of a node's local states in which it receives nothing. A
+    constraint `within` is taken to bound the messages if it reads the receiver's, or a history.
+    """
+    tables = scenario.tables
+    reads: list[tuple[Any, ...]] = []
+    try:
+        if within is not None:
+            within(next(iter(scenario.worlds.values())).watched(reads))
+    except (HistoryNotKept, IgnoredNotUsedUp):
+        return
+    if tables.network.kind == "duplicating" or {"all", "history", "past"} & {e[0] for e in reads}:
+        return
+    for slot, numbering in enumerate(tables.states):
+        own = [
+            (before, effect)
+            for before, taken, effect in tables.free_effects(slot)
+            if taken == NOWHERE and effect.state >= 0
+        ]
+        after: list[list[int]] = [[] for _ in numbering.values]
+        for before, effect in own:
+            after[before].append(effect.state)
+        place = components(after)
+        for before, effect in own:
+            if place[before] == place[effect.state]:
+                batches = [(to, tables.batches.values[each]) for to, each in effect.sends]
+                for to, batch in (slot, effect.own), *batches:
+                    for sent in batch if ("inbox", to) not in reads else ():
+                        yield effect.choice, tables.envelopes.values[sent].text
