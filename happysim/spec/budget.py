@@ -24,7 +24,7 @@ SLOW_MODELS = 2
 # The most budgets of a search that is on course to end, and of one that lacks required evidence.
 _BUDGETS_TO_END, _BUDGETS_FOR_EVIDENCE = 6, 4
 # A budget is also used up after this many times its nominal CPU time, but not before the least.
-_CAP_FACTOR, _CAP_SECONDS_MIN = 3, 30.0
+CAP_FACTOR, _CAP_SECONDS_MIN = 3, 30.0
 # A search that waits for workers or child processes uses no CPU time itself. So this part of the
 # wall-clock time counts as well. The workers' own time would make the result depend on them.
 _WALL_CLOCK_SHARE = 0.5
@@ -125,7 +125,7 @@ class Budget:
     def begin(self, factor: int = 1) -> None:
         """Start to count the work of an engine that gets `factor` times the budget."""
         self.limit = max(1, round(factor * self.seconds * SECOND))
-        self.cap_seconds = max(_CAP_SECONDS_MIN, _CAP_FACTOR * factor * self.seconds)
+        self.cap_seconds = max(_CAP_SECONDS_MIN, CAP_FACTOR * factor * self.seconds)
         self._began = time.process_time(), time.perf_counter()
         self._time_used, self._next_reading, self._next_outlook = 0.0, 0, 1
         self.work, self.outlook, self._is_stopped = 0, Outlook.UNCLEAR, False

@@ -1,0 +1,34 @@
+"""Correct models in all styles, none of which a search proves within the default budget.
+
+`STYLES[style][name]` is a property. Most are the correct variants of the other benchmarks' bugs.
+"""
+
+from benchmarks import deep_bugs, public_bugs, stuck_bugs, timed_bugs
+from benchmarks.correct_models import heartbeats, programs
+from happysim import Property
+
+
+def _of_modules(correct: dict[str, Property], modules: str) -> dict[str, Property]:
+    """Return one of the `correct` properties for each of the named `modules`."""
+    by_module = {name.partition(".")[0]: prop for name, prop in correct.items()}
+    return {module: by_module[module] for module in modules.split()}
+
+
+STYLES: dict[str, dict[str, Property]] = {
+    "nodes": {
+        **_of_modules(deep_bugs.CORRECT, "raft vr kafka shards"),
+        **_of_modules(public_bugs.CORRECT, "cassandra redis"),
+        "heartbeats": heartbeats.counts_grow,
+    },
+    "adopted": _of_modules(public_bugs.CORRECT, "adopted_paxos adopted_raft_members"),
+    "one node": _of_modules(public_bugs.CORRECT, "one_node_epaxos one_node_elasticsearch"),
+    "monitor": {"heartbeats": heartbeats.never_forgets},
+    "liveness": {
+        **_of_modules(stuck_bugs.CORRECT, "raft leases zookeeper"),
+        "heartbeats": heartbeats.is_heard,
+    },
+    "timed": _of_modules(timed_bugs.CORRECT, "kubernetes etcd shedlock consul"),
+    "program": {"tasks": programs.no_lost_task, "threads": programs.no_lost_update},
+    "cluster": {"election": programs.one_leader, "pings": programs.pings_arrive},
+    "timed cluster": {"election": programs.one_leader_when_timed},
+}
