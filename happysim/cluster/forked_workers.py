@@ -35,7 +35,7 @@ from happysim.kernel.processes import processors
 from happysim.sandbox.forking import can_fork
 from happysim.sandbox.other_tools import are_files_faked
 from happysim.sandbox.watchdog import (
-    Budget,
+    Limits,
     budget_left,
     end_with,
     failed_attempts,
@@ -247,7 +247,7 @@ class ForkedWorker:
         return self._process.exitcode
 
 
-def _work(job: Callable[[int], Any], numbers: range, budget: Budget, pipe: Connection) -> None:
+def _work(job: Callable[[int], Any], numbers: range, limits: Limits, pipe: Connection) -> None:
     # The parent handles Ctrl-C, and kills this process.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
@@ -258,7 +258,7 @@ def _work(job: Callable[[int], Any], numbers: range, budget: Budget, pipe: Conne
     except RuntimeError as error:  # A limit on threads or memory. The parent makes the runs.
         pipe.send(Raised(repr(error)))
     else:
-        work(job, numbers, budget, pipe.send)
+        work(job, numbers, limits, pipe.send)
 
 
 def _end_with_parent() -> None:

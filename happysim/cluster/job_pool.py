@@ -34,7 +34,7 @@ from happysim.cluster.runs import WHY_DIFFERENT, run_batch
 from happysim.cluster.shipping import packed
 from happysim.cluster.spawned_workers import SpawnedWorker, sendable
 from happysim.cluster.worker import PATIENCE
-from happysim.sandbox.watchdog import Budget, suspended_watchdog
+from happysim.sandbox.watchdog import Limits, suspended_watchdog
 
 _Job = TypeVar("_Job", bound=Callable[[], Any])
 _LOG = logging.getLogger("happysim")
@@ -233,7 +233,7 @@ def _process() -> tuple[bytes, int]:
 
 def _run_sent(home: tuple[bytes, int], name: str, data: bytes) -> Any:
     """Run a job on an executor, unless in the caller's process, whose globals a search changes."""
-    made = home != _process() and run_batch(name, data, range(1), Budget(None, None))
+    made = home != _process() and run_batch(name, data, range(1), Limits(None, None))
     return made[0][0] if made else None
 
 

@@ -15,7 +15,7 @@ from happysim.cluster.errors import ClusterError
 from happysim.cluster.executors import Task, Workers, workers_of
 from happysim.cluster.shipping import Shipment, packed
 from happysim.cluster.worker import PATIENCE, Ended, Raised, work
-from happysim.sandbox.watchdog import Budget, budget_left, end_with, forget_watchdog, interruptible
+from happysim.sandbox.watchdog import Limits, budget_left, end_with, forget_watchdog, interruptible
 
 _T = TypeVar("_T")
 # The target duration of a batch: long compared to a task's overhead, and short to wait for.
@@ -107,7 +107,7 @@ def _in_order(workers: Workers, name: str, data: bytes, count: int) -> Iterator[
 
 
 def run_batch(
-    name: str, data: bytes | None, numbers: range, budget: Budget
+    name: str, data: bytes | None, numbers: range, limits: Limits
 ) -> tuple[list[Any], float] | None:
     """Run the job `name` for each of `numbers`, and return the results and the seconds taken.
 
@@ -115,7 +115,7 @@ def run_batch(
     """
     if not name.startswith(f"{os.getpid()} "):
         forget_watchdog()  # a pool may have forked this worker during a search
-    deadline = math.inf if budget.seconds is None else time.perf_counter() + budget.seconds
+    deadline = math.inf if limits.seconds is None else time.perf_counter() + limits.seconds
     with _ONE_AT_A_TIME:
         deadline = _DEADLINES[name] = min(deadline, _DEADLINES.pop(name, math.inf))
         for old in list(_DEADLINES)[:-_SHIPMENTS_KEPT]:
@@ -128,7 +128,7 @@ def run_batch(
             for old in list(_SHIPPED)[:-_SHIPMENTS_KEPT]:
                 del _SHIPPED[old]
         results, began = list[Any](), time.perf_counter()
-        left = Budget(None if deadline == math.inf else deadline - began, budget.memory_mib)
+        left = limits._replace(seconds=None if deadline == math.inf else deadline - began)
         with nullcontext() if own else _SHIPPED[name].installed():
             work(own or _SHIPPED[name].job, numbers, left, results.append)
         return results, time.perf_counter() - began

@@ -22,7 +22,7 @@ from happysim.cluster.errors import ClusterError
 from happysim.cluster.module_digests import digests, modules_under_test
 from happysim.cluster.shipping import Shipment, packed
 from happysim.cluster.worker import Ended, Raised, work
-from happysim.sandbox.watchdog import Budget, budget_left
+from happysim.sandbox.watchdog import budget_left
 
 _START = f"import sys; sys.path[:] = sys.argv[1:]; from {__name__} import main; main()"
 # How many results a worker may be ahead of the search.
@@ -121,7 +121,7 @@ def main() -> None:
     orders, answers = os.fdopen(os.dup(0), "rb"), os.fdopen(os.dup(1), "wb")
     for descriptor in (0, 1):  # The user's code must not touch the pipes.
         os.dup2(os.open(os.devnull, os.O_RDWR), descriptor)
-    data, numbers, budget, sent_at, recursion_limit = pickle.load(orders)
+    data, numbers, limits, sent_at, recursion_limit = pickle.load(orders)
     threading.Thread(target=_end_with_parent, args=(orders,), daemon=True).start()
     sys.setrecursionlimit(recursion_limit)
     has_loaded = False
@@ -142,9 +142,9 @@ def main() -> None:
     except ClusterError as error:
         write(Raised(repr(error.__cause__)))
     else:
-        seconds = budget.seconds and budget.seconds - (time.time() - sent_at)  # noqa: TID251
+        seconds = limits.seconds and limits.seconds - (time.time() - sent_at)  # noqa: TID251
         with shipment.installed():
-            work(shipment.job, numbers, Budget(seconds, budget.memory_mib), send)
+            work(shipment.job, numbers, limits._replace(seconds=seconds), send)
     os._exit(0)
 
 

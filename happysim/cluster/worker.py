@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from happysim.errors import SearchRestart
 from happysim.sandbox.debugger import DebuggerQuit
-from happysim.sandbox.watchdog import Budget, OutOfBudget, Watchdog, interruptible
+from happysim.sandbox.watchdog import Limits, OutOfBudget, Watchdog, interruptible
 
 # The seconds that a job gets to stop by itself once a budget is used up.
 _JOB_PATIENCE = 1.0
@@ -27,10 +27,10 @@ class Ended(NamedTuple):
 
 
 def work(
-    job: Callable[[int], Any], numbers: range, budget: Budget, send: Callable[[Any], None]
+    job: Callable[[int], Any], numbers: range, limits: Limits, send: Callable[[Any], None]
 ) -> None:
     """Call `send` with the result of `job` for each of `numbers`, or `Raised` or `Ended`."""
-    with Watchdog(*budget) as watch:
+    with Watchdog(*limits) as watch:
         try:
             for number in numbers:
                 with interruptible(_JOB_PATIENCE):

@@ -4,7 +4,7 @@ A search checks its budgets between steps. The watchdog polls them a few times a
 `OutOfBudget` in the running Python code, which ends a search as Ctrl-C does. It raises only if one
 call of a handler or property keeps running after a budget is used up, so that a search that stops
 by itself can still assemble its report. Code that checks no budget, such as a simulation, asks to
-be interrupted sooner.
+be interrupted sooner. With `call_seconds`, the time is also up once one call has run that long.
 
 Memory also counts as used up near a limit of the system, whatever the budget. Polls become more
 frequent as it runs out, and code that goes on allocating gets no more time. A `MemoryError` ends a
@@ -77,11 +77,12 @@ class Hang(str):
     seconds = 0.0
 
 
-class Budget(NamedTuple):
+class Limits(NamedTuple):
     """The arguments of a `Watchdog`."""
 
     seconds: float | None
     memory_mib: float | None
+    call_seconds: float | None = None
 
 
 class _UnraisableFilter:
@@ -115,9 +116,11 @@ _UNRAISABLE_FILTER = _UnraisableFilter()
 class Watchdog:
     """A context manager that enforces budgets on this thread. A nested one does nothing.
 
-    Without `memory_mib`, the default budget applies. `ended` is the cause that stopped the code,
-    "seconds", "memory" or "worker", or None. `during` describes the call that did not return, or
-    else the progress of the run. It may be empty.
+    Without `memory_mib`, the default budget applies. `call_seconds` limits each call of a handler,
+    a property or a scenario's function, and each step of a program.
+
+    `ended` is the cause that stopped the code, "seconds", "memory" or "worker", or None. `during`
+    describes the call that did not return, or else the progress of the run. It may be empty.
     """
 
     def __init__(
@@ -200,6 +203,9 @@ class Watchdog:
             self._since, self._named_at = now, _WARNING_SECONDS
         self._call = call
         lasted = now - self._since
+        if self.call_seconds is not None and lasted >= self.call_seconds:
+            # The whole search is late from now on, so it cannot wait that long for a second call.
+            self.deadline = min(now, self.deadline or now)
         is_urgent, over = self._poll_memory(), self._over(now)
         if over is None:
             self._over_since = math.inf
@@ -277,12 +283,20 @@ def end_if_out_of_memory(error: BaseException) -> None:
     end_with("memory", raiser and f"{raiser} raised MemoryError")
 
 
-def budget_left() -> Budget:
+def budget_left() -> Limits:
     """Return the budgets for a worker that this thread's search starts now."""
     if (watch := _HERE.watch) is None:
-        return Budget(None, None)
+        return Limits(None, None)
     left = None if watch.deadline is None else max(0.0, watch.deadline - time.perf_counter())
-    return Budget(left, watch.memory_mib)
+    return Limits(left, watch.memory_mib, watch.call_seconds)
+
+
+def limit_reached() -> str | None:
+    """Return the `Watchdog.ended` of this thread's search, or None if no limit has stopped it.
+
+    An engine reports such a stop as an interrupt, so this distinguishes it from Ctrl-C.
+    """
+    return None if _HERE.watch is None else _HERE.watch.ended
 
 
 def failed_attempts() -> set[str]:
