@@ -47,7 +47,7 @@ class _Silence:
         if self._is_once:
             self.end()
         is_dropped = unraisable.exc_type is CutOff or FINALIZERS.is_cut_off()
-        if not is_dropped or unraisable.exc_type is KeyboardInterrupt:  # A command raises it again.
+        if not is_dropped or unraisable.exc_type is KeyboardInterrupt:  # `signals.py` repeats it.
             self._outer(unraisable)
 
     def end(self) -> None:

@@ -1,4 +1,9 @@
-"""Lets Ctrl-C and SIGTERM end a check with its partial results."""
+"""Lets Ctrl-C and SIGTERM end a check with its partial results.
+
+A search catches `KeyboardInterrupt`, so its caller does not see the exception. If that caller is a
+test, pytest must stop all the same. So a signal handler records Ctrl-C, which also distinguishes it
+from a `KeyboardInterrupt` that code has raised to end one search.
+"""
 
 from __future__ import annotations
 
@@ -6,8 +11,9 @@ import _thread
 import signal
 import sys
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from types import FrameType
 from typing import Any
 
 from happysim.sandbox.intercept import sandboxed
@@ -16,35 +22,98 @@ from happysim.sandbox.intercept import sandboxed
 _REPEAT_SECONDS = 0.05
 
 
+class CtrlC:
+    """A handler of SIGINT that calls the `outer` one, and records whether that has interrupted."""
+
+    def __init__(self, outer: Any) -> None:
+        self.outer, self.is_pressed = outer, False
+
+    def __call__(self, number: int, frame: FrameType | None) -> None:
+        try:
+            self.outer(number, frame)
+        except KeyboardInterrupt:
+            self.is_pressed = True
+            raise
+
+
+class _Here(threading.local):
+    # The record of the outermost `ctrl_c_noted`.
+    ctrl_c: CtrlC | None = None
+    is_passed_on = False
+
+
+_HERE = _Here()
+
+
 @contextmanager
 def sigterm_as_ctrl_c() -> Iterator[None]:
     """Raise `KeyboardInterrupt` for SIGTERM in the block, unless other code handles that."""
-    is_main = threading.current_thread() is threading.main_thread()
-    if not is_main or signal.getsignal(signal.SIGTERM) != signal.SIG_DFL:
+    if not _is_main_thread() or signal.getsignal(signal.SIGTERM) != signal.SIG_DFL:
         yield
         return
-    outer_hook = sys.unraisablehook
-
-    def on_unraisable(unraisable: Any) -> None:
-        if unraisable.exc_type is KeyboardInterrupt:
-            sandboxed(None, _interrupt_soon)
-        else:
-            outer_hook(unraisable)
-
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    sys.unraisablehook = on_unraisable
     try:
-        yield
+        with _swallowed_interrupts_repeated(signal.SIGTERM, lambda: True):
+            yield
     finally:
         signal.signal(signal.SIGTERM, signal.SIG_DFL)
-        if sys.unraisablehook is on_unraisable:
-            sys.unraisablehook = outer_hook
+
+
+@contextmanager
+def ctrl_c_noted() -> Iterator[CtrlC]:
+    """Yield a record of whether Ctrl-C is pressed in the block, which must act on that itself.
+
+    The calls in the block return their partial results, even under pytest.
+    """
+    if _HERE.ctrl_c is not None:
+        yield _HERE.ctrl_c
+        return
+    outer = signal.getsignal(signal.SIGINT)
+    ctrl_c = CtrlC(outer)
+    if not _is_main_thread() or not callable(outer):
+        yield ctrl_c
+        return
+    try:
+        _HERE.ctrl_c = ctrl_c
+        signal.signal(signal.SIGINT, ctrl_c)
+        with _swallowed_interrupts_repeated(signal.SIGINT, lambda: ctrl_c.is_pressed):
+            yield ctrl_c
+    finally:
+        _HERE.ctrl_c = None
+        if signal.getsignal(signal.SIGINT) is ctrl_c:  # pdb leaves a handler of its own.
+            signal.signal(signal.SIGINT, outer)
+
+
+def note_ctrl_c() -> None:
+    """Record a Ctrl-C that another signal handler has taken."""
+    if _HERE.ctrl_c is not None:
+        _HERE.ctrl_c.is_pressed = True
 
 
 @contextmanager
 def ctrl_c_passed_on() -> Iterator[None]:
-    """Mark a call that catches Ctrl-C, in order to return its partial results."""
-    yield
+    """Mark a call that catches Ctrl-C, in order to return its partial results.
+
+    Inside `passing_ctrl_c_on`, the outermost such call raises `KeyboardInterrupt` instead.
+    """
+    must_raise = _HERE.is_passed_on and _HERE.ctrl_c is None
+    with ctrl_c_noted() as ctrl_c:
+        try:
+            yield
+        finally:
+            if must_raise and ctrl_c.is_pressed:
+                raise KeyboardInterrupt
+
+
+@contextmanager
+def passing_ctrl_c_on() -> Iterator[None]:
+    """Let no check in the block hide Ctrl-C from its caller. The block is a session of pytest."""
+    before = _HERE.is_passed_on
+    _HERE.is_passed_on = True
+    try:
+        yield
+    finally:
+        _HERE.is_passed_on = before
 
 
 @contextmanager
@@ -53,12 +122,13 @@ def deferred_interrupt(seconds: float) -> Iterator[threading.Event]:
 
     `KeyboardInterrupt` is raised only `seconds` later, or for a second signal.
     """
-    is_main = threading.current_thread() is threading.main_thread()
-    both = (signal.SIGINT, signal.SIGTERM) if is_main else ()
-    numbers = [each for each in both if signal.getsignal(each) is signal.default_int_handler]
+    both = (signal.SIGINT, signal.SIGTERM) if _is_main_thread() else ()
+    handlers = {number: signal.getsignal(number) for number in both}
+    numbers = [number for number in both if _is_default(handlers[number])]
     asked, timer = threading.Event(), threading.Timer(seconds, _thread.interrupt_main, numbers[:1])
 
     def on_signal(*_: object) -> None:
+        note_ctrl_c()
         if asked.is_set():
             raise KeyboardInterrupt
         sandboxed(None, asked.set)
@@ -71,8 +141,42 @@ def deferred_interrupt(seconds: float) -> Iterator[threading.Event]:
     finally:
         timer.cancel()
         for number in numbers:
-            signal.signal(number, signal.default_int_handler)
+            signal.signal(number, handlers[number])
 
 
-def _interrupt_soon() -> None:
-    threading.Timer(_REPEAT_SECONDS, _thread.interrupt_main, [signal.SIGTERM]).start()
+def _is_main_thread() -> bool:
+    return threading.current_thread() is threading.main_thread()
+
+
+def _is_default(handler: object) -> bool:
+    """Return whether `handler` does nothing but raise `KeyboardInterrupt`, as Python's own does."""
+    if isinstance(handler, CtrlC):
+        return _is_default(handler.outer)
+    return handler is signal.default_int_handler
+
+
+@contextmanager
+def _swallowed_interrupts_repeated(number: int, is_due: Callable[[], bool]) -> Iterator[None]:
+    """Repeat the signal `number` if a finalizer swallows a `KeyboardInterrupt`, and it `is_due`."""
+    outer_hook = sys.unraisablehook
+    timers: list[threading.Timer] = []
+
+    def repeat_soon() -> None:
+        # Not at once, because this hook would swallow the exception too.
+        timers.append(threading.Timer(_REPEAT_SECONDS, _thread.interrupt_main, [number]))
+        timers[-1].start()
+
+    def on_unraisable(unraisable: Any) -> None:
+        if unraisable.exc_type is KeyboardInterrupt and is_due():
+            sandboxed(None, repeat_soon)
+        else:
+            outer_hook(unraisable)
+
+    sys.unraisablehook = on_unraisable
+    try:
+        yield
+    finally:
+        for timer in timers:
+            timer.cancel()
+        if sys.unraisablehook is on_unraisable:
+            sys.unraisablehook = outer_hook

@@ -27,6 +27,7 @@ from happysim.model.choice import Choice
 from happysim.model.note import info
 from happysim.model.timer import name_of
 from happysim.model.timing import Timing, exact
+from happysim.sandbox.signals import ctrl_c_passed_on
 from happysim.search.property_checker import bound
 from happysim.search.schedule import Run, follow
 from happysim.smt.errors import NotCoveredError, TooLargeError
@@ -110,6 +111,7 @@ class _NoMarginError(Exception):
     """The margin could not be determined. The message says why."""
 
 
+@ctrl_c_passed_on()
 def margin(
     prop: Property,
     parameter: str,

@@ -14,6 +14,7 @@ from happysim.errors import ScenarioError
 from happysim.model.external_control import children_stopped
 from happysim.model.note import NoteKind, as_notes
 from happysim.sandbox.intercept import patched
+from happysim.sandbox.signals import ctrl_c_passed_on
 from happysim.search.check import check
 from happysim.search.external_nodes import audited, external_nodes_used
 from happysim.smt.runs.encoding import CLOCKS
@@ -116,6 +117,7 @@ def smt(
     return Smt(seconds, layers_max, steps_max, clock, least, effort, search)
 
 
+@ctrl_c_passed_on()
 @patched()
 @children_stopped()
 def prove(prop: Property, **options: float | int | str | bool) -> Verdict:

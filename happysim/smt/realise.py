@@ -19,6 +19,7 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.clock import is_clock_start, read_clock
 from happysim.model.network import reject_causal
 from happysim.model.timing import Timing
+from happysim.sandbox.signals import ctrl_c_passed_on
 from happysim.search.schedule import initial_world
 from happysim.search.timing.precedence import precedence
 from happysim.search.timing.validation import forbidden_by_timing
@@ -117,6 +118,7 @@ def realise(
     return realise_schedule(world, found.schedule, timing, seconds=seconds, reorder=reorder)
 
 
+@ctrl_c_passed_on()
 def realise_schedule(
     world: World,
     schedule: Sequence[Choice | str],

@@ -9,6 +9,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from happysim.errors import HappysimError
+from happysim.sandbox.signals import note_ctrl_c
 
 _OLDEST = (4, 12)
 # Values for z3's integer parameters.
@@ -163,5 +164,6 @@ def why_unknown(reason: str, is_late: bool = False) -> str:
     if is_late or "timeout" in reason:
         return LATE
     if "cancel" in reason or "interrupt" in reason:
+        note_ctrl_c()
         raise KeyboardInterrupt
     return f"the solver gave up: {reason}"

@@ -17,6 +17,7 @@ from happysim import Host, Node, World, action, always, explore
 from happysim.kernel import contract, reference, switch
 from happysim.kernel.switch import VARIABLE, kernel
 from happysim.model.choice import Choice, Kind
+from happysim.sandbox.signals import ctrl_c_noted
 from happysim.worlds.tables.rows import Effect
 from properties.support.sizes import sized
 from tests.support.kernels import needs_native
@@ -120,8 +121,9 @@ def test_states_of_any_width_are_counted(
 @needs_native
 def test_ctrl_c_keeps_the_partial_results(native: None) -> None:
     timer = threading.Timer(0.3, os.kill, (os.getpid(), signal.SIGINT))
-    timer.start()
-    report = explore(dials(8, 100), max_worlds=50_000_000)
+    with ctrl_c_noted():
+        timer.start()
+        report = explore(dials(8, 100), max_worlds=50_000_000)
     assert report.stopped == "interrupt"
     assert 0 < report.worlds < 50_000_000
 

@@ -18,6 +18,7 @@ from happysim import Broken, Property, Unknown, explore, simulated, swarm
 from happysim.cluster.forked_workers import results
 from happysim.front.reporting.progress import Progress
 from happysim.sandbox.forking import can_fork
+from happysim.sandbox.signals import ctrl_c_noted
 from happysim.sandbox.watchdog import Watchdog
 from properties.lock.bugs.single_server import TakesAnyRelease
 from properties.lock.simulation import (
@@ -126,7 +127,8 @@ def test_an_interrupt_gives_the_verdict_of_the_runs_so_far(workers: int) -> None
             os.kill(os.getpid(), signal.SIGINT)
 
     policy = simulated(runs=400, until=1.0, workers=workers)
-    report = explore(club, nobody_greets_long, by=policy, progress=interrupt)
+    with ctrl_c_noted():
+        report = explore(club, nobody_greets_long, by=policy, progress=interrupt)
     verdict = report[nobody_greets_long]
     assert isinstance(verdict, Unknown)
     assert verdict.reason == "no violation in 3 simulated runs; interrupted"

@@ -29,6 +29,7 @@ from happysim import (
     reachable,
     step_always,
 )
+from happysim.sandbox.signals import ctrl_c_noted
 from happysim.smt.induction import induction
 from happysim.smt.induction_solver import InductionSolver
 from happysim.smt.local.closure import RAISED, Closure, build_closure
@@ -383,7 +384,9 @@ def test_an_interrupt_ends_all_remaining_proofs(
 
     monkeypatch.setattr(InductionSolver, "_solve", stopped)
     props = (one_winner, one_winner.over(one_winner.scenario, name="again"))
-    report = explore(one_winner.scenario, *props, by=induction(votes_are_given))
+    with ctrl_c_noted() as ctrl_c:
+        report = explore(one_winner.scenario, *props, by=induction(votes_are_given))
+    assert ctrl_c.is_pressed
     assert [str(report[prop]) for prop in props] == ["Unknown (interrupted)"] * 2
     assert (report.stopped, len(solves)) == ("interrupt", 1)
 

@@ -13,6 +13,7 @@ import pytest
 
 from happysim import Holds, Property, Unknown, World, check, smt
 from happysim.model.timing import Timing
+from happysim.sandbox.signals import ctrl_c_noted
 from happysim.smt.induction import induction
 from happysim.smt.margin import margin
 from happysim.smt.realise import Undecided, realise_schedule
@@ -34,7 +35,8 @@ def without_interrupt(test: Callable[..., None]) -> Callable[..., None]:
     @wraps(test)
     def made(*args: Any, **kwargs: Any) -> None:
         try:
-            test(*args, **kwargs)
+            with ctrl_c_noted():
+                test(*args, **kwargs)
         except KeyboardInterrupt:
             pytest.fail("it ends as if by hand")
 

@@ -16,7 +16,9 @@ from typing import Any
 import pytest
 
 from happysim.content.overriding import overriding
+from happysim.front.plugin.ctrl_c import last_after_ctrl_c
 from happysim.sandbox.intercept import here
+from happysim.sandbox.signals import ctrl_c_passed_on
 
 
 def _ignoring_finalizers() -> overriding:
@@ -44,7 +46,8 @@ class DiscardedRuns:
             self._collect()
             return (yield)
         self._has_garbage = True
-        with _ignoring_finalizers():
+        # In this order, so that a Ctrl-C in a finalizer is not ignored.
+        with _ignoring_finalizers(), last_after_ctrl_c(item):
             return (yield)
 
     pytest_runtest_setup = pytest_runtest_call = pytest_runtest_teardown = _phase
@@ -52,7 +55,11 @@ class DiscardedRuns:
     def _collect(self) -> None:
         if self._has_garbage:
             self._has_garbage = False
-            with _ignoring_finalizers(), warnings.catch_warnings(action="ignore"):
+            with (
+                _ignoring_finalizers(),
+                ctrl_c_passed_on(),
+                warnings.catch_warnings(action="ignore"),
+            ):
                 gc.collect()
 
     def pytest_sessionfinish(self) -> None:
