@@ -36,11 +36,23 @@ class _CurrentRun:
     """Collects such exceptions. A process makes one run at a time.
 
     `holding` has, by its name, the event loop of each program that holds a failed task or job.
+    `so_far` outlasts the runs, for a progress line: it has the last fate by class and place.
     """
 
     def __init__(self) -> None:
         self.found: dict[Uncaught, None] = {}
         self.holding: WeakValueDictionary[str, Any] = WeakValueDictionary()
+        self.so_far: dict[tuple[str, str], Uncaught] = {}
+
+    def see(self, uncaught: Uncaught) -> None:
+        """Add `uncaught` to `so_far`. A task that is held for now may be awaited, as before."""
+        key = uncaught.name, uncaught.place
+        if uncaught.fate is not Fate.HELD or key not in self.so_far:
+            self.so_far[key] = uncaught
+
+    def fatal_so_far(self) -> list[Uncaught]:
+        """Return those of `so_far` that were not awaited. Another thread may be adding one."""
+        return [each for each in self.so_far.copy().values() if each.fate is not Fate.AWAITED]
 
     def take(self) -> frozenset[Uncaught]:
         """Return those since the last call. Call it before a run, and while its programs exist."""

@@ -268,7 +268,13 @@ class Loop(TimedLoop):
             stack = error_stack(f"traceback in program {self.config.name}", error, ownership)
             found = replace(found, traceback=_ADDRESS.sub("0x0", "\n".join(stack_lines([stack]))))
         known.setdefault(found)
+        UNCAUGHT.see(found)
         return found
+
+    def note_newly_held(self, error: BaseException) -> None:
+        """Let a progress line name `error`, which has just ended a task that the program holds."""
+        place = place_of_error(error, self.config.ownership)
+        UNCAUGHT.see(Uncaught(type(error).__name__, place, Fate.HELD))
 
     def hold_failed(self) -> None:
         """Note that the program holds a failed task or job, for `note_held` at the run's end."""

@@ -44,6 +44,7 @@ from happysim.kernel.memory import (
 from happysim.sandbox.current_handler import CurrentHandler, raiser_of, running_in
 from happysim.sandbox.debugger import PROMPT
 from happysim.sandbox.intercept import sandboxed
+from happysim.sandbox.poll_listeners import call_innermost, listeners_of_thread
 
 # In seconds: the polling interval, and the duration after which a call counts as hanging.
 _POLL_SECONDS = 0.2
@@ -146,6 +147,7 @@ class Watchdog:
         self._call: CurrentHandler | None = None
         self._since = self._named_at = 0.0
         self._home: FrameType | None = None
+        self._listeners = listeners_of_thread()
         self._timer: _SystemTimer | _ThreadTimer | None = None
 
     @property
@@ -191,6 +193,7 @@ class Watchdog:
         """Poll the budgets, and return whether the code running in `frame` must be interrupted."""
         if PROMPT.is_open:
             return False
+        call_innermost(self._listeners)
         try:
             return self._poll(frame)
         except MemoryError:
@@ -352,6 +355,7 @@ def suspended_watchdog() -> Iterator[None]:
 
 def forget_watchdog() -> None:
     """Drop the watchdog in a forked process, which does not inherit its parent's timers."""
+    listeners_of_thread().clear()  # Only the parent shows progress.
     if _HERE.watch is not None:
         if isinstance(_HERE.watch._timer, _SystemTimer):
             signal.signal(signal.SIGALRM, signal.SIG_DFL)

@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import nullcontext
 from dataclasses import replace
-from functools import partial
 from typing import Any
 
 import pytest
 
+from happysim.front.plugin.session_progress import SessionProgress
+from happysim.front.plugin.terminal_output import TerminalOutput
 from happysim.front.reporting.evidence_text import exception_lines, merged
-from happysim.front.reporting.progress import ProgressLog
 from happysim.front.reporting.reporter import Reporter, not_checked, warned
 from happysim.front.reporting.rows import Row, is_warning
 from happysim.front.reporting.screen import Screen
@@ -24,8 +23,8 @@ _REPORTER = pytest.StashKey[Reporter]()
 def reporter_of(config: pytest.Config) -> Reporter:
     """Return the session's reporter. Its diagrams fit the terminal, and have no colors."""
     if _REPORTER not in config.stash:
-        write = partial(_write, config)
-        screen = Screen(write, partial(ProgressLog, write=write), terminal_width(config))
+        output = TerminalOutput(config, terminal_width(config))
+        screen = Screen(output.write, SessionProgress(output), output.width)
         folder = config.rootpath / config.getoption("happysim_save")
         is_verbose, is_full = config.getoption("verbose", 0) >= 1, config.getoption("happysim_full")
         config.stash[_REPORTER] = Reporter(screen, folder, is_verbose, is_full)
@@ -46,20 +45,10 @@ def terminal_width(config: pytest.Config) -> int | None:
     return getattr(terminal, "_screen_width", None)
 
 
-def _write(config: pytest.Config, text: str) -> None:
-    terminal, capture = map(config.pluginmanager.get_plugin, ("terminalreporter", "capturemanager"))
-    if terminal is not None:
-        with capture.global_and_fixture_disabled() if capture else nullcontext():
-            terminal.ensure_newline()
-            # With -q the line of dots is open, and pytest does not know.
-            terminal.write_line(f"\n{text}" if terminal._tw.width_of_current_line else text)
-            terminal.flush()
-
-
 def exit_if_interrupted(config: pytest.Config, text: str) -> None:
     """If Ctrl-C interrupted shrinking, print the counterexample `text` and stop pytest."""
     if reporter_of(config).is_interrupted:
-        _write(config, text)
+        reporter_of(config).screen.write(text)
         pytest.exit("interrupted while shrinking a counterexample", pytest.ExitCode.INTERRUPTED)
 
 

@@ -1,17 +1,26 @@
-"""The progress of a search or of shrinking: a live line on a terminal, or else a log."""
+"""The progress of a search or of shrinking: a live line on a terminal, or else a log.
+
+A display is refreshed when the search reports its counts. While it is entered, the watchdog's polls
+refresh it too, because one run or one handler may take long; see `sandbox/poll_listeners.py`.
+"""
 
 from __future__ import annotations
 
+import math
 import sys
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Self
 
+from happysim.content.overriding import overriding
 from happysim.content.plain_text import plain
+from happysim.front.reporting.progress_text import fitted, text_of_uncaught, texts_of_counts
 from happysim.kernel.contract import Exploration
-from happysim.kernel.memory import used_mib
+from happysim.model.uncaught import UNCAUGHT, Uncaught
 from happysim.sandbox.debugger import PROMPT
+from happysim.sandbox.poll_listeners import called_at_polls
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -19,52 +28,148 @@ if TYPE_CHECKING:
 _EVERY_SECONDS = 0.2
 # The seconds before the first line of a log, and the most between two.
 _FIRST_SECONDS, _SILENCE_MAX = 5.0, 300.0
+# A shorter search gets no line, however long the searches before it have taken.
+_SHORT_SECONDS = 0.5
+_ADVICE = "; Ctrl-C stops with partial results"
+# The columns of rich's spinner, and the last one, in which some terminals wrap.
+_SPINNER_COLUMNS = 3
+
+
+@dataclass
+class ProgressHistory:
+    """What the successive displays of one screen remember.
+
+    Attributes:
+        waited: The seconds of earlier displays, which count towards the first line.
+        logged_at: The `time.perf_counter()` of the last line.
+        uncaught: By title, the exceptions of programs that are known, as from a suite's first run.
+        named: The class and place of each exception that a line has named.
+    """
+
+    waited: float = 0.0
+    logged_at: float = -math.inf
+    uncaught: dict[str, list[Uncaught]] = field(default_factory=dict)
+    named: set[tuple[str, str]] = field(default_factory=set)
 
 
 class ProgressLog:
-    """Logs progress after 5 seconds, 10, 20 and so on, for output that cannot be overwritten."""
+    """Logs progress after 5 seconds, 10, 20 and so on, for output that cannot be overwritten.
 
-    def __init__(self, title: str, write: Callable[[str], None]) -> None:
-        self.title, self.write = plain(title), write
-        self.began = time.perf_counter()
-        self.next = _FIRST_SECONDS
+    Args:
+        title: The start of each line.
+        write: Prints a line that stays.
+        width: The most columns of a line, or None.
+        history: Is shared with the other displays of the screen.
+    """
+
+    # The fewest seconds between two lines, even of different displays.
+    pause_seconds = 0.0
+
+    def __init__(
+        self,
+        title: str,
+        write: Callable[[str], None],
+        width: int | None = None,
+        history: ProgressHistory | None = None,
+    ) -> None:
+        self.title, self.write, self.width = plain(title), write, width
+        self.history = history or ProgressHistory()
+        self.began = self._refreshed_at = time.perf_counter()
+        self.next = self._first = _FIRST_SECONDS
+        # Returns the progress after some seconds, in texts from the longest to the shortest.
+        self._describe: Callable[[float], Sequence[str]] = lambda seconds: [
+            f"running, {seconds:.0f} s"
+        ]
+        self._is_paused = self._has_named = False
+        self._exits = ExitStack()
 
     def __enter__(self) -> Self:
+        if self.history.logged_at == -math.inf:
+            rest = max(_SHORT_SECONDS, self._first - self.history.waited)
+            self.next = self._first = min(self._first, rest)
+        UNCAUGHT.so_far.clear()
+        self._exits.enter_context(called_at_polls(self._refresh))
         return self
 
     def __exit__(self, *error: object) -> None:
-        pass
+        self._exits.close()
+        self.history.waited += time.perf_counter() - self.began
+        if uncaught := UNCAUGHT.fatal_so_far():
+            self.history.uncaught[self.title] = uncaught
 
     def __call__(self, counts: Exploration) -> None:
         """Show the `counts` of a running search: states, speed, depth and memory."""
-
-        def describe(seconds: float) -> str:
-            return (
-                f"{counts.worlds:,} states, {counts.steps / seconds:,.0f} transitions/s, "
-                f"depth {counts.depth}, {used_mib():,.0f} MiB, {seconds:.0f} s"
-            )
-
-        self.update(describe)
+        # Holding `counts` would keep the states of a search that has ended.
+        states, steps, depth = counts.worlds, counts.steps, counts.depth
+        self._describe = lambda seconds: texts_of_counts(states, steps, depth, seconds)
+        self._refresh()
 
     def update(self, describe: Callable[[float], str]) -> None:
-        """Log `describe(seconds elapsed)` if the next line is due."""
-        seconds = time.perf_counter() - self.began
-        if seconds >= self.next:
-            self.next = seconds + min(seconds, _SILENCE_MAX)
-            self.write(f"{self.title}: {describe(seconds)}; Ctrl-C stops with partial results")
+        """Show `describe(seconds elapsed)` from now on."""
+        self._describe = lambda seconds: [describe(seconds)]
+        self._refresh()
 
     @contextmanager
     def paused(self) -> Iterator[None]:
         """Suspend the progress display, so that other output can be printed."""
-        yield
+        with overriding(self, "_is_paused", True):
+            yield
+
+    def _refresh(self) -> None:
+        if self._is_paused:
+            return
+        seconds = time.perf_counter() - self.began
+        with overriding(self, "_is_paused", True):  # A poll may interrupt this method.
+            self._show(seconds)
+            if seconds >= self._first and not self._has_named:
+                self._name_uncaught()
+
+    def _show(self, seconds: float) -> None:
+        """Log a line if one is due after `seconds`."""
+        now = self.began + seconds
+        if seconds < self.next or now < self.history.logged_at + self.pause_seconds:
+            return
+        texts = self._describe(seconds)
+        self.write(fitted(self.title, [texts[0] + _ADVICE, *texts], self.width))
+        self.next = max(_FIRST_SECONDS, seconds + min(seconds, _SILENCE_MAX))
+        self.history.logged_at = now
+
+    def _is_redraw_due(self, seconds: float) -> bool:
+        """Return whether to redraw a live line after `seconds`: at most five times a second."""
+        if self.began + seconds - self._refreshed_at < _EVERY_SECONDS:
+            return False
+        self._refreshed_at = self.began + seconds
+        return True
+
+    def _name_uncaught(self) -> None:
+        """Print the first exception that has ended a thread or a task, and that no line has named.
+
+        A search that finds no progress may be waiting for that thread.
+        """
+        for each in (*self.history.uncaught.get(self.title, ()), *UNCAUGHT.fatal_so_far()):
+            if (each.name, each.place) not in self.history.named:
+                self._write_above(fitted(self.title, [text_of_uncaught(each)], self.width))
+                self.history.named.add((each.name, each.place))
+                self._has_named = True
+                return
+
+    def _write_above(self, text: str) -> None:
+        """Print the line `text` from a poll, above a live line if there is one."""
+        self.write(text)
 
 
 class Progress(ProgressLog):
     """Shows progress in one line that is updated in place; without a terminal, logs to stderr."""
 
-    def __init__(self, console: Console, title: str) -> None:
-        super().__init__(title, lambda text: print(plain(text), file=sys.stderr, flush=True))
-        self.updated_at = self.began
+    def __init__(
+        self,
+        console: Console,
+        title: str,
+        width: int | None = None,
+        history: ProgressHistory | None = None,
+    ) -> None:
+        super().__init__(title, self._print, width, history)
+        self._console, self._stderr = console, sys.stderr
         self.status = None
         if console.is_terminal:
             from rich.live import Live  # noqa: PLC0415
@@ -72,40 +177,46 @@ class Progress(ProgressLog):
 
             from happysim.front.reporting.plain_console import cell  # noqa: PLC0415
 
-            self.status, self._cell = Status(cell(title), console=console), cell
+            self.status, self._cell = Status("", console=console), cell
+            self._set_status([""])
             # The status would keep a thread, and a process with threads cannot fork its workers.
             self.live = Live(self.status, console=console, auto_refresh=False, transient=True)
 
     def __enter__(self) -> Self:
         if self.status is not None:
+            # Otherwise rich writes to `sys.stdout`, which a program may have redirected.
+            self._exits.enter_context(overriding(self._console, "_file", self._console.file))
             self.live.start(refresh=True)
-            self._outer, PROMPT.free_terminal = PROMPT.free_terminal, self.paused
-        return self
-
-    def __exit__(self, *error: object) -> None:
-        if self.status is not None:
-            PROMPT.free_terminal = self._outer
-            self.live.stop()
+            self._exits.callback(self.live.stop)
+            self._exits.enter_context(overriding(PROMPT, "free_terminal", self.paused))
+        return super().__enter__()
 
     @contextmanager
     def paused(self) -> Iterator[None]:
         """Remove the live line while other output is printed."""
-        if self.status is None or not self.live.is_started:
+        with super().paused(), ExitStack() as after:
+            if self.status is not None and self.live.is_started:
+                self.live.stop()
+                after.callback(self.live.start, refresh=True)
             yield
-            return
-        self.live.stop()
-        try:
-            yield
-        finally:
-            self.live.start(refresh=True)
 
-    def update(self, describe: Callable[[float], str]) -> None:
-        """Redraw the live line with `describe(seconds elapsed)`, at most five times a second."""
+    def _print(self, text: str) -> None:
+        print(plain(text), file=self._stderr, flush=True)
+
+    def _show(self, seconds: float) -> None:
         if self.status is None:
-            super().update(describe)
-            return
-        now = time.perf_counter()
-        if now - self.updated_at >= _EVERY_SECONDS:
-            self.updated_at = now
-            self.status.update(self._cell(f"{self.title}: {describe(now - self.began)}"))
+            super()._show(seconds)
+        elif self._is_redraw_due(seconds):
+            self._set_status(self._describe(seconds))
             self.live.refresh()
+
+    def _set_status(self, texts: Sequence[str]) -> None:
+        assert self.status is not None
+        line = fitted(self.title, texts, self._console.width - _SPINNER_COLUMNS)
+        self.status.update(self._cell(line))
+
+    def _write_above(self, text: str) -> None:
+        if self.status is None:
+            self.write(text)
+        else:
+            self._console.print(self._cell(text))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 import textwrap
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -10,7 +11,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from happysim.content.plain_text import plain
-from happysim.front.reporting.progress import Progress, ProgressLog
+from happysim.front.reporting.progress import Progress, ProgressHistory, ProgressLog
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -42,9 +43,12 @@ class Screen:
 
         columns = os.environ.get("COLUMNS", "")
         width = int(columns) or None if columns.isdecimal() else None
+        # Progress goes to stderr, which may be a terminal while stdout is a pipe.
+        is_seen = console.is_terminal or (sys.stderr is not None and sys.stderr.isatty())
+        progress_width = console.width if is_seen else width
         return cls(
             partial(Console.out, console, highlight=False),
-            partial(Progress, console),
+            partial(Progress, console, width=progress_width, history=ProgressHistory()),
             console.width if console.is_terminal else width,
             not console.encoding.startswith("utf"),
             console.is_terminal and not console.no_color,

@@ -418,6 +418,7 @@ class Instance:
     def _report_unretrieved(self, ended: list[Any]) -> None:
         for error in [each._exception for each in self.failed if not each._log_traceback]:
             self.loop.note_uncaught(error, Fate.AWAITED)
+        newly_ended = len(ended)
         ended[:0] = self.failed
         self.failed.clear()
         while ended:
@@ -434,6 +435,8 @@ class Instance:
                 else:
                     self.failed.append(task)
                     self.loop.hold_failed()
+                    if len(ended) < newly_ended:
+                        self.loop.note_newly_held(task._exception)
 
     def unawaited(self) -> Exception | None:
         """Return the failed assertion of a task or thread that nothing has awaited, or None.

@@ -2,14 +2,25 @@
 
 from __future__ import annotations
 
+import asyncio
 import io
+import re
+import sys
+import threading
+import time
+from contextlib import redirect_stderr, redirect_stdout, suppress
+from typing import Any
 
 import pytest
+from rich.cells import cell_len
 from rich.console import Console
 
+from happysim import Simulation, World, program
 from happysim.front.reporting import progress
-from happysim.front.reporting.progress import Progress
+from happysim.front.reporting.progress import Progress, ProgressHistory, ProgressLog
 from happysim.kernel.contract import Exploration
+from happysim.sandbox import watchdog
+from happysim.sandbox.poll_listeners import call_innermost
 
 
 class Clock:
@@ -73,3 +84,117 @@ def test_progress_is_updated_at_most_five_times_a_second(clock: Clock) -> None:
         "two_clients(): 300",
         "two_clients(): 900",
     ]
+
+
+@pytest.mark.parametrize("title", ["t()", "cluster(" + "size=3, " * 20 + ")", "世界" * 40, "a\nb"])
+@pytest.mark.parametrize("width", [40, 80])
+def test_a_line_fits_the_width_and_keeps_its_counts(clock: Clock, title: str, width: int) -> None:
+    lines: list[str] = []
+    log = ProgressLog(title, lines.append, width)
+    clock.seconds += 100
+    log(Exploration(worlds=12_345_678, steps=99_999_999, depth=123))
+    (line,) = lines
+    assert cell_len(line) <= width
+    assert "\n" not in line
+    assert re.fullmatch(rf"{title[0]}.*: 12,345,678 states, .*100 s(;.*)?", line)
+
+
+def test_short_searches_count_towards_the_first_line(clock: Clock) -> None:
+    lines: list[str] = []
+    history = ProgressHistory()
+    for title in "abcdef":
+        with ProgressLog(title, lines.append, history=history) as log:
+            clock.seconds += 4
+            log.update(lambda seconds: "busy")
+    assert [line[0] for line in lines] == ["c"]
+
+
+def dies() -> None:
+    raise KeyError("timeout")
+
+
+async def dies_as_task() -> None:
+    dies()
+
+
+async def with_thread() -> None:
+    threading.Thread(target=dies).start()
+    await asyncio.sleep(100)
+
+
+async def with_held_task() -> None:
+    task = asyncio.create_task(dies_as_task())
+    await asyncio.sleep(100)
+    task.cancel()
+
+
+async def with_awaited_task() -> None:
+    task = asyncio.create_task(dies_as_task())
+    await asyncio.sleep(0.1)
+    with suppress(KeyError):
+        await task
+    await asyncio.sleep(100)
+
+
+@pytest.mark.parametrize(
+    ("main", "victims"),
+    [(with_thread, ["a thread"]), (with_held_task, ["a task"]), (with_awaited_task, [])],
+)
+def test_an_exception_of_an_unfinished_run_is_named_once(
+    main: Any, victims: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    lines: list[str] = []
+    history = ProgressHistory()
+    with ProgressLog("t", lines.append, history=history):
+        simulation = Simulation(World.of(program("p", main)))
+        simulation.run(1.0)
+    monkeypatch.setattr(progress, "_FIRST_SECONDS", 0.0)
+    for _ in range(2):
+        with ProgressLog("t", lines.append, history=history) as log:
+            log.update(lambda seconds: "busy")
+    place = f"test_progress.py, line {dies.__code__.co_firstlineno + 1}, in dies"
+    named = [line for line in lines if "busy" not in line]
+    assert named == [f"t: KeyError ({place}) has ended {each}" for each in victims]
+
+
+@pytest.mark.parametrize("is_terminal", [False, True])
+@pytest.mark.parametrize("has_alarm", [False, True], ids=["helper thread", "SIGALRM"])
+def test_polls_show_progress_and_leave_redirected_streams_alone(
+    is_terminal: bool, has_alarm: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("TERM", "xterm")
+    monkeypatch.setattr(progress, "_FIRST_SECONDS", 0.0)
+    monkeypatch.setattr(progress, "_EVERY_SECONDS", 0.0)
+    monkeypatch.setattr(watchdog, "_POLL_SECONDS", 0.01)
+    if not has_alarm:
+        monkeypatch.setattr(watchdog._SystemTimer, "is_free", lambda: False)
+    screen, own = io.StringIO(), io.StringIO()
+    with (
+        redirect_stdout(screen),
+        redirect_stderr(screen),
+        Progress(Console(force_terminal=is_terminal), "t"),
+        redirect_stdout(own),
+        redirect_stderr(own),
+        watchdog.Watchdog(None, None),
+    ):
+        for _ in range(1000):
+            if "t: running, " not in screen.getvalue():
+                time.sleep(0.01)
+    assert "t: running, " in screen.getvalue()
+    assert own.getvalue() == ""
+
+
+def test_a_listener_is_hidden_from_the_code_that_it_interrupts() -> None:
+    calls: list[str] = []
+
+    def listener() -> None:
+        raise BrokenPipeError
+
+    before = sys.gettrace()
+    sys.settrace(lambda frame, *_: calls.append(frame.f_code.co_name))
+    try:
+        call_innermost([listener])
+        cell_len("")
+    finally:
+        sys.settrace(before)
+    assert calls[:2] == ["call_innermost", "cell_len"]

@@ -149,7 +149,8 @@ class Search:
     def _explore(self) -> tuple[Verdict, Report]:
         """Run the search. Fail or skip the test, or stop pytest, if its result calls for that."""
         options = self.options | {"seconds": self.test.seconds_left}
-        verdict, report = until_raised(self.prop.scenario, **options)
+        with reporter_of(self.item.config).screen.progress(self.item.name):
+            verdict, report = until_raised(self.prop.scenario, **options)
         if isinstance(verdict, Broken):
             self._fail(replace(verdict, notes=()), None)
         if report.stopped == "interrupt":

@@ -1,0 +1,47 @@
+"""The texts of a progress line, and how they are shortened to fit the screen."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from happysim.content.plain_text import plain
+from happysim.content.styled_text import cells, clip
+from happysim.kernel.memory import used_mib
+from happysim.model.uncaught import Fate, Uncaught
+
+# Details are left out before a title is cut to fewer columns than the first. It keeps the second.
+_TITLE_COLUMNS, _TITLE_COLUMNS_MIN = 32, 12
+_DOTS = "..."
+
+
+def texts_of_counts(states: int, steps: int, depth: int, seconds: float) -> list[str]:
+    """Describe a search after `seconds`, in texts with fewer and fewer details."""
+    speed, memory = f"{steps / max(seconds, 1e-9):,.0f} transitions/s", f"{used_mib():,.0f} MiB"
+    return [
+        f"{states:,} states, {speed}, depth {depth}, {memory}, {seconds:.0f} s",
+        f"{states:,} states, depth {depth}, {memory}, {seconds:.0f} s",
+        f"{states:,} states, {seconds:.0f} s",
+    ]
+
+
+def text_of_uncaught(uncaught: Uncaught) -> str:
+    """Describe an exception of a program, with its class and place first, as the end may be cut."""
+    victim = {Fate.THREAD: "a thread", Fate.JOB: "an executor's job"}.get(uncaught.fate, "a task")
+    error = f"{uncaught.name} ({uncaught.place})" if uncaught.place else uncaught.name
+    return f"{error} has ended {victim}"
+
+
+def fitted(title: str, texts: Sequence[str], width: int | None) -> str:
+    """Return one line of at most `width` columns: `title`, and the first of `texts` that fits."""
+    title = _in_one_line(title)
+    texts = [f": {_in_one_line(each)}" if each else "" for each in texts]
+    if width is None:
+        return title + texts[0]
+    room = width - min(cells(title), _TITLE_COLUMNS)
+    text = next((each for each in texts if cells(each) <= room), texts[-1])
+    title = clip(title, max(_TITLE_COLUMNS_MIN, width - cells(text)), _DOTS)
+    return clip(title + text, width, _DOTS)
+
+
+def _in_one_line(text: str) -> str:
+    return plain(text).replace("\n", " ").replace("\t", " ")
