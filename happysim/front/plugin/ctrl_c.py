@@ -18,8 +18,11 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_call(item: pytest.Item) -> Generator[None, object, object]:
-    """Let the item of a property or a trace report its partial results, and stop after it."""
+def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
+    """Let the item of a property or a trace report its partial results, and stop after it.
+
+    A wrapper of only the call would add its frames, and pytest's, to the traceback of an error.
+    """
     if not type(item).__module__.startswith("happysim."):
         return (yield)
     with last_after_ctrl_c(item):
