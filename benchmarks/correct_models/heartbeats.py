@@ -25,7 +25,7 @@ class Leader(Node):
 
     @on.timer("beat")
     def beat(self, host):
-        host.broadcast(Beat())
+        host.broadcast(Beat(), to=["a", "b", "c"])
         host.set_timer("beat")
 
 
@@ -47,7 +47,7 @@ def counts_grow(world):
 
 
 @monitor(cluster)
-class never_forgets:  # noqa: N801 - the name of a property
+class never_forgets:
     most = 0
 
     def __call__(self, world, choice):

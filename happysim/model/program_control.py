@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
+from dataclasses import dataclass
 from typing import Any, Protocol
 
 from happysim.errors import DeterminismError, HappysimError
@@ -46,6 +47,18 @@ class WrongMerge(HappysimError):
         )
 
 
+@dataclass
+class ProgramEffort:
+    """The `steps` of programs that a search has computed, with sums over the states after them.
+
+    Unlike the replays that led to those steps, these counts depend on no kernel or worker.
+    """
+
+    steps: int = 0
+    threads: int = 0
+    state_bytes: int = 0
+
+
 class ProgramControl(Protocol):
     """The operations that a search performs on the programs (asyncio processes) of one world."""
 
@@ -60,6 +73,10 @@ class ProgramControl(Protocol):
     @property
     def is_alone(self) -> bool:
         """True if there is one program, and no real server process such as a database."""
+
+    @property
+    def effort(self) -> ProgramEffort:
+        """The totals of all programs so far."""
 
     @property
     def changed_globals(self) -> set[str]:

@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING, Any
 from happysim.runner.observer import Display, Observer
 from happysim.runner.queued_search import QueuedSearch
 from happysim.runner.samples import overrun_text
-from happysim.runner.turns import Limits, take_turn
+from happysim.runner.turns import TurnLimits, take_turn
 from happysim.runner.worker_searches import SearchesAhead
 from happysim.sandbox.signals import sigterm_as_ctrl_c
 from happysim.search.check import preflight
@@ -137,7 +137,7 @@ class Runner:
     def _stage_of(self, queued: QueuedSearch) -> int:
         return self._first + queued.turns
 
-    def _limits_of(self, queued: QueuedSearch) -> Limits:
+    def _limits_of(self, queued: QueuedSearch) -> TurnLimits:
         """Return the limits of the next turn of `queued`."""
         others = [each for each in self._queue if each.is_pending and each is not queued]
         stage = self._stage_of(queued)
@@ -157,7 +157,7 @@ class Runner:
         if queued.search.is_of_suite:  # Its samples take no turns, so they must leave some time.
             later = self._queue[self._queue.index(queued) + 1 :]
             left /= min(1 + sum(each.is_pending for each in later), _SUITE_SHARES)
-        return Limits(seconds, left, must_yield)
+        return TurnLimits(seconds, left, must_yield)
 
     def _give_turn(self, queued: QueuedSearch) -> None:
         self.try_first_steps(queued)

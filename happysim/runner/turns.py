@@ -27,7 +27,7 @@ from happysim.spec.verdict import Verdict
 _RESTART_FACTOR = 4
 
 
-class Limits(NamedTuple):
+class TurnLimits(NamedTuple):
     """The limits of a turn.
 
     Attributes:
@@ -43,7 +43,7 @@ class Limits(NamedTuple):
 
 def take_turn(
     search: Search,
-    limits: Limits,
+    limits: TurnLimits,
     progress: Progress | None = None,
     on_overrun: Callable[[Overrun], None] | None = None,
 ) -> Report:
@@ -71,7 +71,7 @@ def take_turn(
 
 
 def _explore(
-    search: Search, limits: Limits, progress: Progress | None, budget: Budget | None = None
+    search: Search, limits: TurnLimits, progress: Progress | None, budget: Budget | None = None
 ) -> Report:
     by, policy = search.policy, search.policy or search.scenario.bounds.by or Portfolio()
     if search.checks_each and hasattr(policy, "for_each_property"):

@@ -19,11 +19,14 @@ _SPAN = 4
 # The search nears its end if the waiting states for each expanded one have fallen to this share
 # over a span. Measured shares were 0.66 to 0.81 in finite models, and about 1 in endless ones.
 _FALL = 0.85
+# The early fall from more than so many, which any search has, does not count.
+_RATIO_MAX = 2
 # Unbounded counters give a deep search, whose frontier grows by a constant power of its states. In
 # a finite model that power falls by more than this from span to span.
 _DEEP, _POWER_FALL = 48, 0.03
-# A frontier that grows by a power below this one is shrinking, and does not just waver.
-_SHRINKING = -0.1
+# A frontier is near or past its peak if that power has fallen below the first by the second. With
+# fewer states than the third, it only wavers.
+_PEAK_POWER, _PEAK_FALL, _WAITING_MIN = 0.4, 0.1, 16
 # The growth between two recorded points.
 _RESOLUTION = 1.05
 
@@ -58,16 +61,28 @@ class Frontier:
         now = self._points[-1]
         before = self._span_before(now)
         ratio, ratio_before = now.waiting / now.expanded, before.waiting / before.expanded
-        if ratio >= 1 and ratio >= _FALL * ratio_before:
+        if ratio >= max(1, min(_RATIO_MAX, _FALL * ratio_before)):
             return False
-        return not self._only_counts(now, before)
+        return self.is_past_peak or not self._only_counts(now, before)
+
+    @property
+    def is_past_peak(self) -> bool:
+        """Whether the frontier has nearly stopped growing, or shrinks. That is a surer sign."""
+        if not self._points:
+            return False
+        now = self._points[-1]
+        before = self._span_before(now)
+        power, power_before = _power(before, now), _power(self._span_before(before), before)
+        return before.waiting >= _WAITING_MIN and power < min(
+            _PEAK_POWER, power_before - _PEAK_FALL
+        )
 
     def _only_counts(self, now: _Point, before: _Point) -> bool:
         """Return whether the states grow steadily and polynomially, as unbounded counters do."""
         if now.depth < _DEEP or now.calls == before.calls:
             return False
         power, power_before = _power(before, now), _power(self._span_before(before), before)
-        return power > _SHRINKING and power > power_before - _POWER_FALL
+        return before.waiting < _WAITING_MIN or power > power_before - _POWER_FALL
 
     def _span_before(self, point: _Point) -> _Point:
         earlier = (each for each in self._points if _SPAN * each.expanded <= point.expanded)
@@ -85,8 +100,8 @@ def outlook_of(
     frontier: Frontier, scenario: Scenario, within: Callable[[World], bool] | None
 ) -> Outlook:
     """Return the outlook of a search of nodes with this `frontier`, in which any timer may fire."""
-    # A constraint may limit the messages in a way that `unbounded_sends` does not see.
-    if within is not None and frontier.is_ending:
+    # A constraint or a goal may limit the messages in a way that `unbounded_sends` does not see.
+    if frontier.is_past_peak:
         return Outlook.ENDING
     if next(unbounded_sends(scenario, within), None):
         return Outlook.ENDLESS

@@ -22,7 +22,7 @@ from happysim import (
 )
 from happysim.invariants import monotonic
 from happysim.runner import turns
-from happysim.runner.turns import Limits, take_turn
+from happysim.runner.turns import TurnLimits, take_turn
 from happysim.runner.worker_searches import Search
 from happysim.sim.run_series import RunSeries
 from happysim.spec.scenario import scenario_of
@@ -56,7 +56,7 @@ def test_a_policy_gets_turns_by_declaring_that_it_can_pause() -> None:
 
     def stopped(policy):
         search = Search(prop.scenario, [prop], policy, {"max_worlds": 2000})
-        return take_turn(search, Limits(1e-9)).stopped
+        return take_turn(search, TurnLimits(1e-9)).stopped
 
     assert (stopped(Undeclared()), stopped(Pausing())) == ("worlds", "turn")
 
@@ -76,7 +76,9 @@ def test_a_policy_gets_turns_by_declaring_that_it_can_pause() -> None:
 )
 def test_a_turn_shortens_only_a_search_that_will_have_another(policy, own, turn, given, stopped):
     with mock.patch.object(turns, "explore", return_value=report("seconds")) as explore:
-        found = take_turn(Search(scenario_of(World.of), [], policy, {"seconds": own}), Limits(turn))
+        found = take_turn(
+            Search(scenario_of(World.of), [], policy, {"seconds": own}), TurnLimits(turn)
+        )
     assert found.stopped == stopped
     assert [call.kwargs["seconds"] for call in explore.call_args_list] == [given]
 
@@ -102,7 +104,7 @@ def test_simulated_runs_go_on_after_a_violation_instead_of_starting_over(monkeyp
     alone = [check(each, by=by) for each in properties]
     made, job = [], RunSeries.job
     monkeypatch.setattr(RunSeries, "job", lambda self, at: made.append(at) or job(self, at))
-    report = take_turn(Search(properties[0].scenario, properties, by, {}), Limits())
+    report = take_turn(Search(properties[0].scenario, properties, by, {}), TurnLimits())
     assert [str(report[each]) for each in properties] == [*map(str, alone)]
     assert [report[each].notes for each in properties[:2]] == [each.notes for each in alone[:2]]
     assert (made == sorted(made), len(made), report.runs) == (True, 62, 60)
@@ -125,5 +127,5 @@ def test_simulated_runs_go_on_after_the_violation_of_an_invariant_that_reads_the
     rises = monotonic(clock, lambda node: node.left)
     positive = always(clock)(lambda world: world["a"].left > 0)
     by = simulated(runs=2, workers=1)
-    report = take_turn(Search(rises.scenario, [rises, positive], by, {}), Limits())
+    report = take_turn(Search(rises.scenario, [rises, positive], by, {}), TurnLimits())
     assert (report[rises].broken, report[positive].broken) == (True, False)

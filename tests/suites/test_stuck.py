@@ -23,7 +23,7 @@ from happysim import (
     unlimited,
 )
 from happysim.front.reporting.results import is_clean_sample, result_of
-from happysim.runner.turns import Limits, take_turn
+from happysim.runner.turns import TurnLimits, take_turn
 from happysim.runner.worker_searches import Search
 from happysim.suites import Suite
 from happysim.suites.protocols.swim.invariants import converges
@@ -117,7 +117,7 @@ def test_swim_revives_a_member_across_a_link_that_stays_cut() -> None:
 def test_a_member_is_one_uninterrupted_sample() -> None:
     (member,) = fewer_runs(suites.multi_leader(), 10).never_stuck
     member = replace(member, is_in_suite=True)
-    report = take_turn(Search(member.scenario, [member], None, {}), Limits(1e-9))
+    report = take_turn(Search(member.scenario, [member], None, {}), TurnLimits(1e-9))
     assert report.stopped == "worlds"
     assert is_clean_sample(result_of(member, report), report)
 
@@ -133,7 +133,7 @@ def test_it_is_one_with_another_seed_too(name: str) -> None:
 
     def stopped(**changes: int) -> str | None:
         by = replace(own, **changes)
-        return take_turn(Search(member.scenario, [member], by, {}), Limits(1e-9)).stopped
+        return take_turn(Search(member.scenario, [member], by, {}), TurnLimits(1e-9)).stopped
 
     assert stopped(seed=2, workers=1) in ("worlds", "runs")
     if hasattr(own, "runs"):

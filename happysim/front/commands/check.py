@@ -80,6 +80,7 @@ def add_arguments(check: argparse.ArgumentParser) -> None:
         action="store_true",
         help="give every note of a verdict in full, and the transitions and depth of its search",
     )
+    add_json(check)
     _add_output(check.add_argument_group("output"))
     add_search(check)
     check.add_argument_group("long checks").add_argument(
@@ -112,7 +113,6 @@ def _add_output(group: Any) -> None:
         action="store_true",
         help="list the messages, timers, actions, faults and branches that never happened",
     )
-    add_json(group)
 
 
 def _check(options: argparse.Namespace, console: Console) -> int:

@@ -14,7 +14,7 @@ from functools import cached_property
 from typing import Any, NamedTuple
 
 from happysim.errors import HappysimError
-from happysim.model.program_control import RunsDiffer, WrongMerge
+from happysim.model.program_control import ProgramEffort, RunsDiffer, WrongMerge
 from happysim.programs.config import ProgramConfig
 from happysim.programs.errors import StartAgain
 from happysim.programs.heap.difference import first_difference
@@ -83,6 +83,7 @@ class TransitionCache:
         self._may_merge, self._has_ended = True, False
         self._named = self._merge_count = 0
         self.has_threads = False
+        self.effort = ProgramEffort()
         # The uncached steps of the latest random run, and the number of states in all such runs.
         self.live: LiveSteps | None = None
         self.live_count = 0
@@ -219,6 +220,9 @@ class TransitionCache:
                 self._paused.limit(most)
             self._named += name not in self.known
             after = self.known.get(name) or LocalState(name, may_pause=fingerprinter.may_pause)
+        self.effort.steps += 1
+        self.effort.threads += len(instance.loop.threads.all)
+        self.effort.state_bytes += len(fingerprinter.encoding)
         order = list(map(instance.keys.index, fingerprinter.keys))
         move = Recorded(before, after, step_input, tuple(answers), order, fingerprinter.numbering)
         if instance.loop.network.sent or instance.sandbox.records:

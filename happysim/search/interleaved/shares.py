@@ -83,7 +83,8 @@ class Shares:
         """Return what the default budget counts for the same search as in `spent`."""
         check = prices.FIELD_CHECK if meter.field_calls else prices.CHECK
         calls = self._budget_call * meter.calls + prices.BUDGET_FIELD_CALL * meter.field_calls
-        return int(prices.BUDGET_STATE * explored.worlds) + calls + check * evaluations
+        states = prices.BUDGET_STATE * explored.worlds + prices.BUDGET_TRANSITION * explored.steps
+        return int(states) + calls + check * evaluations
 
     def is_young(self, spent: Spent) -> bool:
         """Return whether the search should go on alone if a run has found something."""

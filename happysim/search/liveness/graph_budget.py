@@ -46,6 +46,7 @@ class GraphBudget:
             self._decision = Decision.GO_ON
             return False
         work = int(self._step * search.graph.steps) + self._call * self._calls
+        work += prices.budget_of_programs(search.tables)
         work += sum(each.budget_work for each in self._samplers())
         self._decision = self._budget.decide(work, lambda: [search.prop], self._outlook)
         return self._decision is Decision.STOP
@@ -54,9 +55,9 @@ class GraphBudget:
         search = self._search
         if search.has_untimely_cycle or search.tables.gap:
             return Outlook.ENDLESS
-        if self._frontier.is_ending:
-            return Outlook.ENDING
+        if search.tables.has_programs:
+            return Outlook.ENDING if self._frontier.is_past_peak else Outlook.UNCLEAR
         # A view merges states, and a patient timer does not fire while its messages are in flight.
-        if search.space.view or search.prop.liveness.has_patience or search.tables.has_programs:
-            return Outlook.UNCLEAR
+        if search.space.view or search.prop.liveness.has_patience:
+            return Outlook.ENDING if self._frontier.is_ending else Outlook.UNCLEAR
         return outlook_of(self._frontier, search.scenario, search.bounds.within)

@@ -31,7 +31,7 @@ from happysim.search.checked_search import CheckedSearch
 from happysim.search.programs.live_walk import LiveWalker, RunResult
 from happysim.search.programs.mixed_scheduler import MixedScheduler, Profile
 from happysim.search.programs.run_script import RunScript
-from happysim.search.runs.work import BUDGET_COMPLETE_STEP
+from happysim.search.runs.work import budget_of_run_step
 from happysim.spec.evidence import count_run
 from happysim.spec.property import Property
 from happysim.spec.scenario import Bounds, Scenario
@@ -134,7 +134,7 @@ class CompleteRuns:
         self.search, self._workers, self._executor = search, workers, executor
         self.found: dict[Property, Verdict] = {}
         self.decided: set[Property] = set()
-        self.runs = self.work = self.length = self.patience_min = 0
+        self.runs = self.work = self.budget_work = self.length = self.patience_min = 0
         self.had_choice = False
         bounds = replace(search.bounds, by=None)
         home = os.getpid(), threading.get_ident()
@@ -148,11 +148,6 @@ class CompleteRuns:
     def warnings(self) -> tuple[Note, ...]:
         """Warnings from the runs, such as that a failure did not repeat."""
         return self._plan.walker.warnings
-
-    @property
-    def budget_work(self) -> int:
-        """See `Sampler`."""
-        return BUDGET_COMPLETE_STEP * self.work
 
     @property
     def summary(self) -> str:
@@ -199,6 +194,7 @@ class CompleteRuns:
             self._longest = max(self._longest, result.seen.steps)
         self.had_choice |= had_choice
         self.runs, self.work = self.runs + 1, self.work + steps + _START_WORK
+        self.budget_work += budget_of_run_step(self.search.tables) * (steps + _START_WORK)
         self._profile |= result.seen
         if result.learned is not None:
             self._plan.walker.programs.learn(result.learned)

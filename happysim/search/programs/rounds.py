@@ -35,7 +35,7 @@ from happysim.search.property_checker import is_decided
 from happysim.search.runs.meter import Meter
 from happysim.search.runs.mixed_runs import MixedRuns
 from happysim.search.runs.sampler import marks
-from happysim.search.runs.work import BUDGET_COMPLETE_STEP, BUDGET_TIMED_PROGRAM_STEP
+from happysim.search.runs.work import BUDGET_PROGRAM_CALL, BUDGET_TIMED_PROGRAM_STEP
 from happysim.search.strategies.bfs import report_of
 from happysim.spec.budget import Decision
 from happysim.spec.policy import announcer_of
@@ -417,4 +417,4 @@ class ProgramRounds:
             if samples.take(_SAMPLE_STEPS, self._left().seconds) == "interrupt":
                 raise KeyboardInterrupt
             self.found = samples.found | self.found
-            self.account.of_samples = BUDGET_COMPLETE_STEP * samples.steps
+            self.account.of_samples = BUDGET_PROGRAM_CALL * samples.steps

@@ -7,14 +7,19 @@ from collections.abc import Callable, Sequence
 from happysim.kernel.contract import Exploration
 from happysim.search.exhaustive import Exhaustive
 from happysim.search.outlook import Frontier
-from happysim.search.runs.work import BUDGET_PROGRAM_CALL, BUDGET_PROGRAM_STATE, CHECK
+from happysim.search.runs.work import (
+    BUDGET_PROGRAM_CALL,
+    BUDGET_PROGRAM_STATE,
+    CHECK,
+    budget_of_programs,
+)
 from happysim.spec.budget import Budget, BudgetPart, Decision, Outlook
 from happysim.spec.property import Property
 from happysim.worlds.tables.tables import Tables
 
-# Whatever its frontier, the search of states gets a second budget if it has this part of the depth
-# of the longest complete run. The frontier of programs often grows until shortly before their end.
-_NEAR_END = 1 / 2
+# The frontier of programs says little until it is past its peak. Before that, the search of states
+# gets a second budget if it has this part of the depth of the longest complete run.
+_NEAR_END = 1 / 4
 
 
 class RoundsAccount:
@@ -35,7 +40,7 @@ class RoundsAccount:
         self.decision = Decision.GO_ON
         self.of_runs = self.of_samples = self.run_length = 0
         self.of_timed_runs = BudgetPart(budget, self._ask_for_runs) if budget else None
-        # By whether it is the full search: the most new steps of any round. A later round finds
+        # By whether it is the full search: the most handler calls of any round. A later round finds
         # those of the earlier ones cached.
         self._calls = {True: 0, False: 0}
         self._of_earlier_rounds = self._of_round = 0
@@ -60,7 +65,7 @@ class RoundsAccount:
     def work_without_timed_runs(self) -> int:
         """The work of the searches of states, of the other runs and of the samples."""
         searches = BUDGET_PROGRAM_CALL * sum(self._calls.values())
-        searches += self._of_earlier_rounds + self._of_round
+        searches += self._of_earlier_rounds + self._of_round + budget_of_programs(self._tables)
         return searches + self.of_runs + self.of_samples
 
     def ask(self) -> Decision:
@@ -85,6 +90,6 @@ class RoundsAccount:
         if self._tables.gap:
             return Outlook.ENDLESS
         is_near_end = self.run_length and self._depth >= _NEAR_END * self.run_length
-        if self._frontier.is_ending or (is_near_end and self._budget.used < 2):
+        if self._frontier.is_past_peak or (is_near_end and self._budget.used < 2):
             return Outlook.ENDING
         return Outlook.UNCLEAR

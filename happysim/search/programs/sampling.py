@@ -16,7 +16,7 @@ from happysim.content.plain_text import count_of
 from happysim.kernel.contract import Exploration
 from happysim.model.note import NoteKind, info, kind_of, sampled
 from happysim.search.checked_search import Progress
-from happysim.search.runs.work import BUDGET_PROGRAM_CALL
+from happysim.search.runs.work import BUDGET_PROGRAM_CALL, budget_of_programs
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.uniform import uniform
 from happysim.spec.budget import Decision, Outlook
@@ -160,7 +160,7 @@ def _sample(
     has_budget = has_time or bounds.max_worlds or bounds.samples is not None
     most = bounds.samples if bounds.samples is not None else math.inf if has_budget else _SAMPLES
     steps = math.inf if has_budget else max(_STEPS, first.steps)
-    first_work = bounds.budget.work if bounds.budget else 0
+    first_work = bounds.budget.work - budget_of_programs(samples.tables) if bounds.budget else 0
     while samples.count < most and samples.steps < steps and not samples.is_decided:
         seconds = bounds.seconds and bounds.seconds - (time.perf_counter() - began)
         worlds = (bounds.max_worlds or math.inf) - first.worlds - samples.worlds
@@ -169,7 +169,11 @@ def _sample(
         if worlds <= 1:
             break
         if (budget := bounds.budget) is not None:
-            work = first_work + BUDGET_PROGRAM_CALL * samples.steps
+            work = (
+                first_work
+                + BUDGET_PROGRAM_CALL * samples.steps
+                + budget_of_programs(samples.tables)
+            )
             if budget.decide(work, samples.undecided, lambda: Outlook.ENDLESS) is Decision.STOP:
                 return "budget"
         stopped = samples.take(int(min(worlds, 2 * first.worlds + _SPARE_WORLDS)), seconds)

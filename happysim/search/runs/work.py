@@ -14,6 +14,7 @@ from happysim.spec.budget import SECOND as SECOND  # noqa: PLC0414 - exported
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Property
 from happysim.spec.report import Report
+from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 # -- in *work*, which is about a microsecond of CPU time with the native kernel --------------------
@@ -58,19 +59,23 @@ _SUITE_PROGRAM_CALL, _SUITE_CALL = 15_000, 600
 # The prices above divide the time among searches, and were chosen for the bugs that they find.
 # These are fitted to CPU time; `benchmarks/default_budget.py` measures how well.
 
-# A visited state, a call of an action in a search by fields, and a call of an external node.
-BUDGET_STATE, BUDGET_FIELD_CALL, BUDGET_EXTERNAL_CALL = 0.25, 40, 800
+# A state and a transition of a search, a call of an action in a search by fields, and a call of an
+# external node.
+BUDGET_STATE, BUDGET_TRANSITION, BUDGET_FIELD_CALL, BUDGET_EXTERNAL_CALL = 0.2, 0.04, 40, 800
 # A step of a guided run, and of a random or simulated one.
-BUDGET_GUIDED_STEP, BUDGET_RANDOM = 5, 30
+BUDGET_GUIDED_STEP, BUDGET_RANDOM = 4, 25
 # A step of the graph for liveness, if the native kernel can build that, and otherwise.
-BUDGET_GRAPH_STEP, BUDGET_PLAIN_GRAPH_STEP = 0.5, 60
+BUDGET_GRAPH_STEP, BUDGET_PLAIN_GRAPH_STEP = 0.4, 60
 # A step of a random run that looks for a cycle, and a unit of work of the search for dead states.
-BUDGET_LASSO_STEP, BUDGET_STUCK = 400, 20
-# Programs: a new step and a state of their search, and a step of a complete run and of a timed one.
-BUDGET_PROGRAM_CALL, BUDGET_PROGRAM_STATE = 800, 20
-BUDGET_COMPLETE_STEP, BUDGET_TIMED_PROGRAM_STEP = 400, 400
-# The start of a timed run of programs.
-BUDGET_PROGRAM_START = 2000
+BUDGET_LASSO_STEP, BUDGET_STUCK = 100, 9
+# In a search of programs: a state, the listing of its steps, and the computation of a new step.
+BUDGET_PROGRAM_STATE, BUDGET_PROGRAM_CALL, BUDGET_PROGRAM_STEP = 60, 100, 220
+# The extra work of a new step for each thread of its program, and for each byte of its state. A
+# step of a run has no fingerprint and no replay, so it costs only the second values.
+_BUDGET_THREAD, _BUDGET_BYTE = 350, 0.12
+_BUDGET_RUN_THREAD, _BUDGET_RUN_BYTE = 80, 0.008
+# A step of a timed run of programs, and the start of such a run.
+BUDGET_TIMED_PROGRAM_STEP, BUDGET_PROGRAM_START = 350, 2000
 
 # -- in steps of a random run, or simulated events -------------------------------------------------
 
@@ -147,6 +152,23 @@ def budget_of_call(search: CheckedSearch) -> int:
     if search.tables.has_programs:
         return BUDGET_PROGRAM_CALL
     return BUDGET_EXTERNAL_CALL if search.tables.externals else call_work(search)
+
+
+def budget_of_programs(tables: Tables) -> int:
+    """Return what the default budget counts for the steps that programs of `tables` have computed."""
+    if tables.programs is None:
+        return 0
+    effort = tables.programs.effort
+    extra = _BUDGET_THREAD * effort.threads + _BUDGET_BYTE * effort.state_bytes
+    return BUDGET_PROGRAM_STEP * effort.steps + int(extra)
+
+
+def budget_of_run_step(tables: Tables) -> int:
+    """Return what it counts for a step of a run of these programs, from their states so far."""
+    assert tables.programs is not None
+    effort = tables.programs.effort
+    extra = _BUDGET_RUN_THREAD * effort.threads + _BUDGET_RUN_BYTE * effort.state_bytes
+    return BUDGET_PROGRAM_STEP + int(extra / max(1, effort.steps))
 
 
 def work_of(report: Report) -> int:

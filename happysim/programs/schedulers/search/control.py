@@ -12,7 +12,7 @@ from happysim.content.garbage_collection import no_collection
 from happysim.content.overriding import overriding
 from happysim.model.choice import Choice
 from happysim.model.note import LATE_POLLS, SHARED_DRAW, Note, NoteKind
-from happysim.model.program_control import ProgramControl, ValuesRead
+from happysim.model.program_control import ProgramControl, ProgramEffort, ValuesRead
 from happysim.model.program_runs import Decisions, Guide, GuidedRun, PickKind
 from happysim.model.program_step import Observation, ProgramStep
 from happysim.programs.caught_assertions import CAUGHT_ASSERTION
@@ -42,6 +42,15 @@ class Control(ProgramControl):
     @property
     def is_alone(self) -> bool:
         return len(self.caches) == 1
+
+    @property
+    def effort(self) -> ProgramEffort:
+        every = [each.effort for each in self.caches.values()]
+        return ProgramEffort(
+            sum(each.steps for each in every),
+            sum(each.threads for each in every),
+            sum(each.state_bytes for each in every),
+        )
 
     @property
     def changed_globals(self) -> set[str]:

@@ -18,7 +18,7 @@ from happysim import (
     shrink,
     uniform,
 )
-from happysim.runner.turns import Limits, take_turn
+from happysim.runner.turns import TurnLimits, take_turn
 from happysim.runner.worker_searches import Search
 from happysim.spec.property import no_handler_raises
 from happysim.spec.scenario import scenario_of
@@ -97,7 +97,7 @@ def test_sampling_goes_on_while_the_budget_lasts():
 def test_a_turn_is_not_a_budget_to_use_up(monkeypatch):
     monkeypatch.setattr("happysim.search.programs.sampling._SAMPLES", 3)
     prop = never_raises(jitters)
-    report = take_turn(Search(prop.scenario, [prop], None, {}), Limits(30))
+    report = take_turn(Search(prop.scenario, [prop], None, {}), TurnLimits(30))
     assert "3 random samples" in str(report[prop])
 
 
