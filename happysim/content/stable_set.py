@@ -118,21 +118,26 @@ class StableSet(set[Any]):
     def symmetric_difference(self, other: Iterable[Any]) -> StableSet:
         return StableSet(set.symmetric_difference(self, other))
 
-    def __or__(self, other: Set[Any]) -> StableSet:
-        return StableSet(set.__or__(self, other))
+    def __or__(self, other: Set[Any]) -> Any:
+        return _combined(self, other, set.__or__, "__ror__")
 
-    def __and__(self, other: Set[Any]) -> StableSet:
-        return StableSet(set.__and__(self, other))
+    def __and__(self, other: Set[Any]) -> Any:
+        return _combined(self, other, set.__and__, "__rand__")
 
-    def __sub__(self, other: Set[Any]) -> StableSet:
-        return StableSet(set.__sub__(self, other))
+    def __sub__(self, other: Set[Any]) -> Any:
+        return _combined(self, other, set.__sub__, "__rsub__")
 
-    def __xor__(self, other: Set[Any]) -> StableSet:
-        return StableSet(set.__xor__(self, other))
+    def __xor__(self, other: Set[Any]) -> Any:
+        return _combined(self, other, set.__xor__, "__rxor__")
 
-    __ror__ = __or__
-    __rand__ = __and__
-    __rxor__ = __xor__
+    def __ror__(self, other: Set[Any]) -> Any:
+        return _stable(set.__ror__(self, other))  # type: ignore[call-arg]
+
+    def __rand__(self, other: Set[Any]) -> Any:
+        return _stable(set.__rand__(self, other))  # type: ignore[attr-defined]
+
+    def __rxor__(self, other: Set[Any]) -> Any:
+        return _stable(set.__rxor__(self, other))  # type: ignore[attr-defined]
 
 
 class StableFrozenSet(frozenset[Any]):
@@ -158,17 +163,26 @@ class StableFrozenSet(frozenset[Any]):
     def __eq__(self, other: object) -> bool:
         return frozenset.__eq__(self, other)
 
-    def __or__(self, other: Set[Any]) -> StableFrozenSet:
-        return StableFrozenSet(frozenset.__or__(self, other))
+    def __or__(self, other: Set[Any]) -> Any:
+        return _combined(self, other, frozenset.__or__, "__ror__")
 
-    def __and__(self, other: Set[Any]) -> StableFrozenSet:
-        return StableFrozenSet(frozenset.__and__(self, other))
+    def __and__(self, other: Set[Any]) -> Any:
+        return _combined(self, other, frozenset.__and__, "__rand__")
 
-    def __sub__(self, other: Set[Any]) -> StableFrozenSet:
-        return StableFrozenSet(frozenset.__sub__(self, other))
+    def __sub__(self, other: Set[Any]) -> Any:
+        return _combined(self, other, frozenset.__sub__, "__rsub__")
 
-    def __xor__(self, other: Set[Any]) -> StableFrozenSet:
-        return StableFrozenSet(frozenset.__xor__(self, other))
+    def __xor__(self, other: Set[Any]) -> Any:
+        return _combined(self, other, frozenset.__xor__, "__rxor__")
+
+    def __ror__(self, other: Set[Any]) -> Any:
+        return _stable(frozenset.__ror__(self, other))  # type: ignore[call-arg]
+
+    def __rand__(self, other: Set[Any]) -> Any:
+        return _stable(frozenset.__rand__(self, other))  # type: ignore[attr-defined]
+
+    def __rxor__(self, other: Set[Any]) -> Any:
+        return _stable(frozenset.__rxor__(self, other))  # type: ignore[attr-defined]
 
     def union(self, *others: Iterable[Any]) -> StableFrozenSet:
         return StableFrozenSet(frozenset.union(self, *others))
@@ -185,6 +199,31 @@ class StableFrozenSet(frozenset[Any]):
     def copy(self) -> StableFrozenSet:
         return self
 
-    __ror__ = __or__
-    __rand__ = __and__
-    __rxor__ = __xor__
+
+_STABLE: dict[type, type] = {set: StableSet, frozenset: StableFrozenSet}
+_SETS = frozenset({*_STABLE, *_STABLE.values()})
+_DICT_VIEWS: tuple[type, ...] = type({}.keys()), type({}.items())
+
+
+def _combined(left: Any, right: Any, operator: Callable[[Any, Any], Any], reflected: str) -> Any:
+    """Apply the built-in `operator` to the stable set `left` as Python would to a plain set.
+
+    `reflected` is the name of the method with which `right` may compute the result instead.
+    """
+    if type(right) not in _SETS:
+        base = set if isinstance(left, set) else frozenset
+        if isinstance(right, _DICT_VIEWS):
+            # Left to itself, a view would return a set that iterates in the order of hashes.
+            return _stable(getattr(right, reflected)(base(left)))
+        if isinstance(right, base):
+            # Python gives a subclass of the left operand the first try.
+            result = getattr(right, reflected)(left)
+            if result is not NotImplemented:
+                return _stable(result)
+    return _stable(operator(left, right))
+
+
+def _stable(result: Any) -> Any:
+    """Return an operator's `result`, as a stable set if it is a built-in one."""
+    kind = _STABLE.get(type(result))
+    return result if kind is None else kind(result)
