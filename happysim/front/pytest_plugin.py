@@ -7,6 +7,7 @@
 - So is a property that a test module defines, unless the module's own code uses it.
 - Every `*.trace` file of happysim is a test item that replays it. A property that `must_break` has
   to be broken exactly as recorded, a `reachable` one has to be reached; any other has to hold now.
+  The folder `traces` is collected even if `testpaths` leaves it out.
 - A test with the mark `every_order` is checked over all its schedules. With `--every-order`, so is
   every async test.
 
@@ -54,6 +55,7 @@ ROW = pytest.StashKey[str]()
 BEGAN = pytest.StashKey[float]()
 # The user properties of an item that the summary prints, each once.
 _REMARKS = "policy", "left_out", "jobs"
+_TRACE_FOLDERS = "happysim-trace-folders"
 _SERVERS = frozenset({"redis", "postgres"})
 # If searches take more seconds than this, a slow kernel is mentioned.
 _LONG = 5.0
@@ -331,8 +333,12 @@ def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(_loaded("plugin.unchecked"))
     config.pluginmanager.register(_loaded("plugin.leftover_patches"))
     config.stash[BEGAN] = time.perf_counter()
-    if config.getoption("happysim_for") and config.option.happysim_seed is None:
-        # The workers of xdist get these options.
+    if config.args_source is pytest.Config.ArgsSource.TESTPATHS:
+        config.pluginmanager.register(_loaded("plugin.trace_folders"), _TRACE_FOLDERS)
+    if hasattr(config, "workerinput"):
+        # A worker of xdist parses the command line again, which lacks a seed that was drawn.
+        config.option.happysim_seed = config.workerinput.get("happysim_seed")
+    elif config.getoption("happysim_for") and config.option.happysim_seed is None:
         config.option.happysim_seed = import_module("happysim.runner.long_check").fresh_seed()
     # It is removed because other plugins expect plain data there.
     config.stash[_to_controller] = getattr(config, "workerinput", {}).pop("happysim_channel", None)
@@ -452,7 +458,8 @@ def pytest_runtest_call(item: pytest.Item) -> None:
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_configure_node(node: Any) -> None:
-    """Pass the terminal's width to a worker of xdist, and a channel for its list of searches."""
+    """Pass a worker of xdist the seed, the terminal's width, and a channel for its searches."""
+    node.workerinput["happysim_seed"] = node.config.option.happysim_seed
     node.happysim_searches = {}
     channel = node.workerinput["happysim_channel"] = node.gateway.newchannel()
     channel.setcallback(node.happysim_searches.update)
@@ -536,6 +543,9 @@ def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> Non
     with_rows = [report for report in calls if hasattr(report, "happysim_row")]
     if sum(report.duration for report in with_rows) >= _LONG:
         notes += filter(None, [import_module("happysim.kernel.switch").slower_kernel()])
+    folders = config.pluginmanager.get_plugin(_TRACE_FOLDERS)
+    if folders and (with_rows or checked):  # An unrelated project is not searched for traces.
+        notes += folders.skipped_traces(config)
     for note in notes:
         terminalreporter.line(f"happysim: {note}")
     if with_rows:

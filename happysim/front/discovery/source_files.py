@@ -34,7 +34,7 @@ _USED = re.compile(rb"(?<!def )(?<!class )\b\w+")
 # of a file, with any version. Editors put odd spaces between the words.
 _HEADER = re.compile(rb"happysim\W{1,8}trace\W{1,8}\d+(?:[^\w\r\n]*(?:[\r\n#]|$)|.{1,8}property:)")
 _BEGINS = re.compile(rb"(?:#[^\n]*+|\W)*+happysim trace ")
-_BLOCK_BYTES, _OVERLAP_BYTES = 1 << 20, 64
+_BLOCK_BYTES, _OVERLAP_BYTES, _HEAD_BYTES = 1 << 20, 64, 4096
 
 
 def has_name_for_properties(path: Path) -> bool:
@@ -70,6 +70,18 @@ def may_be_trace(path: Path) -> bool:
     except OSError:
         pass  # It cannot be known to be ours.
     return False
+
+
+def begins_like_trace(path: Path) -> bool:
+    """Return whether the header of a trace is in the first bytes of the file `path`."""
+    try:
+        if not path.is_file():  # Opening a pipe would block.
+            return False
+        with path.open("rb") as file:
+            head = file.read(_HEAD_BYTES)
+    except OSError:
+        return False
+    return _HEADER.search(head.replace(b"\0", b"").lower()) is not None
 
 
 def _text(path: Path) -> bytes:

@@ -79,3 +79,16 @@ def test_the_properties_of_a_scenario_go_to_one_worker(project: Project, run: Ru
     searches = sorted((project.root / "searches").read_text().splitlines())
     others = ["2_replicas_2_operations() None", "counting() None", "counting() None"]
     assert searches == [*others, *(f"of(node='{name}') None" for name in "abcdef")]
+
+
+@pytest.mark.slow
+def test_all_workers_get_the_seed_that_a_long_session_draws(project: Project, run: Runner) -> None:
+    noting = """
+def pytest_sessionfinish(session):
+    with open("seeds", "a") as file:
+        print(session.config.getoption("happysim_seed"), file=file)
+"""
+    project.write("conftest.py", noting)
+    run("-n2", "--happysim-for", "1s")
+    seeds = (project.root / "seeds").read_text().split()
+    assert seeds == [str(int(seeds[0]))] * 3
