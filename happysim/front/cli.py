@@ -13,6 +13,7 @@ from collections.abc import Collection, Sequence
 from typing import NoReturn
 
 from happysim._lazy import imported
+from happysim.front.discovery.import_path import SettingsError, add_pythonpath
 from happysim.front.options import BAD_INPUT, EXIT_CODES
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.json_output import Document, reserved_stdout
@@ -109,6 +110,7 @@ def _run(options: argparse.Namespace, document: Document) -> int:
     log_clocks()  # A module may read a clock before it imports the emulation of programs.
     try:
         with sigterm_as_ctrl_c():
+            _add_pythonpath(options)
             code: int = options.run(options, console)
     except KeyboardInterrupt:
         why = "interrupted"
@@ -128,6 +130,16 @@ def _run(options: argparse.Namespace, document: Document) -> int:
     print(f"happysim: {why}", file=sys.stderr)
     document.interrupted = True
     return ResultStatus.UNDECIDED.value
+
+
+def _add_pythonpath(options: argparse.Namespace) -> None:
+    """Let the command import the modules that the project's tests can."""
+    target = getattr(options, "target", None)
+    try:
+        add_pythonpath([target] if target else getattr(options, "targets", []))
+    except SettingsError as error:
+        # The command may not need the setting.
+        print(f"happysim: warning: {error}", file=sys.stderr)
 
 
 class _Console(PlainConsole):

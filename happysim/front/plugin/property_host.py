@@ -17,6 +17,7 @@ from typing import Any
 
 import pytest
 
+from happysim.front.discovery.import_path import SETTINGS_FILES
 from happysim.front.discovery.source_files import seems_to_define_properties
 from happysim.front.plugin.every_order.replay_host import ReplayHost
 from happysim.front.plugin.every_order.traces import (
@@ -40,10 +41,7 @@ _HARMLESS = frozenset(
     """anyio happysim hypothesis pyfakefs pytest-asyncio pytest-cov pytest-mock pytest-timeout
     pytest-xdist time-machine""".split()  # noqa: SIM905 - a list would take a line for each
 )
-_PROJECT_FILES = (
-    *("pytest.toml", ".pytest.toml", "pytest.ini", ".pytest.ini"),
-    *("pyproject.toml", "tox.ini", "setup.cfg", "setup.py"),
-)
+_PROJECT_FILES = (*SETTINGS_FILES, "setup.py")
 
 
 def origin_of(item: Any) -> Origin:

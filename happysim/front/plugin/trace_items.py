@@ -44,6 +44,7 @@ from happysim.trace.bug_search import Effort
 from happysim.trace.file.format import Trace
 from happysim.trace.file.hosted import TRIAL, is_hosted
 from happysim.trace.file.resolve import resolve
+from happysim.trace.file.safe_import import allow_folders
 from happysim.trace.file.storage import read
 from happysim.trace.render.diagram import diagram
 from happysim.trace.replay import Replayed, replay
@@ -88,6 +89,7 @@ class TraceItem(pytest.Item):
             self._replay_in_host(has_json=trace.scenario != TRIAL)
             return
         log_clocks()  # The property's module may read one before it imports `program`.
+        allow_folders(self.config.getini("pythonpath"))
         prop = resolve(trace, root)
         is_expected = prop.must_break or prop.sort is Sort.REACHABLE
         width = terminal_width(self.config)

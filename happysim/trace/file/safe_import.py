@@ -6,6 +6,7 @@ import importlib
 import importlib.util
 import os
 import sys
+from collections.abc import Iterable
 from pathlib import Path
 from types import ModuleType
 
@@ -13,6 +14,14 @@ from happysim.trace.file.format import TraceError
 from happysim.trace.file.project_settings import RENAME_ADVICE
 from happysim.trace.file.siblings import allow_siblings
 from happysim.trace.file.source_check import SourceCheck, file_of
+
+# The folders that `allow_folders` was given.
+_ALLOWED: dict[str, None] = {}
+
+
+def allow_folders(folders: Iterable[Path]) -> None:
+    """Let `folders`, which the user's settings name, count like those of PYTHONPATH."""
+    _ALLOWED.update(dict.fromkeys(map(str, folders)))
 
 
 def import_below(root: Path, module_name: str, where: str, name: str = "") -> ModuleType:
@@ -62,9 +71,9 @@ def _home(root: Path, module_name: str) -> Path:
 
 
 def _python_path() -> list[Path]:
-    """Return the folders of PYTHONPATH, unless this interpreter ignores them."""
+    """Return the folders of `allow_folders` and PYTHONPATH that are on the import path."""
     named = filter(None, os.environ.get("PYTHONPATH", "").split(os.pathsep))
-    return [Path(each) for each in map(os.path.abspath, named) if each in sys.path]
+    return [Path(each) for each in (*_ALLOWED, *map(os.path.abspath, named)) if each in sys.path]
 
 
 def _import_root(root: Path, module_name: str) -> Path:
