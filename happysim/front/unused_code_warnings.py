@@ -24,6 +24,7 @@ from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
 from happysim.spec.suite import is_of_suite
+from happysim.trace.file.record import own_arguments
 
 # How far a scenario is searched to see which handlers run, if its own report does not say.
 _STATES_MAX = 2000
@@ -56,7 +57,8 @@ class UnusedCodeWarnings:
 
 
 def _key(scenario: Scenario) -> str:
-    return f"{id(scenario.function)}: {scenario}"
+    # The values of fixtures are added only once a test of the scenario runs.
+    return f"{id(scenario.function)}: {replace(scenario, arguments=own_arguments(scenario))}"
 
 
 class _ScenarioUsage:

@@ -6,6 +6,7 @@ The cases have pytest's order and ids, so a test id is also a valid command-line
 from __future__ import annotations
 
 import enum
+import inspect
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -16,12 +17,48 @@ from typing import Any
 from happysim.errors import ScenarioError
 from happysim.front.discovery.marks import marks_of
 from happysim.spec.property import Property
-from happysim.spec.scenario import scenario_of
+from happysim.spec.scenario import Scenario, scenario_of
 
 
 def with_arguments(prop: Property, arguments: Mapping[str, Any]) -> Property:
     """Return a copy of `prop` whose scenario also gets the `parametrize` values `arguments`."""
     return replace(prop, scenario=scenario_of(prop.scenario, arguments), case_of=prop)
+
+
+def missing_arguments(scenario: Scenario) -> list[str]:
+    """Return the parameters of `scenario` that get no argument, default or drawn value."""
+    try:
+        parameters = inspect.signature(scenario.function).parameters.values()
+    except (TypeError, ValueError):  # Its search reports that.
+        return []
+    drawn = dict(getattr(scenario.bounds.by, "arguments", None) or ())
+    return [
+        each.name
+        for each in parameters
+        if each.kind in (each.POSITIONAL_OR_KEYWORD, each.KEYWORD_ONLY)
+        and each.default is each.empty
+        and each.name not in {*dict(scenario.arguments), *drawn}
+    ]
+
+
+def indirect_names(parametrize: Any) -> list[str]:
+    """Return the names of the mark `parametrize` whose values go to a fixture."""
+    given = dict(zip(("argnames", "argvalues", "indirect"), parametrize.args, strict=False))
+    given |= parametrize.kwargs
+    return _indirect(argument_names(given.get("argnames", ())), given.get("indirect", False))
+
+
+def _indirect(names: list[str], indirect: Any) -> list[str]:
+    if isinstance(indirect, Sequence):
+        return [name for name in names if name in indirect]
+    return names if indirect else []
+
+
+def fixtures_of(case: Property, module: ModuleType) -> list[str]:
+    """Return the fixtures without which `case`, which `cases_of` has yielded, cannot be checked."""
+    marks = marks_of(case, module, "parametrize")
+    indirect = [name for mark in marks for name in indirect_names(mark)]
+    return [*dict.fromkeys([*missing_arguments(case.scenario), *indirect])]
 
 
 def cases_of(prop: Property, module: ModuleType) -> Iterator[Property]:
@@ -59,8 +96,6 @@ def _rows(
 ) -> list[tuple[str, dict[str, Any], Sequence[Any]]]:
     """Return the id, arguments and marks of each case. The parameters are `parametrize`'s."""
     names, given = argument_names(argnames), list(argvalues)
-    if indirect:
-        raise ValueError("a scenario's argument cannot come from a fixture; remove `indirect`")
     if not given:
         raise ValueError(f"no values for {', '.join(names)}, so nothing would be checked")
     listed = [None] * len(given) if callable(ids) or not ids else [*islice(ids, len(given))]
@@ -77,6 +112,9 @@ def _rows(
         marks.append(each.marks if is_param else ())
         own = each.id if is_param and each.id is not None else named
         texts.append(_id_of(rows[-1], number, ids) if own is None else _text(own, str(number)))
+    for row in rows:
+        for name in _indirect(names, indirect):
+            del row[name]
     return list(zip(_distinct(texts), rows, marks, strict=True))
 
 

@@ -6,16 +6,17 @@ import importlib
 import importlib.util
 import inspect
 import re
+import shlex
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from types import FunctionType, ModuleType
 
 from happysim.errors import HappysimError, ScenarioError
 from happysim.front.discovery.marks import Expectation, expectation_of
-from happysim.front.discovery.property_cases import cases_of
+from happysim.front.discovery.property_cases import cases_of, fixtures_of
 from happysim.front.discovery.source_files import DECORATORS, FOLDER, files_of
 from happysim.front.reporting.errors_as_text import short_path
 from happysim.sandbox.intercept import log_clocks
@@ -219,7 +220,8 @@ def collect_properties(
 ) -> list[tuple[Path, Property]]:
     """Return each property in `targets` once, with its file. Raises `CollectError` if none.
 
-    With `on_error`, a file that cannot be read is passed to it, and does not hide the others.
+    With `on_error`, a file that cannot be read is passed to it, and does not hide the others. So is
+    a property that needs a fixture.
     """
     found: dict[int, tuple[Path, Property]] = {}
     cases_once = cache(cases_in)
@@ -253,7 +255,31 @@ def collect_properties(
             )
             wanted = f"property {each.name!r}" if known else "properties"
             raise CollectError(f"{each.path}: no {wanted} there; {there}")
-    return list(found.values())
+    return (
+        [*found.values()] if on_error is None else _without_fixtures(found.values(), root, on_error)
+    )
+
+
+def _without_fixtures(
+    found: Iterable[tuple[Path, Property]], root: Path, on_error: Callable[[CollectError], None]
+) -> list[tuple[Path, Property]]:
+    """Return `found` without the properties that need a fixture, which go to `on_error`."""
+    kept = []
+    module_at = cache(partial(import_file, root=root))
+    for path, prop in found:
+        names = fixtures_of(prop, module_at(path))
+        expected = expectation_of(prop, module_at(path)) if names else None
+        if not names or (expected is not None and expected.is_skipped):
+            kept.append((path, prop))
+            continue
+        scenario, test = prop.scenario.function.__name__, f"{short_path(path)}::{prop.name}"
+        text = (
+            f"{prop.name}: its scenario {scenario} needs `{names[0]}`; if that is a fixture, "
+            f"run it with pytest: pytest {shlex.quote(test)}; otherwise pass it to the property, "
+            f"as in @always({scenario}, {names[0]}=...), or give it a default"
+        )
+        on_error(CollectError(text))
+    return kept
 
 
 def _reject_imported(target: Target, module: ModuleType) -> None:

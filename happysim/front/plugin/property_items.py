@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Container, Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
@@ -13,10 +13,16 @@ from unittest import TestCase
 import pytest
 
 from happysim.errors import HappysimError
-from happysim.front.discovery.property_cases import argument_names, with_arguments
+from happysim.front.discovery.property_cases import (
+    argument_names,
+    indirect_names,
+    missing_arguments,
+    with_arguments,
+)
 from happysim.front.discovery.property_files import import_file, properties_in, scenario_name_of
 from happysim.front.plugin.every_order.replay_host import host_of
 from happysim.front.plugin.property_host import origin_of
+from happysim.front.plugin.scenario_fixtures import supply_fixtures
 from happysim.front.plugin.shared_searches import SharedSearches, searches_of
 from happysim.front.plugin.terminal import reporter_of
 from happysim.front.pytest_plugin import FAILURE, ROW
@@ -34,6 +40,7 @@ from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.suite import invariant_of, left_out_of
 from happysim.spec.verdict import Broken, Holds
+from happysim.trace.file.record import supplied_by_test
 
 MARK = "happysim"
 _BUILT_IN_MARKS = (MARK, "parametrize", "skip", "skipif", "usefixtures", "xfail")
@@ -95,12 +102,19 @@ def is_test_class(kind: type, parent: pytest.Module | pytest.Class) -> bool:
 
 def items_of(prop: Property, parent: pytest.Module | pytest.Class) -> Iterator[PropertyItem]:
     """Yield the test items for `prop` in `parent`: one for each `parametrize` case."""
-    stub = _stub_test(prop, [*parent.iter_markers("parametrize")])
-    of_scenario = set(inspect.signature(stub).parameters)
+    own = [mark for mark in _marks_of(prop) if mark.name == "parametrize"]
+    marks = [*own, *parent.iter_markers("parametrize")]
+    parametrized = [name for mark in marks for name in _names(mark)]
+    indirect = {name for mark in marks for name in indirect_names(mark)}
+    parameters = inspect.signature(prop.scenario.function).parameters
+    of_scenario = {*parametrized} - indirect
     if not isinstance(parent, PropertyFile):
         # The marks of a test module may be meant for its tests alone.
-        own = inspect.signature(_stub_test(prop, [])).parameters
-        of_scenario &= {*own, *inspect.signature(prop.scenario.function).parameters}
+        of_scenario &= {*parameters, *(name for mark in own for name in _names(mark))}
+    fixtures = sorted(
+        {*missing_arguments(prop.scenario), *(indirect & {*parameters})} - of_scenario
+    )
+    stub = _stub_test(prop, [*parametrized, *fixtures])
     # pytest looks a test up by its name, and leaves out the first argument of a method.
     with pytest.MonkeyPatch.context() as patch:
         member = staticmethod(stub) if isinstance(parent.obj, type) else stub
@@ -113,6 +127,7 @@ def items_of(prop: Property, parent: pytest.Module | pytest.Class) -> Iterator[P
             name=function.name,
             prop=prop,
             of_scenario=of_scenario,
+            scenario_fixtures=fixtures,
             callspec=callspec,
             callobj=stub,
             keywords={} if callspec is None else {callspec.id: True},
@@ -123,7 +138,7 @@ def items_of(prop: Property, parent: pytest.Module | pytest.Class) -> Iterator[P
 
 def collect_mark_of(prop: Property, parent: pytest.Collector) -> bool | None:
     """Return the argument `collect` of the closest `happysim` mark of `prop`, or None."""
-    own = (getattr(each, "mark", each) for each in prop.pytestmark)
+    own = _marks_of(prop)
     for mark in (*(each for each in own if each.name == MARK), *parent.iter_markers(MARK)):
         collect = mark.kwargs.get("collect")
         if mark.args or len(mark.kwargs) != 1 or not isinstance(collect, bool):
@@ -134,24 +149,21 @@ def collect_mark_of(prop: Property, parent: pytest.Collector) -> bool | None:
     return None
 
 
-def _stub_test(prop: Property, of_module: list[pytest.Mark]) -> Any:
-    """Return a stub test function with the marks of `prop` and the parameters that they supply.
+def _marks_of(prop: Property) -> list[pytest.Mark]:
+    return [getattr(each, "mark", each) for each in prop.pytestmark]
 
-    `of_module` are the marks of its module, which may supply parameters too.
-    """
+
+def _stub_test(prop: Property, names: Iterable[str]) -> Any:
+    """Return a stub test function with the marks of `prop`, and parameters with these `names`."""
 
     def test(**arguments: Any) -> None: ...
 
-    marks = [getattr(mark, "mark", mark) for mark in prop.pytestmark]
-    names = dict.fromkeys(
-        name for mark in (*marks, *of_module) if mark.name == "parametrize" for name in _names(mark)
-    )
     kind = inspect.Parameter.KEYWORD_ONLY
     test.__signature__ = inspect.Signature(  # type: ignore[attr-defined]
-        [inspect.Parameter(name, kind) for name in names]
+        [inspect.Parameter(name, kind) for name in dict.fromkeys(names)]
     )
     test.__name__, test.__doc__, test.__module__ = prop.name, prop.__doc__, prop.module
-    test.pytestmark = marks  # type: ignore[attr-defined]
+    test.pytestmark = _marks_of(prop)  # type: ignore[attr-defined]
     return test
 
 
@@ -161,15 +173,43 @@ def _names(parametrize: pytest.Mark) -> list[str]:
 
 
 class PropertyItem(pytest.Function):
-    """One property, over its scenario with the arguments that `parametrize` gives it."""
+    """One property, over its scenario with the arguments that `parametrize` and fixtures give it.
 
-    def __init__(self, *, prop: Property, of_scenario: Container[str], **rest: Any) -> None:
+    Attributes:
+        declared: The property without the values of its `scenario_fixtures`.
+        prop: The property to check. It has the `fixture_values` once they are known.
+    """
+
+    def __init__(
+        self,
+        *,
+        prop: Property,
+        of_scenario: Container[str],
+        scenario_fixtures: Sequence[str],
+        **rest: Any,
+    ) -> None:
         super().__init__(**rest)
         callspec = getattr(self, "callspec", None)
         params: dict[str, Any] = {} if callspec is None else callspec.params
         self.arguments = {name: params[name] for name in params if name in of_scenario}
         self._cases = {name: id(params[name]) for name in params if name not in of_scenario}
-        self.prop = with_arguments(prop, self.arguments) if params else prop
+        self.prop = self.declared = with_arguments(prop, self.arguments) if params else prop
+        self.scenario_fixtures = scenario_fixtures
+        self.fixture_values: Mapping[str, Any] | None = None
+        self.has_borrowed_values = False
+
+    def with_fixtures(self, funcargs: Mapping[str, Any]) -> Property:
+        """Return the property with the values of its scenario's fixtures from `funcargs`."""
+        if not self.scenario_fixtures:
+            return self.declared
+        values = {name: funcargs[name] for name in self.scenario_fixtures}
+        scenario = supplied_by_test(self.declared.scenario, values)
+        return replace(self.declared, scenario=scenario, case_of=self.declared)
+
+    def outlasts_test(self, fixture: str) -> bool:
+        """Return whether the scope of `fixture` is wider than this test."""
+        definitions = self._fixtureinfo.name2fixturedefs.get(fixture)
+        return bool(definitions and definitions[-1].scope != "function")
 
     @cached_property
     def variant(self) -> frozenset[str]:
@@ -187,6 +227,9 @@ class PropertyItem(pytest.Function):
             if name in used or name.startswith("_xunit") or not _is_installed(each.func)
         ]
         fixtures += {*self.fixturenames} - {*known, *params, "request"}  # A plugin added these.
+        if self.scenario_fixtures and self.parent:
+            # Another module or class may get other values from the same fixtures.
+            fixtures.append(f"{self.scenario_fixtures} in {self.parent.nodeid}")
         marks = (e for e in self.iter_markers() if fixtures and e.name not in _BUILT_IN_MARKS)
         return frozenset([*map(repr, self._cases.items()), *fixtures, *map(repr, marks)])
 
@@ -198,19 +241,30 @@ class PropertyItem(pytest.Function):
             e.scope == "function" for name in known.keys() - self.arguments for e in known[name]
         )
 
+    def setup(self) -> None:
+        """Set up the fixtures, and explain a missing one that the scenario names."""
+        try:
+            super().setup()
+        except pytest.FixtureLookupError as error:
+            if error.argname not in self.scenario_fixtures:
+                raise
+            scenario = self.prop.scenario.function.__name__
+            raise pytest.fail.Exception(
+                f"{self.name}: its scenario {scenario} needs `{error.argname}`, and there is no "
+                "fixture of that name; define one, or pass it to the property, as in "
+                f"@always({scenario}, {error.argname}=...), or give it a default",
+                pytrace=False,
+            ) from None
+
     def runtest(self) -> None:
         """Check the property. The properties of one scenario share a search."""
         self.stash[FAILURE], self.stash[ROW] = None, ""
-        for name, value in self.arguments.items():
-            if self.funcargs.get(name) is not value:
-                raise PropertyFailure(
-                    f"{self.name}: {name} is an argument of its scenario, so it cannot come from "
-                    "a fixture; parametrize it without `indirect`"
-                )
         if host := host_of(self.config):
             with host.replaying():
-                host.replay(self.prop)
+                host.replay(self.with_fixtures(self.funcargs))
             return
+        if self.scenario_fixtures:
+            supply_fixtures(self, self._searches)
         report = self._searches.report(self)
         result = result_of(self.prop, report, strict=self._searches.strict)
         self.user_properties += [

@@ -14,7 +14,7 @@ from happysim.spec.verdict import Broken
 from happysim.trace.bug_search import Effort
 from happysim.trace.file.apply_renames import renamed
 from happysim.trace.file.format import Trace
-from happysim.trace.file.record import home_of
+from happysim.trace.file.record import home_of, own_arguments
 from happysim.trace.file.storage import newest_first, read, saved
 from happysim.trace.replay import replay
 from happysim.trace.shared_search import SharedSearch
@@ -67,7 +67,8 @@ class SavedViolations:
                 replayed = replay(replace(trace, bound=prop), root, Effort.NEARBY, shared)
             except HappysimError:
                 continue  # The trace is stale, and the search that follows does not need it.
-            if replayed.broken:
+            # A property inside a test may have the name of one in its module.
+            if replayed.broken and replayed.prop.function is prop.function:
                 verdict = verdict_of(replayed)
                 assert isinstance(verdict, Broken)
                 return verdict
@@ -76,7 +77,9 @@ class SavedViolations:
 
 def _is_of(trace: Trace, prop: Property) -> bool:
     """Return True if `trace` is of the scenario of `prop`. A simulation may add drawn arguments."""
-    wanted, given = prop.scenario.arguments, trace.arguments
+    wanted, given = own_arguments(prop.scenario), trace.arguments
+    if len(wanted) < len(prop.scenario.arguments) and not trace.test:
+        return False  # It would be replayed without the arguments that the test supplies.
     return trace.scenario == prop.scenario.name and (
         all(each in given for each in wanted) if trace.loose else wanted == given
     )

@@ -45,6 +45,8 @@ class PropertyTest(ReportedTest, Protocol):
 
     arguments: dict[str, Any]
     fixturenames: list[str]
+    # Whether its property has the values of another test's fixtures, which may differ from its own.
+    has_borrowed_values: bool
 
     @property
     def module(self) -> Any:
@@ -135,6 +137,18 @@ class SharedSearches(Observer):
         if (report := self._report_of(item)) is None:
             return self._report_before_exit(item)
         return self._with_peers(item, report) if missing_in(report, item.prop) else report
+
+    def replace_property(self, item: PropertyTest, prop: Property) -> None:
+        """Let `item` check `prop` instead of its property, which leaves any pending search."""
+        old = item.prop
+        queued = self._by_property.pop(id(old), None)
+        if queued is not None and queued.is_pending:
+            queued.is_skipped = True
+            if others := [each for each in queued.properties if each is not old]:
+                rest = self._queued(queued.scenario, others, queued.search.policy)
+                self._by_fixtures[_fixtures(item)].append(rest)
+        self.items.pop(old, None)
+        item.prop, self.items[prop] = prop, item
 
     def growth_of(self, item: PropertyTest) -> str:
         """Return why the search of `item` cannot end, or "" if that is not known."""
@@ -376,7 +390,8 @@ class SharedSearches(Observer):
         An exception in a handler fails all `properties` of its scenario.
         """
         concerned = properties if prop.sort is Sort.NO_RAISE else [prop]
-        failing = [item for item in self._tests if item.prop in concerned and not _may_fail(item)]
+        tests = (item for item in self._tests if item.prop in concerned)
+        failing = [item for item in tests if not (_may_fail(item) or item.has_borrowed_values)]
         config, is_first = self.session.config, not self.announced
         if not failing or self.announced.issuperset(item.prop for item in failing):
             return

@@ -246,9 +246,11 @@ class TraceInTest(TraceItem, pytest.Function):
         return self._trace.path
 
     def _read(self) -> Trace:
-        return replace(super()._read(), bound=self._test.prop)
+        return replace(super()._read(), bound=self._test.with_fixtures(self.funcargs))
 
     def _shared_search(self) -> SharedSearch:
+        if self._test.scenario_fixtures:  # The values that its test had may be torn down.
+            return SharedSearch(self.config.rootpath)
         checked = partial(searches_of(self.session).reports_under, self._test.variant)
         return SharedSearch(self.config.rootpath, (), checked)
 

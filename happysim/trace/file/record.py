@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -27,6 +27,28 @@ from happysim.worlds.world import World
 _HASH_SEEDS = 6
 
 
+class SuppliedName(str):
+    """The name of a scenario's argument that a test supplies, such as the value of a fixture.
+
+    A trace that names its test leaves such an argument out, so a replay gets its present value. The
+    mark is on the name, so that it survives each copy of the scenario.
+    """
+
+    __slots__ = ()
+
+
+def supplied_by_test(scenario: Scenario, values: Mapping[str, Any]) -> Scenario:
+    """Return `scenario` with the arguments `values`, each under a `SuppliedName`."""
+    arguments = {name: value for name, value in scenario.arguments if name not in values}
+    arguments |= {SuppliedName(name): value for name, value in values.items()}
+    return replace(scenario, arguments=tuple(sorted(arguments.items())))
+
+
+def own_arguments(scenario: Scenario) -> tuple[tuple[str, Any], ...]:
+    """Return the arguments of `scenario` that no test supplies."""
+    return tuple(each for each in scenario.arguments if not isinstance(each[0], SuppliedName))
+
+
 def record(  # noqa: PLR0913 - each is a keyword, and a line of the header
     run: Run,
     *,
@@ -43,7 +65,7 @@ def record(  # noqa: PLR0913 - each is a keyword, and a line of the header
     `course` says how a simulated run would have continued; with it, the trace also records when
     each message was sent. Raises `TraceError` for a scenario argument that a trace cannot hold.
     """
-    given = tuple((key, _stored(key, value)) for key, value in arguments)
+    given = tuple((str(key), _stored(key, value)) for key, value in arguments)
     fields = fields_of(run.worlds[0])
     named = tuple((each.name, each.text) for each in fields if not each.is_default)
     first = Step("world", run.worlds[0].digest()[:DIGITS], named)
@@ -89,6 +111,8 @@ def _stored(key: str, value: Any) -> Any:
 
 def can_store(key: str, value: Any) -> bool:
     """Return whether a trace can hold `value` as the scenario's argument `key`."""
+    if isinstance(key, SuppliedName):
+        return False
     try:
         _stored(key, value)
     except TraceError:

@@ -92,7 +92,6 @@ def test_one_case_is_explored(project: Project) -> None:
     ("mark", "said"),
     [
         ("'n', []", "no values for n, so nothing would be checked"),
-        ("'n', [1], indirect=True", "a scenario's argument cannot come from a fixture"),
         ("'n, kind', [1]", "1 is not one value for each of n, kind"),
         ("'n', [1, 2], ids=['a']", "2 cases, but ids for 1"),
     ],
