@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterator, Sequence
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, NoReturn, Protocol, TypeGuard
@@ -20,7 +20,7 @@ from happysim.front.policy_options import group_by_policy, policy_text
 from happysim.front.reporting.progress import ProgressLog
 from happysim.front.reporting.results import ResultStatus, result_of
 from happysim.front.reporting.search_listener import SearchListener
-from happysim.front.reporting.state_growth import OUT_OF_BUDGET, growth_in
+from happysim.front.reporting.state_growth import growth_in, needs_bound
 from happysim.front.unused_code_warnings import UnusedCodeWarnings
 from happysim.runner.observer import Observer
 from happysim.runner.queued_search import QueuedSearch
@@ -87,21 +87,34 @@ class _Turn:
             raise KeyboardInterrupt
 
     def growth(self) -> str:
-        if self.queued in self.shared.grown:
+        if self.queued.may_pass_as_sample:
             return ""
-        if why := plain(growth_in(self.scenario_copy, self.queued.properties)):
-            self.shared.grown[self.queued] = why
+        why = self.shared.new_growth(self.queued, self.scenario_copy)
         return why and f"{plain(str(self.scenario_copy))}: {why}"
 
 
 class SharedSearches(Observer):
-    """Searches each scenario once, for all of its properties that were selected."""
+    """Searches each scenario once, for all of its properties that were selected.
 
-    def __init__(self, session: pytest.Session) -> None:
+    For a call of `verify`, it searches for `of_call` instead of the session's tests, with the
+    call's keywords `options`. That search takes no part in `--maxfail` and `--happysim-for`,
+    because its test may catch the failure, and no time was set aside for it.
+    """
+
+    def __init__(
+        self,
+        session: pytest.Session,
+        of_call: Sequence[PropertyTest] = (),
+        options: Mapping[str, Any] | None = None,
+    ) -> None:
         self.session, config = session, session.config
+        self._options = dict(options or {})
+        self._by: Policy | None = self._options.pop("by", None)
+        self._maxfail: int = 0 if of_call else config.getvalue("maxfail") or 0
+        self._is_long = not of_call and (config.option.happysim_for or config.option.happysim_job)
         self.strict: bool = config.getoption("happysim_strict")
         self.chosen, self.limits = search_settings(config)
-        self.failures = FailureReports(config, self.limits["seconds"])
+        self.failures = FailureReports(config, (self.limits | self._options)["seconds"])
         self._saved = SavedViolations(config.rootpath, config.getoption("happysim_save"))
         self._tracebacks: dict[TestsSearch, TracebackType | None] = {}
         self._announced_suites: set[Hashable] = set()
@@ -111,7 +124,7 @@ class SharedSearches(Observer):
         self._pending: dict[Property, Broken] = {}
         # What keeps growing in the scenario of a search, once that is known.
         self.grown: dict[TestsSearch, str] = {}
-        self._tests = [each for each in session.items if _is_property_test(each)]
+        self._tests = [*of_call] or [each for each in session.items if _is_property_test(each)]
         self.items = {each.prop: each for each in self._tests}
         # The searches, by the fixtures of their tests and by the `id` of each of their properties.
         self._by_fixtures: dict[frozenset[str], list[TestsSearch]] = {}
@@ -121,7 +134,6 @@ class SharedSearches(Observer):
         # The search whose test is running, and will show its violations.
         self._awaited: TestsSearch | None = None
         self.runner = Runner(self, *map(self.chosen.given.get, ("workers", "executor")))
-        config.add_cleanup(self.runner.close)
         # Under `--happysim-for`: the commands that repeat the failures.
         self.repeat_lines: dict[Property, str] = {}
         self._shown_by_jobs: set[int] = set()
@@ -149,6 +161,14 @@ class SharedSearches(Observer):
                 self._by_fixtures[_fixtures(item)].append(rest)
         self.items.pop(old, None)
         item.prop, self.items[prop] = prop, item
+
+    def new_growth(self, queued: TestsSearch, scenario_copy: Scenario) -> str:
+        """Return and record what keeps growing in a turn of `queued`, unless that is known."""
+        if queued in self.grown:
+            return ""
+        if why := plain(growth_in(scenario_copy, queued.properties)):
+            self.grown[queued] = why
+        return why
 
     def growth_of(self, item: PropertyTest) -> str:
         """Return why the search of `item` cannot end, or "" if that is not known."""
@@ -204,7 +224,7 @@ class SharedSearches(Observer):
             self._for_workers = []
             if item.prop.is_in_suite and not item.has_own_fixtures:  # Else they would outlast one.
                 self._for_workers = [e for e in queue if key_of(e.items[0]) == key_of(item)]
-        if config.option.happysim_for or config.option.happysim_job:
+        if self._is_long:
             self._search_for_long(queue)
         else:
             self._awaited = own
@@ -226,13 +246,13 @@ class SharedSearches(Observer):
         long = runner.long = share_of(config, self.chosen.given, *counts)
         self._awaited = None
         runner.run(queue)
-        series, limit = [], self.failures.seconds
+        limit = self.failures.seconds
         try:
-            series = runner.run_jobs(queue)
+            runner.run_jobs(queue)
         finally:  # Ctrl-C during shrinking exits at once.
             self.failures.seconds = limit
-            if series and runner.is_interrupted:
-                reporter_of(config).write(summary_lines(long, series, reporter_of(config)))
+            if runner.series and runner.is_interrupted:
+                reporter_of(config).write(summary_lines(long, runner.series, reporter_of(config)))
 
     # -- the events of the runner ------------------------------------------------------------------
 
@@ -263,18 +283,24 @@ class SharedSearches(Observer):
         """See `Observer`."""
         if report.stopped == "turn":
             self.announce_all(queued.properties, report)
-        if report.stopped in OUT_OF_BUDGET and not scenario.bounds.unknown_passes:
-            _Turn(self, queued, scenario).growth()  # The failure of each test will show it.
+        if needs_bound(report):
+            self.new_growth(queued, scenario)  # The failure of each test will show it.
         scenario.renew()  # The report is kept until pytest ends; the cached steps need not be.
+
+    def on_overrun(self, queued: TestsSearch, text: str) -> None:
+        """See `Observer`."""
+        if has_terminal(config := self.session.config):
+            reporter = reporter_of(config)
+            reporter.write(reporter.screen.wrapped(f"{queued.scenario}: {text}"))
 
     def on_end(self, queued: TestsSearch) -> None:
         """Add notes to the report of `queued`, and announce its violations if their tests wait."""
         search, report = queued.search, queued.report
         if report is None or self.runner.is_interrupted:
             return
-        unused = self.chosen.unused(search.scenario.bounds.by)
+        unused = self.chosen.unused(self._by or search.scenario.bounds.by)
         unused += unused_limits(self.limits, search.options)
-        queued.report = self._unused_code.applied(self.chosen.noted(report, search.policy, unused))
+        queued.report = self._unused_code.applied(self.chosen.noted(report, search, unused))
         if queued is not self._awaited:
             self.announce_all(queued.properties, report)
 
@@ -329,7 +355,7 @@ class SharedSearches(Observer):
         if _may_fail(item):
             return []
         config = self.session.config
-        if config.getvalue("maxfail"):
+        if self._maxfail:
             return [(item, None)]  # The test with the diagram must not come after the last to run.
         found: list[Searched] = []
         for each in self._tests:
@@ -347,11 +373,11 @@ class SharedSearches(Observer):
             alike = [
                 e.prop for e in self._tests if _fixtures(e) == fixtures and not _is_left_out(e)
             ]
-            groups = group_by_policy(alike, self.chosen.for_default)
+            groups = group_by_policy(alike, self._policy_for)
             self._by_fixtures[fixtures] = [self._queued(*group) for group in groups]
         if id(item.prop) not in self._by_property:  # It runs in spite of its marks.
             scenario = item.prop.scenario
-            self._queued(scenario, [item.prop], self.chosen.for_default(scenario.bounds.by))
+            self._queued(scenario, [item.prop], self._policy_for(scenario.bounds.by))
         return self._by_fixtures[fixtures]
 
     def _queued(
@@ -363,15 +389,28 @@ class SharedSearches(Observer):
             for name, value in self.limits.items()
             if value is not None and getattr(scenario.bounds, name) is None
         }
+        options |= self._options
         items = [self.items[each] for each in properties]
-        search = Search(replace(scenario, errors={}), properties, policy, options, items[0].module)
+        search = Search(
+            replace(scenario, errors={}),
+            properties,
+            policy,
+            options,
+            items[0].module,
+            budget=self.chosen.default_budget,
+            is_strict=self.strict,
+        )
         queued = TestsSearch(search, items)
         self._by_property.update((id(prop), queued) for prop in properties)
         return queued
 
+    def _policy_for(self, own: Policy | None) -> Policy | None:
+        """Return the strategy for a scenario that declares `own`."""
+        return self.chosen.for_default(self._by or own)
+
     def policy_note(self, scenario: Scenario) -> str:
         """Return a line that names the policy of `scenario` if a setting changed it, else ""."""
-        own = scenario.bounds.by
+        own = self._by or scenario.bounds.by
         policy = self.chosen.for_default(own)
         if policy is None or policy is own or is_of_suite(scenario):
             return ""
@@ -397,7 +436,7 @@ class SharedSearches(Observer):
             return
         self.announced.update(item.prop for item in failing)
         self._pending.update((item.prop, verdict) for item in failing)
-        if 0 < (config.getvalue("maxfail") or 0) <= self.session.testsfailed + len(self._pending):
+        if 0 < self._maxfail <= self.session.testsfailed + len(self._pending):
             self.fatal = dict(self._pending)
         reporter = reporter_of(config)
         item = failing[0]
@@ -465,4 +504,5 @@ def searches_of(session: pytest.Session) -> SharedSearches:
     """Return the `SharedSearches` of `session`, creating it on first use."""
     if _searches not in session.stash:
         session.stash[_searches] = SharedSearches(session)
+        session.config.add_cleanup(session.stash[_searches].runner.close)
     return session.stash[_searches]
