@@ -57,6 +57,7 @@ MODULES = [
     "steps",
     "strategies",
     "suites",
+    "testing",
     "smt.quorums",
     *(f"protocols.{name}" for name in PROTOCOLS.split()),
 ]

@@ -65,6 +65,7 @@ ARROWS = {
     "notes": {"spec", "model"},
     "strategies": {"front"},
     "steps": {"worlds"},
+    "testing": {"front", "spec", "worlds", "errors"},
     "objects": {"spec"},
     "rpc": {"programs"},
     "sans_io": {"model"},
@@ -143,7 +144,7 @@ ORDERS = {
     "front": [
         "options reporting",
         "debugging discovery hypothesis_strategies policy_options unused_code_warnings web",
-        "long_checks reproduction",
+        "long_checks reproduction verification",
         "commands pytest_plugin",
         "cli plugin",
     ],
@@ -153,6 +154,7 @@ OFFERED = {
     ("happysim.front.commands.hosted_traces", "happysim.front.plugin.drawn_runs"),
     ("happysim.front.reporting.counterexamples", "happysim.front.debugging.step_notes"),
     ("happysim.front.commands.hosted_traces", "happysim.front.plugin.property_host"),
+    ("happysim.front.commands.hosted_traces", "happysim.front.plugin.verify_host"),
     ("happysim.front.commands.try_app.options", "happysim.front.commands.try_app.command"),
     (
         "happysim.programs.schedulers.search.control",

@@ -332,6 +332,7 @@ def pytest_configure(config: pytest.Config) -> None:
     """Register the plugin's marks and its other hooks."""
     config.pluginmanager.register(_loaded("plugin.unchecked"))
     config.pluginmanager.register(_loaded("plugin.leftover_patches"))
+    config.pluginmanager.register(_loaded("plugin.verified_rows"))
     config.stash[BEGAN] = time.perf_counter()
     if config.args_source is pytest.Config.ArgsSource.TESTPATHS:
         config.pluginmanager.register(_loaded("plugin.trace_folders"), _TRACE_FOLDERS)
@@ -525,8 +526,10 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> Any:
 
 def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
     """Print witnesses, remarks, the verdicts with a warning (all with -v), and the totals."""
-    stats = terminalreporter.stats.values()
-    calls = [each for reports in stats for each in reports if getattr(each, "when", "") == "call"]
+    reports = [each for some in terminalreporter.stats.values() for each in some]
+    calls = [each for each in reports if getattr(each, "when", "") == "call"]
+    verdict_reports = _loaded("plugin.verified_rows").verdict_reports
+    calls += [each for report in reports for each in verdict_reports(report)]
     # Another project's tests may record properties with the same names as ours.
     calls = [each for each in calls if hasattr(each, "happysim_row") or _is_every_order(each)]
     calls.sort(key=lambda report: report.start)

@@ -44,6 +44,8 @@ def in_host(trace: Trace, options: argparse.Namespace, use: Callable[[Trace], _T
     host = hosts.PropertyHost if trace.test else hosts.ReplayHost
     if trace.scenario == DRAWN:
         host = import_module("happysim.front.plugin.drawn_runs").RunHost
+    elif (calls := import_module("happysim.front.plugin.verify_host")).is_of_call(trace):
+        host = calls.VerifyHost
     result: _T = host(trace, bound).run(options.pytest)
     return result
 

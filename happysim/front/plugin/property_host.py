@@ -46,9 +46,15 @@ _PROJECT_FILES = (*SETTINGS_FILES, "setup.py")
 
 def origin_of(item: Any) -> Origin:
     """Return what a replay needs to set up the property of the test `item`."""
+    if hasattr(item, "origin"):  # It stands for a call of `verify`.
+        origin: Origin = item.origin
+        return origin
+    return origin_in(item) if _needs_pytest(item) else Origin(item.config.invocation_params.dir)
+
+
+def origin_in(item: pytest.Item) -> Origin:
+    """Return what a replay needs to run the test `item` as this session does."""
     config, here = item.config, item.config.invocation_params.dir
-    if not _needs_pytest(item):
-        return Origin(here)
     test, root = id_of(item), home_of_test(item)
     saved = config.rootpath / config.getoption("happysim_save") / "folder"
     folder = None if project_of(test, saved, here) == root else root
@@ -180,9 +186,14 @@ class PropertyHost(ReplayHost):
         items[:] = found[:1]
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
-        if report.skipped and report.when == "setup":
+        if report.skipped and not (self._results or self._error or _has_failed(report)):
             why = report.longrepr[2] if isinstance(report.longrepr, tuple) else "it is not run"
             self._error = TraceSkipped(f"not replayed, because pytest skips its test: {why}")
+
+
+def _has_failed(report: pytest.TestReport) -> bool:
+    """Return whether `report` counts as skipped only because its test was expected to fail."""
+    return report.when == "call" and hasattr(report, "wasxfail")
 
 
 def _unload(root: Path) -> dict[str, ModuleType]:

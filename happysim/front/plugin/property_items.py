@@ -19,35 +19,20 @@ from happysim.front.discovery.property_cases import (
     missing_arguments,
     with_arguments,
 )
-from happysim.front.discovery.property_files import import_file, properties_in, scenario_name_of
+from happysim.front.discovery.property_files import import_file, properties_in
 from happysim.front.plugin.every_order.replay_host import host_of
-from happysim.front.plugin.property_host import origin_of
+from happysim.front.plugin.property_check import PropertyFailure, check_test
 from happysim.front.plugin.scenario_fixtures import supply_fixtures
-from happysim.front.plugin.shared_searches import SharedSearches, searches_of
-from happysim.front.plugin.terminal import reporter_of
+from happysim.front.plugin.shared_searches import searches_of
 from happysim.front.pytest_plugin import FAILURE, ROW
 from happysim.front.reporting.errors_as_text import error_as_text
-from happysim.front.reporting.property_locations import line_of, place_of
-from happysim.front.reporting.reporter import Reporter
-from happysim.front.reporting.results import (
-    ResultStatus,
-    result_of,
-)
-from happysim.front.reporting.rows import Row, row_of
-from happysim.front.reporting.verdict_lines import note_lines
+from happysim.front.reporting.property_locations import line_of
 from happysim.sandbox.ownership import is_installed
 from happysim.spec.property import Property
-from happysim.spec.report import Report
-from happysim.spec.suite import invariant_of, left_out_of
-from happysim.spec.verdict import Broken, Holds
 from happysim.trace.file.record import supplied_by_test
 
 MARK = "happysim"
 _BUILT_IN_MARKS = (MARK, "parametrize", "skip", "skipif", "usefixtures", "xfail")
-
-
-class PropertyFailure(AssertionError):
-    """A property failed. The message is the text for the user."""
 
 
 class PropertyFile(pytest.Module):
@@ -233,6 +218,10 @@ class PropertyItem(pytest.Function):
         marks = (e for e in self.iter_markers() if fixtures and e.name not in _BUILT_IN_MARKS)
         return frozenset([*map(repr, self._cases.items()), *fixtures, *map(repr, marks)])
 
+    def stop_sharing(self) -> None:
+        """Give this test a `variant` that no other test has, nor an earlier run of this one."""
+        self.variant |= {f"{self.nodeid} alone {len(self.variant)}"}
+
     @property
     def has_own_fixtures(self) -> bool:
         """Whether a fixture is set up for this test alone."""
@@ -263,52 +252,10 @@ class PropertyItem(pytest.Function):
             with host.replaying():
                 host.replay(self.with_fixtures(self.funcargs))
             return
+        searches = searches_of(self.session)
         if self.scenario_fixtures:
-            supply_fixtures(self, self._searches)
-        report = self._searches.report(self)
-        result = result_of(self.prop, report, strict=self._searches.strict)
-        self.user_properties += [
-            ("verdict", result.text),
-            ("worlds", report.worlds),
-            ("steps", report.steps),
-        ]
-        if report.evidence and str(report.evidence):
-            self.user_properties.append(("evidence", str(report.evidence)))
-        if report.jobs:
-            title = scenario_name_of(self.prop) or self.prop.scenario
-            self.user_properties.append(
-                ("jobs", f"{title}, seed {report.jobs.seed}: {report.jobs}")
-            )
-        if note := self._searches.policy_note(self.prop.scenario):
-            self.user_properties.append(("policy", note))
-        if left_out := left_out_of(self.prop.scenario):
-            listed = "; ".join(f"{name}, which needs {needs}" for name, needs in left_out.items())
-            suite = invariant_of(self.prop.name).rpartition(".")[0] or f"of {self.name}"
-            self.user_properties.append(("left_out", f"the suite {suite} leaves out {listed}"))
-        passes, verdict = result.status is ResultStatus.PASSED, result.verdict
-        text = ""
-        if isinstance(verdict, Broken) and verdict.schedule is not None and not passes:
-            failures, peers = self._searches.failures, self._searches.peers(self)
-            text = failures.message(verdict, (self, report), peers)
-            text = "\n".join(filter(None, [text, self._searches.repeat_lines.get(self.prop)]))
-            result = replace(result, verdict=failures.shown(verdict, (self, report)).verdict)
-            self.stash[FAILURE] = result.verdict
-        place = "" if passes else place_of(self.prop, self.path)
-        row = replace(row_of(self.nodeid.partition("::")[0], result, report, place), name=self.name)
-        self.stash[ROW] = row.dumps()
-        reporter = reporter_of(self.config)
-        if not passes:
-            why = self._searches.growth_of(self) if verdict.unknown else ""
-            raise PropertyFailure(text or _described(row, report, reporter, why))
-        is_witness = isinstance(verdict, Holds) and verdict.schedule is not None
-        if is_witness and self.config.getoption("happysim_witnesses"):
-            assert isinstance(verdict, Holds)
-            shown = reporter.shown(verdict, origin=origin_of(self))
-            self.user_properties.append(("witness", shown.text))
-
-    @property
-    def _searches(self) -> SharedSearches:
-        return searches_of(self.session)
+            supply_fixtures(self, searches)
+        check_test(self, searches)
 
     def repr_failure(  # type: ignore[override]  # as in `pytest.Function`
         self, excinfo: pytest.ExceptionInfo[BaseException]
@@ -329,16 +276,3 @@ class PropertyItem(pytest.Function):
 def _is_installed(fixture: Any) -> bool:
     code = getattr(inspect.unwrap(fixture), "__code__", None)
     return code is not None and is_installed(code.co_filename)
-
-
-def _described(row: Row, report: Report, reporter: Reporter, growth: str) -> str:
-    """Return the failure message for the verdict in `row`, which has no counterexample.
-
-    `growth` says why its search cannot end, if that is known.
-    """
-    screen = reporter.screen
-    details = filter(None, (*row.details, growth, f"scenario: {report.scenario}"))
-    lines = [screen.styled(f"{row.name}: {row.headline}")]
-    lines += [line for detail in details for line in screen.wrapped(detail, 2)]
-    lines += note_lines((*row.own, *row.shared), screen, reporter.is_verbose, indent=2)
-    return "\n".join(lines)

@@ -23,7 +23,6 @@ _ATOMS = type(None), bool, int, float, str, bytes
 class _Test(PropertyTest, Protocol):
     """What this module needs of a `PropertyItem`."""
 
-    variant: frozenset[str]
     funcargs: dict[str, object]
     scenario_fixtures: Sequence[str]
     fixture_values: Mapping[str, Any] | None
@@ -31,6 +30,8 @@ class _Test(PropertyTest, Protocol):
     def with_fixtures(self, funcargs: Mapping[str, Any]) -> Property: ...
 
     def outlasts_test(self, fixture: str) -> bool: ...
+
+    def stop_sharing(self) -> None: ...
 
 
 def supply_fixtures(item: _Test, searches: SharedSearches) -> None:
@@ -41,10 +42,9 @@ def supply_fixtures(item: _Test, searches: SharedSearches) -> None:
     if can_share and earlier is None:
         _share(item, values, searches)
     elif not (can_share and earlier and all(_is_same(earlier[n], values[n]) for n in values)):
-        prop = item.with_fixtures(values)
-        searches.replace_property(item, prop)
+        searches.replace_property(item, item.with_fixtures(values))
         item.fixture_values = values
-        item.variant |= {f"alone {id(prop)}"}
+        item.stop_sharing()
     item.has_borrowed_values = False
 
 

@@ -114,6 +114,8 @@ class SharedSearches(Observer):
         self._is_long = not of_call and (config.option.happysim_for or config.option.happysim_job)
         self.strict: bool = config.getoption("happysim_strict")
         self.chosen, self.limits = search_settings(config)
+        if "budget" in self._options:
+            self.chosen = replace(self.chosen, budget=self._options.pop("budget"))
         self.failures = FailureReports(config, (self.limits | self._options)["seconds"])
         self._saved = SavedViolations(config.rootpath, config.getoption("happysim_save"))
         self._tracebacks: dict[TestsSearch, TracebackType | None] = {}

@@ -39,6 +39,7 @@ class ReplayHost:
     """
 
     header = "argument test"
+    missed = "pytest did not check this test. If it was renamed, rename it in the trace"
 
     def __init__(self, trace: Trace, use: Callable[[Trace], Any]) -> None:
         self.trace, self._use, self._streams = trace, use, (sys.stdout, sys.stderr)
@@ -68,8 +69,8 @@ class ReplayHost:
         if not self._results:
             lines = output.getvalue().strip().splitlines()[-_OUTPUT_LINES_MAX:]
             raise TraceError(
-                f"{self.trace.where(self.header)}: pytest did not check this test. If it was "
-                "renamed, rename it in the trace; if it needs options, pass --pytest=OPTIONS\n"
+                f"{self.trace.where(self.header)}: {self.missed}; "
+                "if it needs options, pass --pytest=OPTIONS\n"
                 + "\n".join(f"  {each}" for each in lines)
             )
         return self._results[0]

@@ -1,0 +1,93 @@
+"""Turns the report on a test's property into its row of the summary, and its failure."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Protocol
+
+import pytest
+
+from happysim.front.discovery.property_files import scenario_name_of
+from happysim.front.plugin.property_host import origin_of
+from happysim.front.plugin.shared_searches import PropertyTest, SharedSearches
+from happysim.front.plugin.terminal import reporter_of
+from happysim.front.pytest_plugin import FAILURE, ROW
+from happysim.front.reporting.property_locations import place_of
+from happysim.front.reporting.reporter import Reporter
+from happysim.front.reporting.results import (
+    ResultStatus,
+    result_of,
+)
+from happysim.front.reporting.rows import Row, row_of
+from happysim.front.reporting.verdict_lines import note_lines
+from happysim.spec.report import Report
+from happysim.spec.suite import invariant_of, left_out_of
+from happysim.spec.verdict import Broken, Holds
+
+
+class PropertyFailure(AssertionError):
+    """A property failed. The message is the text for the user."""
+
+
+class CheckedTest(PropertyTest, Protocol):
+    """A `PropertyTest` with the attributes in which a pytest item keeps its results."""
+
+    config: pytest.Config
+    stash: pytest.Stash
+    user_properties: list[tuple[str, object]]
+
+
+def check_test(item: CheckedTest, searches: SharedSearches) -> Report:
+    """Check the property of `item`, and return its report. Raises `PropertyFailure`."""
+    report = searches.report(item)
+    result = result_of(item.prop, report, strict=searches.strict)
+    item.user_properties += [
+        ("verdict", result.text),
+        ("worlds", report.worlds),
+        ("steps", report.steps),
+    ]
+    if report.evidence and str(report.evidence):
+        item.user_properties.append(("evidence", str(report.evidence)))
+    if report.jobs:
+        title = scenario_name_of(item.prop) or item.prop.scenario
+        item.user_properties.append(("jobs", f"{title}, seed {report.jobs.seed}: {report.jobs}"))
+    if note := searches.policy_note(item.prop.scenario):
+        item.user_properties.append(("policy", note))
+    if left_out := left_out_of(item.prop.scenario):
+        listed = "; ".join(f"{name}, which needs {needs}" for name, needs in left_out.items())
+        suite = invariant_of(item.prop.name).rpartition(".")[0] or f"of {item.name}"
+        item.user_properties.append(("left_out", f"the suite {suite} leaves out {listed}"))
+    passes, verdict = result.status is ResultStatus.PASSED, result.verdict
+    text = ""
+    if isinstance(verdict, Broken) and verdict.schedule is not None and not passes:
+        failures, peers = searches.failures, searches.peers(item)
+        text = failures.message(verdict, (item, report), peers)
+        text = "\n".join(filter(None, [text, searches.repeat_lines.get(item.prop)]))
+        result = replace(result, verdict=failures.shown(verdict, (item, report)).verdict)
+        item.stash[FAILURE] = result.verdict
+    place = "" if passes else place_of(item.prop, item.path)
+    row = replace(row_of(item.nodeid.partition("::")[0], result, report, place), name=item.name)
+    item.stash[ROW] = row.dumps()
+    reporter = reporter_of(item.config)
+    if not passes:
+        why = searches.growth_of(item) if verdict.unknown else ""
+        raise PropertyFailure(text or _described(row, report, reporter, why))
+    is_witness = isinstance(verdict, Holds) and verdict.schedule is not None
+    if is_witness and item.config.getoption("happysim_witnesses"):
+        assert isinstance(verdict, Holds)
+        shown = reporter.shown(verdict, origin=origin_of(item))
+        item.user_properties.append(("witness", shown.text))
+    return report
+
+
+def _described(row: Row, report: Report, reporter: Reporter, growth: str) -> str:
+    """Return the failure message for the verdict in `row`, which has no counterexample.
+
+    `growth` says why its search cannot end, if that is known.
+    """
+    screen = reporter.screen
+    details = filter(None, (*row.details, growth, f"scenario: {report.scenario}"))
+    lines = [screen.styled(f"{row.name}: {row.headline}")]
+    lines += [line for detail in details for line in screen.wrapped(detail, 2)]
+    lines += note_lines((*row.own, *row.shared), screen, reporter.is_verbose, indent=2)
+    return "\n".join(lines)
