@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -21,10 +21,13 @@ from happysim.trace.shared_search import SharedSearch
 
 
 class SavedViolations:
-    """Replays the traces in `folder`, below the `root` of a project, for given properties."""
+    """Replays the traces in `folder`, below the `root` of a project, for given properties.
 
-    def __init__(self, root: Path, folder: str) -> None:
-        self.root, self.folder = root, root / folder
+    If `tests` are given, only the traces that name one of them count.
+    """
+
+    def __init__(self, root: Path, folder: str, tests: Collection[str] = ()) -> None:
+        self.root, self.folder, self.tests = root, root / folder, tests
         self._scenarios: dict[Path, str] = {}
 
     def still_violated(
@@ -61,14 +64,15 @@ class SavedViolations:
         for path in newest_first(paths):
             try:
                 trace = read(path)
+                if self.tests and trace.test not in self.tests:
+                    continue
                 if (current := renamed(trace, root)).prop != home or not _is_of(current, prop):
                     continue
                 # The fixtures of the running test are those of `prop`.
                 replayed = replay(replace(trace, bound=prop), root, Effort.NEARBY, shared)
             except HappysimError:
                 continue  # The trace is stale, and the search that follows does not need it.
-            # A property inside a test may have the name of one in its module.
-            if replayed.broken and replayed.prop.function is prop.function:
+            if replayed.broken:
                 verdict = verdict_of(replayed)
                 assert isinstance(verdict, Broken)
                 return verdict

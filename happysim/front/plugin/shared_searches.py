@@ -117,7 +117,9 @@ class SharedSearches(Observer):
         if "budget" in self._options:
             self.chosen = replace(self.chosen, budget=self._options.pop("budget"))
         self.failures = FailureReports(config, (self.limits | self._options)["seconds"])
-        self._saved = SavedViolations(config.rootpath, config.getoption("happysim_save"))
+        # Different properties inside tests often have one name, such as that of a lambda.
+        calls = {origin_of(each).test for each in of_call}
+        self._saved = SavedViolations(config.rootpath, config.getoption("happysim_save"), calls)
         self._tracebacks: dict[TestsSearch, TracebackType | None] = {}
         self._announced_suites: set[Hashable] = set()
         self.announced: set[Property] = set()

@@ -123,6 +123,15 @@ def test_a_trace_whose_call_is_gone_is_an_error(project: Project, run: Runner) -
     assert (said.code, "did not reach this call of `verify`" in said.err) == (2, True)
 
 
+def test_a_call_tries_its_own_saved_trace_first_and_no_other(
+    project: Project, run: Runner, searches: list[object]
+) -> None:
+    write(project, "def test_a():\n    verify(below(2))\ndef test_b():\n    verify(below(2))\n")
+    for _ in range(2):
+        run().assert_outcomes(failed=2)
+        assert len(searches) == 2
+
+
 def test_passes_return_their_verdicts_and_are_in_the_summary(project: Project, run: Runner) -> None:
     body = """
 def test_it():
