@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -14,17 +14,20 @@ from happysim.spec.verdict import Broken
 from happysim.trace.bug_search import Effort
 from happysim.trace.file.apply_renames import renamed
 from happysim.trace.file.format import Trace
-from happysim.trace.file.record import home_of
+from happysim.trace.file.record import home_of, own_arguments
 from happysim.trace.file.storage import newest_first, read, saved
 from happysim.trace.replay import replay
 from happysim.trace.shared_search import SharedSearch
 
 
 class SavedViolations:
-    """Replays the traces in `folder`, below the `root` of a project, for given properties."""
+    """Replays the traces in `folder`, below the `root` of a project, for given properties.
 
-    def __init__(self, root: Path, folder: str) -> None:
-        self.root, self.folder = root, root / folder
+    If `tests` are given, only the traces that name one of them count.
+    """
+
+    def __init__(self, root: Path, folder: str, tests: Collection[str] = ()) -> None:
+        self.root, self.folder, self.tests = root, root / folder, tests
         self._scenarios: dict[Path, str] = {}
 
     def still_violated(
@@ -61,6 +64,8 @@ class SavedViolations:
         for path in newest_first(paths):
             try:
                 trace = read(path)
+                if self.tests and trace.test not in self.tests:
+                    continue
                 if (current := renamed(trace, root)).prop != home or not _is_of(current, prop):
                     continue
                 # The fixtures of the running test are those of `prop`.
@@ -76,7 +81,9 @@ class SavedViolations:
 
 def _is_of(trace: Trace, prop: Property) -> bool:
     """Return True if `trace` is of the scenario of `prop`. A simulation may add drawn arguments."""
-    wanted, given = prop.scenario.arguments, trace.arguments
+    wanted, given = own_arguments(prop.scenario), trace.arguments
+    if len(wanted) < len(prop.scenario.arguments) and not trace.test:
+        return False  # It would be replayed without the arguments that the test supplies.
     return trace.scenario == prop.scenario.name and (
         all(each in given for each in wanted) if trace.loose else wanted == given
     )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterator, Sequence
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, NoReturn, Protocol, TypeGuard
@@ -45,6 +45,8 @@ class PropertyTest(ReportedTest, Protocol):
 
     arguments: dict[str, Any]
     fixturenames: list[str]
+    # Whether its property has the values of another test's fixtures, which may differ from its own.
+    has_borrowed_values: bool
 
     @property
     def module(self) -> Any:
@@ -92,14 +94,32 @@ class _Turn:
 
 
 class SharedSearches(Observer):
-    """Searches each scenario once, for all of its properties that were selected."""
+    """Searches each scenario once, for all of its properties that were selected.
 
-    def __init__(self, session: pytest.Session) -> None:
+    For a call of `verify`, it searches for `of_call` instead of the session's tests, with the
+    call's keywords `options`. That search takes no part in `--maxfail` and `--happysim-for`,
+    because its test may catch the failure, and no time was set aside for it.
+    """
+
+    def __init__(
+        self,
+        session: pytest.Session,
+        of_call: Sequence[PropertyTest] = (),
+        options: Mapping[str, Any] | None = None,
+    ) -> None:
         self.session, config = session, session.config
+        self._options = dict(options or {})
+        self._by: Policy | None = self._options.pop("by", None)
+        self._maxfail: int = 0 if of_call else config.getvalue("maxfail") or 0
+        self._is_long = not of_call and (config.option.happysim_for or config.option.happysim_job)
         self.strict: bool = config.getoption("happysim_strict")
         self.chosen, self.limits = search_settings(config)
-        self.failures = FailureReports(config, self.limits["seconds"])
-        self._saved = SavedViolations(config.rootpath, config.getoption("happysim_save"))
+        if "budget" in self._options:
+            self.chosen = replace(self.chosen, budget=self._options.pop("budget"))
+        self.failures = FailureReports(config, (self.limits | self._options)["seconds"])
+        # Different properties inside tests often have one name, such as that of a lambda.
+        calls = {origin_of(each).test for each in of_call}
+        self._saved = SavedViolations(config.rootpath, config.getoption("happysim_save"), calls)
         self._tracebacks: dict[TestsSearch, TracebackType | None] = {}
         self._announced_suites: set[Hashable] = set()
         self.announced: set[Property] = set()
@@ -108,7 +128,7 @@ class SharedSearches(Observer):
         self._pending: dict[Property, Broken] = {}
         # What keeps growing in the scenario of a search, once that is known.
         self.grown: dict[TestsSearch, str] = {}
-        self._tests = [each for each in session.items if _is_property_test(each)]
+        self._tests = [*of_call] or [each for each in session.items if _is_property_test(each)]
         self.items = {each.prop: each for each in self._tests}
         # The searches, by the fixtures of their tests and by the `id` of each of their properties.
         self._by_fixtures: dict[frozenset[str], list[TestsSearch]] = {}
@@ -118,7 +138,6 @@ class SharedSearches(Observer):
         # The search whose test is running, and will show its violations.
         self._awaited: TestsSearch | None = None
         self.runner = Runner(self, *map(self.chosen.given.get, ("workers", "executor")))
-        config.add_cleanup(self.runner.close)
         # Under `--happysim-for`: the commands that repeat the failures.
         self.repeat_lines: dict[Property, str] = {}
         self._shown_by_jobs: set[int] = set()
@@ -134,6 +153,18 @@ class SharedSearches(Observer):
         if (report := self._report_of(item)) is None:
             return self._report_before_exit(item)
         return self._with_peers(item, report) if missing_in(report, item.prop) else report
+
+    def replace_property(self, item: PropertyTest, prop: Property) -> None:
+        """Let `item` check `prop` instead of its property, which leaves any pending search."""
+        old = item.prop
+        queued = self._by_property.pop(id(old), None)
+        if queued is not None and queued.is_pending:
+            queued.is_skipped = True
+            if others := [each for each in queued.properties if each is not old]:
+                rest = self._queued(queued.scenario, others, queued.search.policy)
+                self._by_fixtures[_fixtures(item)].append(rest)
+        self.items.pop(old, None)
+        item.prop, self.items[prop] = prop, item
 
     def new_growth(self, queued: TestsSearch, scenario_copy: Scenario) -> str:
         """Return and record what keeps growing in a turn of `queued`, unless that is known."""
@@ -197,7 +228,7 @@ class SharedSearches(Observer):
             self._for_workers = []
             if item.prop.is_in_suite and not item.has_own_fixtures:  # Else they would outlast one.
                 self._for_workers = [e for e in queue if key_of(e.items[0]) == key_of(item)]
-        if config.option.happysim_for or config.option.happysim_job:
+        if self._is_long:
             self._search_for_long(queue)
         else:
             self._awaited = own
@@ -271,7 +302,7 @@ class SharedSearches(Observer):
         search, report = queued.search, queued.report
         if report is None or self.runner.is_interrupted:
             return
-        unused = self.chosen.unused(search.scenario.bounds.by)
+        unused = self.chosen.unused(self._by or search.scenario.bounds.by)
         unused += unused_limits(self.limits, search.options)
         queued.report = self._unused_code.applied(self.chosen.noted(report, search, unused))
         if queued is not self._awaited:
@@ -328,7 +359,7 @@ class SharedSearches(Observer):
         if _may_fail(item):
             return []
         config = self.session.config
-        if config.getvalue("maxfail"):
+        if self._maxfail:
             return [(item, None)]  # The test with the diagram must not come after the last to run.
         found: list[Searched] = []
         for each in self._tests:
@@ -346,11 +377,11 @@ class SharedSearches(Observer):
             alike = [
                 e.prop for e in self._tests if _fixtures(e) == fixtures and not _is_left_out(e)
             ]
-            groups = group_by_policy(alike, self.chosen.for_default)
+            groups = group_by_policy(alike, self._policy_for)
             self._by_fixtures[fixtures] = [self._queued(*group) for group in groups]
         if id(item.prop) not in self._by_property:  # It runs in spite of its marks.
             scenario = item.prop.scenario
-            self._queued(scenario, [item.prop], self.chosen.for_default(scenario.bounds.by))
+            self._queued(scenario, [item.prop], self._policy_for(scenario.bounds.by))
         return self._by_fixtures[fixtures]
 
     def _queued(
@@ -362,6 +393,7 @@ class SharedSearches(Observer):
             for name, value in self.limits.items()
             if value is not None and getattr(scenario.bounds, name) is None
         }
+        options |= self._options
         items = [self.items[each] for each in properties]
         search = Search(
             replace(scenario, errors={}),
@@ -376,9 +408,13 @@ class SharedSearches(Observer):
         self._by_property.update((id(prop), queued) for prop in properties)
         return queued
 
+    def _policy_for(self, own: Policy | None) -> Policy | None:
+        """Return the strategy for a scenario that declares `own`."""
+        return self.chosen.for_default(self._by or own)
+
     def policy_note(self, scenario: Scenario) -> str:
         """Return a line that names the policy of `scenario` if a setting changed it, else ""."""
-        own = scenario.bounds.by
+        own = self._by or scenario.bounds.by
         policy = self.chosen.for_default(own)
         if policy is None or policy is own or is_of_suite(scenario):
             return ""
@@ -397,13 +433,14 @@ class SharedSearches(Observer):
         An exception in a handler fails all `properties` of its scenario.
         """
         concerned = properties if prop.sort is Sort.NO_RAISE else [prop]
-        failing = [item for item in self._tests if item.prop in concerned and not _may_fail(item)]
+        tests = (item for item in self._tests if item.prop in concerned)
+        failing = [item for item in tests if not (_may_fail(item) or item.has_borrowed_values)]
         config, is_first = self.session.config, not self.announced
         if not failing or self.announced.issuperset(item.prop for item in failing):
             return
         self.announced.update(item.prop for item in failing)
         self._pending.update((item.prop, verdict) for item in failing)
-        if 0 < (config.getvalue("maxfail") or 0) <= self.session.testsfailed + len(self._pending):
+        if 0 < self._maxfail <= self.session.testsfailed + len(self._pending):
             self.fatal = dict(self._pending)
         reporter = reporter_of(config)
         item = failing[0]
@@ -471,4 +508,5 @@ def searches_of(session: pytest.Session) -> SharedSearches:
     """Return the `SharedSearches` of `session`, creating it on first use."""
     if _searches not in session.stash:
         session.stash[_searches] = SharedSearches(session)
+        session.config.add_cleanup(session.stash[_searches].runner.close)
     return session.stash[_searches]

@@ -44,6 +44,7 @@ from happysim.trace.bug_search import Effort
 from happysim.trace.file.format import Trace
 from happysim.trace.file.hosted import TRIAL, is_hosted
 from happysim.trace.file.resolve import resolve
+from happysim.trace.file.safe_import import allow_folders
 from happysim.trace.file.storage import read
 from happysim.trace.render.diagram import diagram
 from happysim.trace.replay import Replayed, replay
@@ -88,6 +89,7 @@ class TraceItem(pytest.Item):
             self._replay_in_host(has_json=trace.scenario != TRIAL)
             return
         log_clocks()  # The property's module may read one before it imports `program`.
+        allow_folders(self.config.getini("pythonpath"))
         prop = resolve(trace, root)
         is_expected = prop.must_break or prop.sort is Sort.REACHABLE
         width = terminal_width(self.config)
@@ -244,9 +246,11 @@ class TraceInTest(TraceItem, pytest.Function):
         return self._trace.path
 
     def _read(self) -> Trace:
-        return replace(super()._read(), bound=self._test.prop)
+        return replace(super()._read(), bound=self._test.with_fixtures(self.funcargs))
 
     def _shared_search(self) -> SharedSearch:
+        if self._test.scenario_fixtures:  # The values that its test had may be torn down.
+            return SharedSearch(self.config.rootpath)
         checked = partial(searches_of(self.session).reports_under, self._test.variant)
         return SharedSearch(self.config.rootpath, (), checked)
 
