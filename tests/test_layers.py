@@ -161,6 +161,7 @@ OFFERED = {
     ("happysim.spec.property", "happysim.spec.linearizable"),
     ("happysim.spec.determinism.scenario_sandbox", "happysim.programs.servers.scenario_guard"),
     ("happysim.suites.crdts.suite", "happysim.front.hypothesis_strategies"),
+    ("happysim.search.beyond_bound", "happysim.search.shrinking.shrink"),
     ("happysim.search.check", "happysim.runner.several_searches"),
     ("happysim.search.programs.adversarial", "happysim.sim.adversary.program_runs"),
     ("happysim.search.runs.mixed_runs", "happysim.sim.declared_swarm"),

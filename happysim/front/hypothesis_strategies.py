@@ -94,6 +94,7 @@ def runs(scenario: Any, *, steps: int = 50, **arguments: Any) -> Runs:
     the state after each step), `world` (the last state), `arguments` (those of the scenario) and
     `start` (the name of its initial state). It may end after any step, and ends if no step is
     enabled. If the world has a `timing`, the runs obey it, and each step has its time in `at`.
+    They also obey the scenario's `assuming`, but not its `within`.
 
     The strategy's method `after(*schedule, start="")` returns the run with the given steps, and
     raises `ScheduleError` if one is not enabled. Under a timing, a step is a pair of its text and
@@ -130,7 +131,7 @@ def runs(scenario: Any, *, steps: int = 50, **arguments: Any) -> Runs:
             subject = scenario_of(scenario, given)
             if len(cached) == _CACHED_MAX:
                 del cached[next(iter(cached))]
-            cached[key] = subject, {n: PickedRuns(e, subject) for n, e in subject.worlds.items()}
+            cached[key] = subject, {n: PickedRuns(e, subject) for n, e in _starts(subject).items()}
         return cached[key]
 
     @st.composite
@@ -191,6 +192,16 @@ def run_after(
     return _unless_raised(run)
 
 
+def _starts(scenario: Scenario) -> dict[str, World]:
+    """Return the initial states of `scenario` that satisfy its assumption."""
+    if (assuming := scenario.bounds.assuming) is None:
+        return scenario.worlds
+    starts = {name: world for name, world in scenario.worlds.items() if assuming(world)}
+    if not starts:
+        raise ScenarioError(f"no initial state of {scenario} satisfies its assuming=")
+    return starts
+
+
 def _call_of(scenario: Any, arguments: dict[str, Any]) -> str:
     subject = scenario_of(scenario, arguments)
     call = call_code("runs", subject.function, **dict(subject.arguments))
@@ -198,7 +209,8 @@ def _call_of(scenario: Any, arguments: dict[str, Any]) -> str:
 
 
 def _along(subject: Scenario, call: str, start: str, steps: Sequence[Choice | str]) -> DrawnRun:
-    run, given = follow(initial_world(subject, start), steps), dict(subject.arguments)
+    run = follow(initial_world(subject, start), steps, within=subject.bounds.assumption)
+    given = dict(subject.arguments)
     made = DrawnRun(run.schedule, run.worlds, arguments=given, start=start)
     return replace(made, _call=call, _scenario=subject)
 

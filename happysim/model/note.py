@@ -45,8 +45,17 @@ class NoteKind(enum.Enum):
 
     @property
     def fails_strict(self) -> bool:
-        """True if strict mode does not accept a pass with such a note."""
+        """True if such a note is a warning. `Note.fails_strict` has the one exception."""
         return self.is_gap or self in (NoteKind.VACUOUS, NoteKind.WARNING)
+
+
+class RunBeyondBound(tuple[str, ...]):
+    """The `detail` of a warning that a run beyond `within` fails: the text of each of its steps.
+
+    Strict mode accepts such a warning, because `within` may state an assumption.
+    """
+
+    __slots__ = ()
 
 
 class Note(str):
@@ -84,6 +93,11 @@ class Note(str):
     def text(self) -> str:
         """The sentence, as a plain `str`."""
         return str.__str__(self)
+
+    @property
+    def fails_strict(self) -> bool:
+        """True if strict mode does not accept a pass with this note."""
+        return self.kind.fails_strict and not isinstance(self.detail, RunBeyondBound)
 
     def concerns(self, name: str) -> bool:
         """Return whether this note qualifies the verdict on the property `name`."""

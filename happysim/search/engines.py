@@ -6,17 +6,19 @@ engine takes its place and reads only some of its arguments. Every other option 
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from inspect import signature
 from typing import Any, NamedTuple
 
-from happysim.model.note import Note, NoteKind
+from happysim.model.note import Note, NoteKind, assumption
+from happysim.spec.constraint import parts_of
 from happysim.spec.policy import POLICIES, capabilities
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.suite import is_of_suite
+from happysim.spec.verdict import Holds, Verdict
 from happysim.spec.witness import PEERS
 
 
@@ -45,6 +47,7 @@ class Engine(NamedTuple):
 
 # An engine that draws nothing has the same result for every seed.
 _ALWAYS = "seed", "seconds", "memory_mib"
+# An engine that obeys `within` also obeys `assuming`, because it gets both as one constraint.
 _BOUNDS = "max_depth", "max_worlds", "within", "samples", "coverage"
 _RUNS, _STATES = "runs workers executor max_worlds coverage", " ".join(_BOUNDS)
 _RANDOM = "runs steps depth max_worlds within samples coverage"
@@ -103,6 +106,35 @@ def ignored(option: str, why: str = "in favor of the test's own strategy and bou
     return Note(NoteKind.IGNORED, f"the option {option} is ignored {why}", detail=option)
 
 
+def with_assumption(report: Report, bounds: Bounds) -> Report:
+    """Return `report` in which each verdict says whether its engine has obeyed `assuming`."""
+    _, assuming = parts_of(bounds.constraint)
+    if assuming is None or not (report.worlds or report.runs or report.complete):
+        return report
+    verdicts = {}
+    for prop, verdict in report.verdicts.items():
+        engine = engine_for(report.scenario, bounds.by, prop)
+        if "within" in engine.obeys.split():
+            verdicts[prop] = assumed_in(verdict, assuming)
+        else:
+            note = ignored("assuming", f"by {engine.name}")
+            verdicts[prop] = replace(verdict, notes=(*verdict.notes, note))
+    return replace(report, verdicts=verdicts)
+
+
+def assumed_in(verdict: Verdict, assuming: Callable[..., bool]) -> Verdict:
+    """Return `verdict` with a note on the assumption `assuming`, unless a run is its evidence."""
+    name = getattr(assuming, "__name__", "")
+    text = f"assuming {name if name.isidentifier() else 'the condition in assuming='}"
+    note = assumption(text, detail="assuming")
+    if getattr(verdict, "schedule", None) is not None or note in verdict.notes:
+        return verdict
+    if isinstance(verdict, Holds):
+        assumed = f"{verdict.assumed}, {note}" if verdict.assumed else note
+        verdict = replace(verdict, assumed=assumed)
+    return replace(verdict, notes=(*verdict.notes, note))
+
+
 def with_ignored(
     report: Report, bounds: Bounds, flags: Iterable[str] = (), unused: Iterable[str] = ()
 ) -> Report:
@@ -113,6 +145,7 @@ def with_ignored(
     `unused` names the settings that have not even reached the strategy.
     """
     scenario, policy = report.scenario, bounds.by
+    bounds = replace(bounds, within=parts_of(bounds.within)[0])
     if capabilities(policy).uses_tables and not report.worlds:
         return report  # It may have been stopped while the scenario was built.
     makers = filter(None, (POLICIES.get(each.__name__.lower()) for each in type(policy).__mro__))

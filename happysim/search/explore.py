@@ -21,9 +21,10 @@ from happysim.model.program_control import STALE_CLOCK
 from happysim.sandbox.intercept import patched
 from happysim.sandbox.signals import ctrl_c_passed_on
 from happysim.sandbox.watchdog import Hang, OutOfBudget, Watchdog, interruptible
+from happysim.search.beyond_bound import with_sample_beyond_bound
 from happysim.search.checked_search import Progress
 from happysim.search.coverage import coverage_of, handlers_run, tracing_handlers
-from happysim.search.engines import with_ignored
+from happysim.search.engines import with_assumption, with_ignored
 from happysim.search.external_nodes import audited, errors_traced, external_nodes_used
 from happysim.search.jobs import search
 from happysim.search.stopped_clocks import StoppedClocks
@@ -31,6 +32,7 @@ from happysim.search.strategies.portfolio import Portfolio, after_memory
 from happysim.search.timing.early_timers import with_timer_note
 from happysim.search.vacuity.notes import starts_of, with_vacuity_notes
 from happysim.spec.budget import Budget
+from happysim.spec.constraint import combined, parts_of
 from happysim.spec.coverage.branches import Arcs
 from happysim.spec.declarations.call_sites import caller_of, warn_if_dropped
 from happysim.spec.determinism.hidden_state import ownership_of
@@ -64,6 +66,8 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     coverage: bool = False,
     samples: int | None = None,
     budget: Budget | None = None,
+    assuming: Callable[[World], bool] | None = None,
+    beyond_bound: bool = True,
 ) -> Report:
     """Explore the state space of a scenario once, check properties, and return a `Report`.
 
@@ -97,44 +101,45 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
             set, it takes up to 100 samples.
         budget: For the engine. To check a property within the default budget, call
             `happysim.testing.verify`.
+        assuming: An assumption: states for which it returns False are taken to be impossible.
+        beyond_bound: Whether a short sample of runs goes beyond `within` after a `Holds`. A
+            violation there is a warning. The report's counts and `seconds` do not include it.
     """
     for prop in properties:
         check_property(prop)
     subject = scenario_of(scenario).keeping(p for each in properties for p in each.scenario.pasts)
     declared = subject.bounds
     policy = by if by is not None else declared.by or Portfolio()
-    if not callable(getattr(policy, "explore", None)) or isinstance(policy, type):
-        raise ScenarioError(
-            f"by={policy!r} is not a search strategy such as bfs(); see `happysim check --help`"
-        )
+    _check_policy(policy)
+    constraint = combined(
+        within if within is not None else declared.within,
+        assuming if assuming is not None else declared.assuming,
+    )
     bounds = Bounds(
         max_depth if max_depth is not None else declared.max_depth,
         max_worlds if max_worlds is not None else declared.max_worlds,
         seconds if seconds is not None else declared.seconds,
         memory_mib if memory_mib is not None else declared.memory_mib,
-        within if within is not None else declared.within,
+        constraint,
         with_own_seed(policy, subject),
         history=history,
         symmetry=symmetry,
         coverage=coverage,
         samples=samples,
         budget=budget,
+        assuming=parts_of(constraint)[1],
     )
     _check_bounds(bounds)
     can = capabilities(policy)
     if can.seconds_max is not None:  # The watchdog enforces it too.
         bounds = replace(bounds, seconds=min(can.seconds_max, bounds.seconds or math.inf))
-    for prop in properties:
-        if is_rejected(prop, policy):
-            raise PropertyError(
-                f"{prop.name} can only be checked in a simulation; {_simulation_advice(prop)}"
-            )
+    _reject_unsupported(properties, policy)
     renew = partial(_renew, subject, *(prop.scenario for prop in properties))
     renew()
     clocks = StoppedClocks(bounds, progress, renew)
     traced: dict[str, Arcs] = {}
     starts: list[World] = []
-    watchdog = Watchdog(bounds.seconds, bounds.memory_mib, budget and budget.cap_seconds)
+    watchdog = Watchdog(bounds.seconds, bounds.memory_mib, budget.cap_seconds if budget else None)
     with children_stopped(), watchdog, ExitStack() as stack:
         try:
             if coverage and can.uses_tables:
@@ -167,8 +172,10 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
         _release(starts)
     kept = {e: getattr(bounds, e) for e in ("max_worlds", "memory_mib", "within", "history")}
     report = after_memory(report, bounds, partial(explore, subject, progress=progress, **kept))
+    if beyond_bound:
+        report = with_sample_beyond_bound(report, properties, bounds, watchdog.lasted)
     warn_if_violation_dropped(report.verdicts.values())
-    return with_ignored(report, bounds)
+    return with_ignored(with_assumption(report, bounds), bounds)
 
 
 def _with_clocks_checked(report: Report, worlds: dict[str, World] | None) -> Report:
@@ -234,6 +241,21 @@ def is_rejected(prop: Property, by: Policy | None) -> bool:
     return not can.judges_runs and can.liveness_search is None
 
 
+def _check_policy(policy: object) -> None:
+    if not callable(getattr(policy, "explore", None)) or isinstance(policy, type):
+        raise ScenarioError(
+            f"by={policy!r} is not a search strategy such as bfs(); see `happysim check --help`"
+        )
+
+
+def _reject_unsupported(properties: Iterable[Property], policy: Policy) -> None:
+    for prop in properties:
+        if is_rejected(prop, policy):
+            raise PropertyError(
+                f"{prop.name} can only be checked in a simulation; {_simulation_advice(prop)}"
+            )
+
+
 def _simulation_advice(prop: Property) -> str:
     if not is_rejected(prop, None):
         return f"use the search strategy of its scenario, {prop.scenario}"
@@ -244,6 +266,10 @@ def _simulation_advice(prop: Property) -> str:
 
 
 def _check_bounds(bounds: Bounds) -> None:
+    if bounds.assuming is not None and not callable(bounds.assuming):
+        raise ScenarioError(
+            f"assuming={bounds.assuming!r}: give a function that takes a world and returns a bool"
+        )
     if bounds.samples is not None and (type(bounds.samples) is not int or bounds.samples < 0):
         raise ScenarioError(f"samples={bounds.samples!r}: give a whole number of at least 0")
     for name in ("max_depth", "max_worlds", "seconds", "memory_mib"):

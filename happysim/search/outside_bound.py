@@ -1,7 +1,7 @@
 """Violations in states that the constraint `within` cuts off.
 
 TLC checks such a state, and only does not expand it. Here it is not part of the search, so a
-violation there is a warning: the bound may be what hides the bug.
+violation there is a warning: the bound may be what hides the bug. `beyond_bound.py` looks further.
 """
 
 from __future__ import annotations
@@ -11,8 +11,12 @@ from dataclasses import replace
 
 from happysim.model.choice import Choice
 from happysim.model.note import Note, NoteKind
+from happysim.spec.constraint import parts_of
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.worlds.world import World
+
+# The `brief` of the warning, which also identifies it.
+_BRIEF = "violated outside the bound"
 
 
 def is_checked(prop: Property) -> bool:
@@ -28,10 +32,13 @@ def widened_search(
     """Return an invariant and a wider constraint for finding a violation just outside `within`.
 
     The constraint also admits the states just outside `within` that violate `prop`, and the
-    invariant is false in exactly those.
+    invariant is false in exactly those. It admits no state that an assumption rules out.
     """
+    _, assuming = parts_of(within)
 
     def is_fine(world: World) -> bool:
+        if assuming is not None and not assuming(world):
+            return True
         try:
             return within(world) or prop.judge(world) is None
         except PropertyError:
@@ -56,4 +63,9 @@ def warning(prop: Property, reason: str, start: str, schedule: Sequence[Choice] 
         text += f", after: {'; '.join(steps)}" if steps else ": an initial state"
     if reason:
         text += f" ({reason})"
-    return Note(NoteKind.WARNING, text, "violated outside the bound", prop.name, steps)
+    return Note(NoteKind.WARNING, text, _BRIEF, prop.name, steps)
+
+
+def is_warning(note: Note) -> bool:
+    """Return whether `note` is a result of `warning`."""
+    return note.brief == _BRIEF

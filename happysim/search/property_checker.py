@@ -16,6 +16,7 @@ from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.search.evaluation_journal import JournaledProperty
 from happysim.search.outside_bound import is_checked
+from happysim.spec.constraint import parts_of
 from happysim.spec.liveness.divergence import is_eligible, settled_check
 from happysim.spec.memoization.memoized_property import OF_STATES, MemoizedProperty
 from happysim.spec.memoization.symmetric_property import SymmetricProperty
@@ -28,6 +29,8 @@ from happysim.worlds.world_parts import IgnoredNotUsedUp
 
 # The parts of a world that include messages in flight.
 _IN_FLIGHT = frozenset({"inbox", "all"})
+# The results of `bound` for a state outside `within`, and for one that `assuming` rejects.
+_OUTSIDE_BOUND, _RULED_OUT = "outside", "ruled out"
 CachedProperty = MemoizedProperty | SymmetricProperty
 STATE_SORTS = (Sort.ALWAYS, Sort.REACHABLE, Sort.LINEARIZABLE, Sort.CONSISTENT, Sort.ISOLATED)
 
@@ -208,7 +211,7 @@ class PropertyChecker:
                 self._check_reads("the state constraint `within`", reads)
             self._read.append(reads)
             if outside is not None:
-                local &= self._evaluate_cut_off(self._state_checks, index, world)
+                local &= self._evaluate_cut_off(self._state_checks, index, outside, world)
                 return OUTSIDE | (self._local if local else 0)
             bits &= local
         result = self._evaluate(self._state_checks, index, world) & (bits | DONE | FOUND)
@@ -229,11 +232,12 @@ class PropertyChecker:
         """See `Checker.step`."""
         worlds = self.world_of(before), self.world_of(after)
         self._read.clear()
-        if self._within is None or self._within(worlds[1]).wrong is None:
+        outside = None if self._within is None else self._within(worlds[1]).wrong
+        if outside is None:
             return self._evaluate(self._step_checks, index, *worlds, after=after)
         return (
             self._local
-            if self._evaluate_cut_off(self._step_checks, index, *worlds, after=after)
+            if self._evaluate_cut_off(self._step_checks, index, outside, *worlds, after=after)
             else 0
         )
 
@@ -241,17 +245,20 @@ class PropertyChecker:
         self,
         properties: list[tuple[Property, CachedProperty]],
         index: int,
+        outside: str,
         *worlds: World,
         after: Numbers | None = None,
     ) -> bool:
         """Check `properties` on a state outside `within`, or on a step to such a state `after`.
 
-        Violations go to `cut_off`. Return whether the result depends only on local states and the
-        history, so that a kernel may cache it by those.
+        Violations go to `cut_off`, unless `outside`, the result of `bound`, says that an assumption
+        rules the state out. Return whether the result depends only on local states and the history,
+        so that a kernel may cache it by those.
         """
         is_local = True
+        is_reported = self.checks_cut_off and outside == _OUTSIDE_BOUND
         for prop, cached in properties:
-            is_wanted = self.checks_cut_off and prop not in self.cut_off and is_checked(prop)
+            is_wanted = is_reported and prop not in self.cut_off and is_checked(prop)
             if not is_wanted and after is None:
                 continue
             try:
@@ -410,23 +417,37 @@ def is_decided(properties: Sequence[Property], found: Collection[Property], tabl
     return not any(each.must_break for each in left) if has_raised else not left
 
 
-def bound(within: Callable[[World], bool]) -> Callable[[World], str | None]:
-    """Wrap the state constraint `within` as a check that returns None inside it, else "outside".
+def bound(constraint: Callable[[World], bool]) -> Callable[[World], str | None]:
+    """Wrap a state `constraint` as a check that returns None inside it, and else a short reason.
 
-    The check raises `PropertyError` if `within` raises or does not return a bool.
+    The check raises `PropertyError` if the user's function raises or does not return a bool.
     """
-    redirect_type_calls([within])
-    is_inside = without_randomness(within)
+    within, assuming = parts_of(constraint)
+    is_possible = None if assuming is None else checked_predicate("assuming", assuming)
+    is_inside = None if within is None else checked_predicate("within", within)
 
     def check(world: World) -> str | None:
+        if is_possible is not None and not is_possible(world):
+            return _RULED_OUT
+        return None if is_inside is None or is_inside(world) else _OUTSIDE_BOUND
+
+    return check
+
+
+def checked_predicate(option: str, function: Callable[[World], bool]) -> Callable[[World], bool]:
+    """Wrap the `function` of `option` so that it returns a bool or raises `PropertyError`."""
+    redirect_type_calls([function])
+    is_inside = without_randomness(function)
+
+    def check(world: World) -> bool:
         try:
             inside = is_inside(world)
         except (Exception, SystemExit) as error:
-            raise PropertyError(f"within raised {type(error).__name__}: {error}") from error
+            raise PropertyError(f"{option} raised {type(error).__name__}: {error}") from error
         if not isinstance(inside, bool):
             raise PropertyError(
-                f"within returned {inside!r:.60}; return True to explore a state, or False"
+                f"{option} returned {inside!r:.60}; return True to explore a state, or False"
             )
-        return None if inside else "outside"
+        return inside
 
     return check

@@ -14,6 +14,7 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.disk import budget_of
 from happysim.model.message_class import message_class
 from happysim.search.run_checker import RunChecker, checker_of
+from happysim.spec.constraint import parts_of
 from happysim.spec.liveness.stall import Stall, Suspicion
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
@@ -160,7 +161,8 @@ def follow(  # noqa: C901, PLR0912, PLR0915 - one choice after the other, and wh
         after = world if stays else at_time(world.take(choice, slot, move), choice.at)
         if within is not None and not within(after):
             if not skip_missing:
-                raise ScheduleError(f"step {number} leaves the state constraint `within`: {choice}")
+                option = "`within`" if parts_of(within)[0] else "`assuming`"
+                raise ScheduleError(f"step {number} leaves the state constraint {option}: {choice}")
             continue
         taken.append(choice)
         worlds.append(after)

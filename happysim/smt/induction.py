@@ -29,6 +29,7 @@ from happysim.smt.local.property_evaluator import PropertyEvaluator
 from happysim.smt.local.state_products import Box, merge_boxes
 from happysim.smt.local.violations import violating_boxes, violating_steps
 from happysim.smt.verdicts import proved_verdict, report_of
+from happysim.spec.constraint import constraint_text
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
@@ -109,6 +110,7 @@ class _InductionProver:
         self.policy, self.scenario = policy, scenario.afresh()
         self.seconds = policy.seconds if bounds.seconds is None else bounds.seconds
         self.within = None if bounds.within is None else bound(bounds.within)
+        self.constraint_name = constraint_text(bounds.within)
         self.closures: dict[str, Closure] = {}
         self.evaluations = 0
         self.deadline = math.inf
@@ -137,7 +139,7 @@ class _InductionProver:
         if not inside:
             return Unknown(prop, reason="no initial state satisfies the bound `within`")
         outside = any(closure.is_cut for closure in self.closures.values())
-        return proved_verdict(prop, "the bound `within`" if outside else "")
+        return proved_verdict(prop, self.constraint_name if outside else "")
 
     # -- proof obligations -----------------------------------------------------------------------
 

@@ -44,6 +44,7 @@ from happysim.smt.timed.schedule_formula import ScheduleFormula
 from happysim.smt.timed.timed_encoding import NotTimedError, TimedEncoding
 from happysim.smt.timed.timing_terms import Parameter, TimingTerms
 from happysim.smt.timed.zone_margin import ZoneMargin, extreme
+from happysim.spec.constraint import combined, constraint_text
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Broken
@@ -192,7 +193,8 @@ class _MarginFinder:
         if parameter.kind == "timer":
             require_timer(self.first.tables, parameter.name, f'margin("{parameter}")')
         self.is_ruled = obeys_rules(self.first, self.timing)
-        self.bounds = Bounds(within=within or prop.scenario.bounds.within)
+        declared = prop.scenario.bounds
+        self.bounds = Bounds(within=combined(within or declared.within, declared.assuming))
         self.within = None if self.bounds.within is None else bound(self.bounds.within)
         self.deadline, self.steps_max = deadline, steps_max
         self.z3 = fresh_z3()
@@ -209,7 +211,7 @@ class _MarginFinder:
                 f"{self.prop.sort.value} properties have no margin; use an @always invariant"
             )
         self._find()
-        bounds = "the bound `within`" if self.outside else ""
+        bounds = constraint_text(self.bounds.within) if self.outside else ""
         # The maximum latency cannot be less than the minimum latency.
         latency = self.parameter.kind == "latency"
         least = exact(self.timing.latency[0], "latency") if latency else Fraction(0)

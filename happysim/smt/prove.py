@@ -15,6 +15,7 @@ from happysim.model.external_control import children_stopped
 from happysim.model.note import NoteKind, as_notes
 from happysim.sandbox.intercept import patched
 from happysim.search.check import check
+from happysim.search.engines import assumed_in
 from happysim.search.external_nodes import audited, external_nodes_used
 from happysim.smt.runs.encoding import CLOCKS
 from happysim.smt.runs.smt_prover import SmtProver
@@ -122,8 +123,9 @@ def prove(prop: Property, **options: float | int | str | bool) -> Verdict:
     """Check one property with the SMT solver, and return the verdict.
 
     Unlike `check(prop, by=smt())`, this does not check whether a handler raises, and it ignores all
-    of the scenario's bounds except `within`. But if the world has a `timing` and the solver finds a
-    run, the result is that of `check`, which accepts the run only if it can be given times.
+    of the scenario's bounds except `within` and `assuming`. But if the world has a `timing` and
+    the solver finds a run, the result is that of `check`, which accepts the run only if it can be
+    given times.
 
     Args:
         prop: The property.
@@ -132,7 +134,7 @@ def prove(prop: Property, **options: float | int | str | bool) -> Verdict:
     policy = smt(**options)  # type: ignore[arg-type]
     declared = prop.scenario.bounds
     scenario = prop.scenario.afresh()
-    prover = SmtProver(policy, scenario, Bounds(within=declared.within))
+    prover = SmtProver(policy, scenario, Bounds(within=declared.constraint))
     tables = scenario.tables
     record_hidden_state(scenario, tables, [prop])
 
@@ -147,7 +149,8 @@ def prove(prop: Property, **options: float | int | str | bool) -> Verdict:
         tables.allows, ignored_of_links(tables, [prop]), is_drawn=scenario.is_drawn
     )
     notes = (*verdict.notes, *report.held_fixed, *filter(None, [assumed]))
-    return replace(verdict, notes=as_notes(notes, NoteKind.ASSUMPTION))
+    verdict = replace(verdict, notes=as_notes(notes, NoteKind.ASSUMPTION))
+    return verdict if declared.assuming is None else assumed_in(verdict, declared.assuming)
 
 
 __all__ = ["Smt", "prove", "smt"]

@@ -15,6 +15,7 @@ from happysim.model.external_control import one_scenario
 from happysim.model.node import TIMED
 from happysim.model.site import OLD_CLOCKS, OLD_PACE
 from happysim.sandbox.intercept import watch
+from happysim.spec.constraint import combined, parts_of
 from happysim.spec.determinism.scenario_sandbox import ScenarioSandbox
 from happysim.worlds.past import Past
 from happysim.worlds.program_forms import in_form, with_endless_daemons
@@ -40,14 +41,15 @@ class Turn(float):
 class Bounds:
     """The search options that a `Policy` receives. None means no limit.
 
-    The first seven are the arguments of `bounded`.
+    The first seven and `assuming` are the arguments of `bounded`.
 
     Attributes:
         max_depth: The depth bound.
         max_worlds: The budget of distinct states.
         seconds: The time budget.
         memory_mib: The memory budget.
-        within: The state constraint.
+        within: The state constraint. In the bounds that a `Policy` receives, it also rejects the
+            states that `assuming` rejects.
         by: The search strategy.
         unknown_passes: Whether an `Unknown` verdict passes.
         history: Whether the history is part of the state. None means only if a property reads it.
@@ -59,6 +61,7 @@ class Bounds:
         all_crashes: Whether to explore crashes that differ from others only in the messages in
             flight. `uses_up` implies it.
         budget: For the engine: the `Budget` that the default strategy gets without other limits.
+        assuming: The assumption on states.
     """
 
     max_depth: int | None = None
@@ -75,6 +78,23 @@ class Bounds:
     samples: int | None = None
     all_crashes: bool = False
     budget: Any = field(default=None, compare=False, repr=False)
+    assuming: Callable[[World], bool] | None = None
+
+    @property
+    def constraint(self) -> Callable[[World], bool] | None:
+        """For the engine: `within` and `assuming` as one function, or None if there is neither."""
+        return combined(self.within, self.assuming)
+
+    @property
+    def assumption(self) -> Callable[[World], bool] | None:
+        """For the engine: the state constraint of runs that may leave `within`, or None."""
+        return combined(None, self.assuming)
+
+    @property
+    def has_size_bound(self) -> bool:
+        """For the engine: True if the user has given `within`, and not only `assuming`."""
+        within, _ = parts_of(self.within)
+        return within is not None
 
     @property
     def has_time_limit(self) -> bool:
@@ -88,7 +108,7 @@ class Bounds:
         return replace(self, uses_up=uses_up, all_crashes=True)
 
 
-def bounded(
+def bounded(  # noqa: PLR0913 - each is a keyword that a user sets alone
     *,
     by: _Policy | None = None,
     max_depth: int | None = None,
@@ -97,6 +117,7 @@ def bounded(
     memory_mib: float | None = None,
     within: Callable[[World], bool] | None = None,
     unknown_passes: bool = False,
+    assuming: Callable[[World], bool] | None = None,
 ) -> Callable[[_F], _F]:
     """Set a scenario's default search strategy and bounds, for all properties over it.
 
@@ -115,11 +136,17 @@ def bounded(
         seconds: The time budget. It also stops a handler or a property that never returns.
         memory_mib: The memory budget, in MiB.
         within: A state constraint. States for which it returns False are neither counted nor
-            expanded.
+            expanded. After a `Holds`, a short sample of runs goes beyond it, and a violation there
+            is a warning.
         unknown_passes: If True, an `Unknown` verdict does not fail a test, unless no state was
             visited.
+        assuming: An assumption, such as that no live node is suspected. States for which it
+            returns False are taken to be impossible: no search or sample enters one, and a
+            violation there is not reported. Simulations cannot obey it, and say so in a note.
     """
-    bounds = Bounds(max_depth, max_worlds, seconds, memory_mib, within, by, unknown_passes)
+    bounds = Bounds(
+        max_depth, max_worlds, seconds, memory_mib, within, by, unknown_passes, assuming=assuming
+    )
 
     def mark(function: _F) -> _F:
         function.happysim_bounds = bounds  # type: ignore[attr-defined]

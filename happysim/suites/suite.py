@@ -63,6 +63,7 @@ class Case:
     duration: float = 0.0
     seed: int = 0
     startup: Startup | None = None
+    assuming: Callable[[World], bool] | None = None
 
     def __post_init__(self) -> None:
         for name in (self.name, *self.checks):
@@ -82,6 +83,7 @@ class Case:
         @bounded(
             by=self.by,
             within=self.within,
+            assuming=self.assuming,
             max_depth=self.max_depth,
             max_worlds=self.max_worlds,
             unknown_passes=self.unknown_passes or can.is_sampling or can.is_simulated,

@@ -302,7 +302,7 @@ class BugSearch:
         else:
             is_enough = report.worlds >= min(_ENOUGH_STATES, declared or _ENOUGH_STATES)
         is_enough |= result.found is not None or (result.is_complete and not result.bounds)
-        is_enough |= result.is_complete and prop.scenario.bounds.within is not None
+        is_enough |= result.is_complete and prop.scenario.bounds.constraint is not None
         is_alike = report.is_simulated == is_simulated
         return replace(result, is_of_check=True) if is_alike and is_enough else None
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -211,7 +211,8 @@ def _replay(trace: Trace, prop: Property) -> Replayed:
             # A later choice may be missing only because this one is.
             if not missing and is_recorded(last, here) and not trace.is_as_saved:
                 _check_taken(trace, step, here)
-            missing.append(_missing(trace, step, here, lists_enabled=not missing))
+            ruled_out = _ruled_out(trace, prop, step, here)
+            missing.append(ruled_out or _missing(trace, step, here, lists_enabled=not missing))
             drift = drift or missing[-1]
             continue
         at, last = at + 1, step
@@ -259,7 +260,9 @@ def _followed(trace: Trace, prop: Property, world: World) -> Run:
     Raises `TraceError` if the trace claims a cycle, but its recorded states do not form one.
     """
     if trace.cycle is None:
-        return _with_times(follow(world, _choices_of(trace), prop, skip_missing=True), trace)
+        within = _assumption(trace, prop)
+        run = follow(world, _choices_of(trace), prop, skip_missing=True, within=within)
+        return _with_times(run, trace)
     where = trace.where("stuck" if trace.is_stuck else "hot" if trace.hot else "cycle")
     if not prop.is_of_liveness:
         raise TraceError(f"{where}: {prop.name} is not a liveness property; remove this line")
@@ -280,6 +283,21 @@ def _followed(trace: Trace, prop: Property, world: World) -> Run:
             f"{begin.line}, and {end.digest} in line {end.line}. {_REMEDY}"
         )
     return follow_lasso(world, trace.schedule, prop, trace.cycle, trace.hot)
+
+
+def _assumption(trace: Trace, prop: Property) -> Callable[[World], bool] | None:
+    """Return the state constraint that the replay of `trace` obeys. A simulation has none."""
+    return None if trace.loose else prop.scenario.bounds.assumption
+
+
+def _ruled_out(trace: Trace, prop: Property, step: Step, world: World) -> str:
+    """Describe `step` if it is enabled in `world`, but `assuming` rejects it. Else return ""."""
+    if (assumption := _assumption(trace, prop)) is None:
+        return ""
+    run = follow(world, [Choice.parse(step.choice, step.at) or step.choice], skip_missing=True)
+    if not run.schedule or assumption(run.world):
+        return ""
+    return f"{trace.source}, line {step.line}: ruled out by assuming=: {step.choice}"
 
 
 def followed_run(trace: Trace, world: World) -> Run:

@@ -189,7 +189,14 @@ def _explore(properties: Sequence[Property], policy: Policy, worlds_max: int | N
     asked = {replace(p, scenario=scenario, case_of=p.case_of or p): p for p in properties}
     if alone := capabilities(policy).in_one_process:
         policy = alone()  # The search is too short for workers to pay off.
-    report = explore(scenario, *asked, by=policy, max_worlds=worlds_max, seconds=_NO_TIME_LIMIT)
+    report = explore(
+        scenario,
+        *asked,
+        by=policy,
+        max_worlds=worlds_max,
+        seconds=_NO_TIME_LIMIT,
+        beyond_bound=False,
+    )
     if report.stopped == "interrupt":
         raise KeyboardInterrupt
     return replace(report, verdicts={asked.get(p, p): e for p, e in report.verdicts.items()})

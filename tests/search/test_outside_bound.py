@@ -71,7 +71,9 @@ def test_the_warning_has_steps_that_lead_to_the_violation(by: Any, symmetric: An
 def test_counts_are_unchanged_and_other_properties_get_no_warning() -> None:
     fine = always(logs)(lambda world: world["a"].entries <= 3)
     beyond = reachable(logs)(lambda world: world["a"].entries == 3)
-    report = explore(logs, fits, fine, beyond, must_break(fits.over(logs, "expected")))
+    report = explore(
+        logs, fits, fine, beyond, must_break(fits.over(logs, "expected")), beyond_bound=False
+    )
     assert (report.worlds, report.steps) == (25, explore(logs).steps)
     assert [note.subject for note in report.warnings] == ["fits"]
     assert report[beyond].unknown

@@ -144,7 +144,7 @@ def _unbounded_sends(scenario: Scenario, tables: Tables) -> Iterator[tuple[Choic
     `within` that reads the receiver's messages is taken to bound them.
     """
     reads: list[tuple[Any, ...]] = []
-    if within := scenario.bounds.within:
+    if within := scenario.bounds.constraint:
         within(next(iter(scenario.worlds.values())).watched(reads))
     if tables.network.kind == "duplicating" or any(key[0] == "all" for key in reads):
         return

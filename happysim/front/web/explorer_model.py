@@ -167,6 +167,8 @@ class ExplorerModel:
             max_worlds=bounds.max_worlds,
             seconds=self.seconds,
             within=bounds.within,
+            assuming=bounds.assuming,
+            beyond_bound=False,
             symmetry=not run.schedule,
         )
         verdict = report[prop]
@@ -187,7 +189,7 @@ class ExplorerModel:
     def _find_in_time(self, start: str, run: Run, prop: Property) -> dict[str, Any]:
         if prop.is_of_liveness:
             raise ExploreError("under a timing, a search for liveness starts in the initial state")
-        follower = Follower(run.worlds[0], prop, self.scenario.bounds.within)
+        follower = Follower(run.worlds[0], prop, self.scenario.bounds.constraint)
         found, runs = violation_from(follower, point_after(follower, run.schedule), self.seconds)
         if found is None:
             return {"said": f"{prop.name}, from this state: not found in {runs:,} timed runs"}

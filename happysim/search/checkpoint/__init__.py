@@ -26,6 +26,7 @@ from happysim.search.checkpoint.file import read_head
 from happysim.search.checkpoint.findings import findings_as_data, restore_findings
 from happysim.search.checkpoint.module_digests import digests_of_modules
 from happysim.search.property_checker import PropertyChecker, reads_messages
+from happysim.spec.constraint import parts_of
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
 from happysim.worlds.tables.journal import (
@@ -59,12 +60,16 @@ class SearchIdentity:
         worlds = self.scenario.worlds
         tables = self.scenario.tables
         lossy = ", ".join(sorted(tables.faults.droppable))
+        within, assuming = parts_of(self.within)
+        constraint = None if within is None else getattr(within, "__qualname__", "within")
+        if assuming is not None:
+            constraint = f"{constraint}, assuming {getattr(assuming, '__qualname__', 'a function')}"
         return {
             "scenario": f"{self.scenario.name}, {self.scenario}",
             "first worlds": {name: world.digest() for name, world in worlds.items()},
             "network": tables.network.kind + (lossy and f", with drops between {lossy}"),
             "properties": [f"{prop.sort.value} {prop.name}" for prop in self.properties],
-            "within": self.within and getattr(self.within, "__qualname__", "within"),
+            "within": constraint,
             "max_depth": self.max_depth,
             "memory": self.memory,
             "history": self.history,

@@ -61,7 +61,7 @@ def follow_lasso(
             return Run(taken, worlds_along(world, taken), suspicion=suspicion)
         return lasso_run(world, found)
 
-    return in_space(prop, world, None, again)
+    return in_space(prop, world, prop.scenario.bounds.assumption, again)
 
 
 def follow_stall(
@@ -85,7 +85,7 @@ def follow_stall(
             prefix.schedule, worlds_along(world, prefix.schedule), suspicion=stalls.suspicion
         )
 
-    return in_space(prop, world, prop.scenario.bounds.within, again)
+    return in_space(prop, world, prop.scenario.bounds.constraint, again)
 
 
 def stuttering_step(
@@ -132,7 +132,7 @@ def shrink_lasso(
         is_minimal = shrinker.run(effort_max, deadline, searches_locally)
         return replace(broken, **shrinker.best._asdict(), minimal=is_minimal)
 
-    return in_space(broken.of, world, broken.within or broken.of.scenario.bounds.within, shrunk)
+    return in_space(broken.of, world, broken.within or broken.of.scenario.bounds.constraint, shrunk)
 
 
 def in_space(

@@ -28,6 +28,7 @@ from happysim.search.liveness.monitor_state import MonitorState
 from happysim.search.liveness.piled_messages import can_pile_up, key_without_piles
 from happysim.search.property_checker import bound
 from happysim.search.run_checker import moves_a_process
+from happysim.spec.constraint import combined, parts_of
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.suite import advice
@@ -104,6 +105,7 @@ class ProductSpace:
         self.ends_when_good = self.asks_at_start and not self.stays and not any(tables.budgets)
         # Each of these predicates returns None for true.
         self.inside = MemoizedProperty("within", bound(within or (lambda world: True)))
+        _, self._assuming = parts_of(within)
         self.good = MemoizedProperty(prop.name, partial(prop.ask, prop.function))
         self.asks = MemoizedProperty(f"{prop.name} (when)", partial(prop.ask, self._when))
         oldest = prop.liveness.oldest_wait
@@ -130,10 +132,11 @@ class ProductSpace:
         return "hot" if self.is_monitor else "liveness violated"
 
     def unbounded(self) -> ProductSpace:
-        """Return a copy of this space, with the same labels, that has no state constraint."""
-        other = copy(self)
-        other.inside = MemoizedProperty("within", lambda world: None)
-        other.is_constrained = False
+        """Return a copy of this space, with the same labels, that only `assuming` constrains."""
+        other, assumption = copy(self), combined(None, self._assuming)
+        check = bound(assumption) if assumption else lambda world: None
+        other.inside = MemoizedProperty("within", check)
+        other.is_constrained = assumption is not None
         return other
 
     def first(self, world: World) -> State:

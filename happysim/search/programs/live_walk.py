@@ -24,6 +24,7 @@ from happysim.search.programs.run_script import RunScript, ScriptRecorder
 from happysim.search.property_checker import Finding, PropertyChecker, is_decided
 from happysim.search.runs.lazy_walk import events_in, moves_of
 from happysim.search.runs.walk import Enabled
+from happysim.spec.constraint import parts_of
 from happysim.spec.evidence import RunObserver, Seen, sometimes_of
 from happysim.spec.suite import is_of_suite
 from happysim.spec.witness import is_companion
@@ -124,7 +125,8 @@ class LiveWalker:
         self.warnings: tuple[Note, ...] = ()
         self._steps = 0
         self._own: list[World] = []
-        functions: list[Any] = [search.bounds.within, *(p.function for p in search.properties)]
+        functions: list[Any] = [*parts_of(search.bounds.within)]
+        functions += [prop.function for prop in search.properties]
         codes = [each.__code__ for each in functions if hasattr(each, "__code__")]
         self._shows_tasks = any("tasks" in names_in(each) for each in codes)
         self._has_stabilized = False

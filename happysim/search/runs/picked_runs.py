@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 from happysim.model.choice import REPAIRS, Choice, Kind
 from happysim.model.message_class import message_class
 from happysim.search.timing.by_hand import next_steps, point_after
-from happysim.search.timing.plans import Follower
+from happysim.search.timing.plans import Follower, Point
 from happysim.spec.property import no_handler_raises
 from happysim.spec.scenario import Scenario
 from happysim.worlds.tables.rows import is_ignored
@@ -57,8 +57,9 @@ class PickedRuns:
 
     def __init__(self, world: World, scenario: Scenario) -> None:
         is_timed = world.tables.declared.timing is not None
-        self.world = world
-        self._follower = Follower(world, no_handler_raises(scenario)) if is_timed else None
+        self.world, self._assuming = world, scenario.bounds.assuming
+        no_raise = no_handler_raises(scenario)
+        self._follower = Follower(world, no_raise, self._assuming) if is_timed else None
         self._first: Any = point_after(self._follower, ()).moment if self._follower else world
 
     def names(self, seed: int, picks: Iterable[tuple[int, str]]) -> list[str]:
@@ -112,13 +113,29 @@ class PickedRuns:
         if state is None or getattr(state, "raised", None) is not None:
             return {}
         if self._follower is None:
-            return {str(e[0]): _Option(e[0], is_ignored(e[2]), e) for e in state.enabled()}
+            options = (_Option(e[0], is_ignored(e[2]), e) for e in state.enabled())
+            return {str(e.choice): e for e in options if self._is_possible(state, e)}
         found: dict[str, _Option] = {}
         for (choice, _), after in next_steps(self._follower, state).items():
+            if self._is_ruled_out(self._follower, state, after):
+                continue
             name = str(replace(choice, reading=""))
             name = f"{name} late" if name in found else name
             found[name] = _Option(choice, after.is_ignored, after)
         return found
+
+    def _is_possible(self, state: Any, option: _Option) -> bool:
+        """Return whether the scenario's assumption allows the untimed step `option` in `state`."""
+        if self._assuming is None:
+            return True
+        after = self._after(state, option)
+        return after is None or self._assuming(after)
+
+    def _is_ruled_out(self, follower: Follower, before: Any, after: Any) -> bool:
+        """Return whether the assumption rejects the timed step from `before` to `after`."""
+        if self._assuming is None or after.path is None or after.raised is not None:
+            return False
+        return follower.checked(Point(before), after) is None
 
     def _after(self, state: Any, option: _Option) -> Any:
         if self._follower is not None:

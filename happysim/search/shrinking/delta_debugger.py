@@ -116,7 +116,9 @@ class DeltaDebugger:
         assert broken.schedule is not None
         # A simulation is bounded only by its duration.
         is_simulated = broken.of.scenario.loose
-        self.within = broken.within or (None if is_simulated else broken.of.scenario.bounds.within)
+        self.within = broken.within or (
+            None if is_simulated else broken.of.scenario.bounds.constraint
+        )
         # Deleting a choice invalidates the timestamps of a simulation.
         untimed = [replace(e, at=None) for e in broken.schedule if not is_skipped(e, self.world)]
         # Snapshots of the monitor along the best run, by the number of steps.

@@ -67,7 +67,7 @@ def _within_its_faults(scenario: Scenario, schedule: tuple[Choice, ...]) -> Scen
 
 def _search(scenario: Scenario, prop: Property, **options: Any) -> Report:
     """Call `explore`, and pass on Ctrl-C, which would otherwise end only this one search."""
-    report = explore(scenario, prop, progress=beat, **options)
+    report = explore(scenario, prop, progress=beat, beyond_bound=False, **options)
     if report.stopped == "interrupt":
         raise KeyboardInterrupt
     return report

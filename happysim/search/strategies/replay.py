@@ -60,7 +60,7 @@ class Replay:
         skipped = self.timed_cuts if tables.faults.cuts else ()
         schedule = [each for at, each in enumerate(self.schedule) if at not in skipped]
         for prop in search.properties:
-            run = follow(world, schedule, prop)
+            run = follow(world, schedule, prop, within=bounds.assumption)
             longest = max(longest, len(run.worlds))
             if prop.is_of_liveness and prop.liveness.is_synchronous:
                 run = follow_stall(world, schedule, prop)

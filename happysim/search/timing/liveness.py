@@ -224,7 +224,7 @@ def examined(world: World, prop: Property, within: Any, work: Callable[[TimedSta
 
 def stuck_run(world: World, prop: Property, schedule: Sequence[Choice], cycle: int) -> Run | None:
     """Return the timed run near `schedule` that violates `prop`, or None; see `violation`."""
-    within = prop.scenario.bounds.within
+    within = prop.scenario.bounds.constraint
     found = examined(world, prop, within, lambda stalls: stalls.violation(schedule, cycle))
     if isinstance(found, Violation):
         return run if (run := follow(world, found.schedule, prop)).wrong is not None else None

@@ -63,6 +63,7 @@ class BoundedSearch:
             "max_depth": self.bounds.max_depth,
             "max_worlds": worlds,
             "seconds": seconds,
+            "beyond_bound": False,
         }
         # Every search reports whether a handler raises.
         checked = () if self.prop.sort is Sort.NO_RAISE else (self.prop,)

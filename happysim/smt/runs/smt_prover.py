@@ -24,6 +24,7 @@ from happysim.smt.runs.counterexample import find_counterexample, find_raising_r
 from happysim.smt.runs.query import Limits
 from happysim.smt.solver import Effort
 from happysim.smt.verdicts import proved_verdict
+from happysim.spec.constraint import constraint_text
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
@@ -246,5 +247,5 @@ class SmtProver:
         if self.bounds.max_depth is not None:
             texts.append(f"depth {self.bounds.max_depth}")
         if self.closures.are_cut:
-            texts.append("the bound `within`")
+            texts.append(constraint_text(self.bounds.within))
         return proved_verdict(prop, " and ".join(texts), notes)

@@ -44,7 +44,7 @@ class GuidedRunsAlong:
 
     def __init__(self, trace: Trace, prop: Property, starts: Sequence[Point]) -> None:
         self._trace, self._prop, self._starts = trace, prop, starts
-        self._bounds = Bounds(within=prop.scenario.bounds.within, history=True)
+        self._bounds = Bounds(within=prop.scenario.bounds.constraint, history=True)
         self.runs = 0
 
     def run(self, work: int) -> tuple[Property, Run] | None:

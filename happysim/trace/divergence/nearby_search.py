@@ -125,7 +125,7 @@ class NearbySearch:
             if isinstance(move, Move) and move.raised is not None:
                 return self._confirm(self._no_raise, state)
             state.world = world = before.take(*state.step)
-            within = self._prop.scenario.bounds.within
+            within = self._prop.scenario.bounds.constraint
             if within is not None and not self._trace.loose and not within(world):
                 return None
             is_of_steps = self._prop.sort is Sort.STEP_ALWAYS

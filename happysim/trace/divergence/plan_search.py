@@ -99,7 +99,7 @@ class PlanSearch:
         self._no_raise = prop if prop.sort is Sort.NO_RAISE else None
         if any_failure and self._no_raise is None:
             self._no_raise = no_handler_raises(prop.scenario)
-        self._follower = PlanFollower(trace, world, prop.scenario.bounds.within)
+        self._follower = PlanFollower(trace, world, prop.scenario.bounds.constraint)
         self._random, self._memo = Random(0, "plans"), MemoizedProperty.of(prop)
         self._editor = PlanEditor(self._follower, self._random)
         self._sweeper = PlanSweeper(self._follower, self._editor)

@@ -114,7 +114,7 @@ class _Builder:
     def _is_within(self, world: World, depth: int) -> bool:
         if world.numbers in self.numbers:
             return True
-        within, deepest = self.bounds.within, self.bounds.max_depth
+        within, deepest = self.bounds.constraint, self.bounds.max_depth
         return (deepest is None or depth <= deepest) and (within is None or bool(within(world)))
 
     def _number(self, world: World, depth: int) -> int | None:

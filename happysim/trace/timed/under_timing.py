@@ -50,7 +50,7 @@ class SearchUnderTiming:
 
     def violation(self, share: float) -> tuple[Property, Run] | None:
         """Return a violated property and its run, or None. `share` scales the guided runs."""
-        prop, within = self._prop, self._prop.scenario.bounds.within
+        prop, within = self._prop, self._prop.scenario.bounds.constraint
         if prop.is_of_liveness:
             self.runs += 1
             run = stuck_run(self._world, prop, self._schedule, self._trace.cycle or 0)

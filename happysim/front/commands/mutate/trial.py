@@ -180,6 +180,6 @@ def _explore(scenario: Scenario, properties: Sequence[Property], **budgets: Any)
     policy = scenario.bounds.by
     if in_one_process := capabilities(policy).in_one_process:
         policy = in_one_process()  # Line coverage and CPU time are measured only in this process.
-    report = explore(scenario, *properties, by=policy, **budgets)
+    report = explore(scenario, *properties, by=policy, beyond_bound=False, **budgets)
     scenario.renew()
     return report

@@ -43,7 +43,7 @@ from happysim.worlds.world import World
 # A test counts as needing an external server if this many random runs find none.
 _RUNS = 30
 _NO_TIME = 1e-9
-_BOUNDS = ("by", "max_depth", "max_worlds", "seconds", "memory_mib", "within")
+_BOUNDS = ("by", "max_depth", "max_worlds", "seconds", "memory_mib", "within", "assuming")
 
 
 class DiffersFromStock(ProgramError):

@@ -1,0 +1,14 @@
+"""A replay obeys the `assuming` of its scenario."""
+
+from __future__ import annotations
+
+
+def test_a_saved_trace_passes_once_an_assumption_rules_it_out(project) -> None:
+    prop = "\nstays_low = always(counting)(lambda world: world['a'].n < 2)\n"
+    project.count("model.py", prop)
+    assert project.run("check", "model.py").code == 1
+    (trace,) = project.root.rglob("*.trace")
+    project.count("model.py", "\nbounded(assuming=lambda w: w['a'].n < 2)(counting)" + prop)
+    said = project.run("replay", str(trace))
+    assert said.code == 0
+    assert "ruled out by assuming=: act a go" in said.flat
