@@ -131,7 +131,7 @@ def refutations(seconds: float, *files: str) -> None:
 
 
 def refute(file: str, prop: Property, seconds: float) -> None:
-    within = prop.scenario.bounds.within
+    within = prop.scenario.bounds.constraint
     began = time.process_time()
     by = smt(seconds=600, effort=EFFORT)
     solved = explore(prop.scenario, prop, by=by, within=within)[prop]

@@ -18,12 +18,14 @@ from dataclasses import replace
 from functools import partial
 from typing import TypeVar
 
+from happysim.content.garbage_collection import rare_collection
 from happysim.content.plain_text import count_of
 from happysim.model.external_control import children_stopped
 from happysim.model.note import Note, NoteKind, RunBeyondBound, info
 from happysim.sandbox.watchdog import Watchdog, interruptible, suspended_watchdog
 from happysim.search import outside_bound
 from happysim.search.engines import subject_of
+from happysim.search.exhaustive import OBJECTS_PER_COLLECTION
 from happysim.search.jobs import run_job
 from happysim.search.liveness.dispatch import jobs_for
 from happysim.search.runs import work as prices
@@ -40,9 +42,9 @@ _T = TypeVar("_T")
 
 # The work of the breadth-first search, and how much deeper than the proof it goes. A model that is
 # narrow enough to get there, such as a counter, needs no runs.
-_WORK_OF_BFS, _DEPTH_BEYOND = prices.SECOND // 5, 100
+_WORK_OF_BFS, _DEPTH_BEYOND = prices.SECOND // 6, 100
 # The runs get this part of the work of the proof, between the least and the most.
-_SHARE, _WORK_MIN, _WORK_MAX = 1 / 20, prices.SECOND // 5, 2 * prices.SECOND
+_SHARE, _WORK_MIN, _WORK_MAX = 1 / 20, prices.SECOND // 6, 2 * prices.SECOND
 # The steps that the shrinker may replay, for nodes and for programs.
 _SHRINK_STEPS, _SHRINK_PROGRAM_STEPS = 20_000, 1_000
 # In wall-clock seconds: the limit on one call of the user's code, and on the runs or the shrinking.
@@ -112,7 +114,8 @@ class _Sample:
         """Sample `properties`. Raise nothing but `KeyboardInterrupt`."""
         self._open = {prop: prop for prop in properties}
         try:
-            self._guarded(partial(self._search, properties))
+            with rare_collection(OBJECTS_PER_COLLECTION):
+                self._guarded(partial(self._search, properties))
         except KeyboardInterrupt:
             raise
         except BaseException as error:

@@ -1,7 +1,7 @@
 """Chain replication over small scenarios, each searched exhaustively.
 
 Safety is checked on a duplicating network, where a message may arrive at any time, any number of
-times, or never. Servers are fail-stop: the constraint `reported_is_down` lets a watchdog report a
+times, or never. Servers are fail-stop: the assumption `reported_is_down` lets a watchdog report a
 server only once it is down.
 """
 
@@ -66,7 +66,7 @@ class Watchdog(Node):
 
 
 def reported_is_down(world: World) -> bool:
-    """State constraint: a server that was reported as failed is down (fail-stop)."""
+    """Assumption: a server that was reported as failed is down (fail-stop)."""
     dogs = world.nodes(Watchdog)
     return not any(dog.has_reported and world[dog.victim].is_up for dog in dogs)
 
@@ -100,13 +100,8 @@ def chain_of(  # noqa: PLR0913
     )
 
 
-def quiet(world: World) -> bool:
-    """State constraint: no message is in flight twice, and servers are fail-stop."""
-    return no_copy_in_flight(world) and reported_is_down(world)
-
-
 def no_more_pings(world: World) -> bool:
-    """State constraint: the master changes the chain once, and suspects no server."""
+    """Assumption: the master changes the chain once, and suspects no server."""
     master = world["master"]
     return master.chain.epoch <= 2 and not (master.chain.epoch == 1 and not master.heard)
 
@@ -120,7 +115,7 @@ def two_servers(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
     return chain_of(2, *clients, kind=kind, **options)
 
 
-@bounded(within=reported_is_down)
+@bounded(assuming=reported_is_down)
 def a_server_fails(victim: str, kind: type[ChainServer] = ChainServer, **options: Any) -> World:
     """The server `victim`, one of three, may crash at any time and does not restart."""
     readers = {"n1": "n3", "n2": "n3", "n3": "n2"}
@@ -160,7 +155,7 @@ def joining(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
     )
 
 
-@bounded(within=no_more_pings)
+@bounded(assuming=no_more_pings)
 def a_server_joins(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
     """n2 joins a chain of one, without failures."""
     return joining(kind, **options)
@@ -182,19 +177,19 @@ def the_head_returns(kind: type[ChainServer] = ChainServer, **options: Any) -> W
 
 
 def only_n1_fails(world: World) -> bool:
-    """State constraint: the master removes only n1, and only while it is down."""
+    """Assumption: the master removes only n1, and only while it is down."""
     chain = world["master"].chain
     return chain.epoch <= 2 or (chain.servers == ("n2",) and not world["n1"].is_up)
 
 
-@bounded(within=only_n1_fails)
+@bounded(assuming=only_n1_fails)
 def the_only_full_server_fails(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
     """n1, the only server with the state, crashes before or after the new tail n2 receives it."""
     faults = Faults(crashes=1, restarts=0, crashable=("n1",))
     return joining(kind, faults=faults, **options)
 
 
-@bounded(within=quiet)
+@bounded(within=no_copy_in_flight, assuming=reported_is_down)
 def a_message_is_lost(
     kind: type[ChainServer] = ChainServer, network: str = "unordered", **options: Any
 ) -> World:
@@ -203,7 +198,7 @@ def a_message_is_lost(
     return chain_of(2, *clients, kind=kind, faults=faults, network=network, **options)
 
 
-@bounded(within=quiet)
+@bounded(within=no_copy_in_flight, assuming=reported_is_down)
 def the_middle_fails(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
     """The middle server crashes before it forwards an update. No other message is lost."""
     faults = Faults(crashes=1, restarts=0, crashable=("n2",))

@@ -144,7 +144,12 @@ def first_leader(
     return ask(elect(cluster(3, *clients, kind=kind, **options), "n1", "n2"), "c1")
 
 
-@bounded(by=bfs(), within=rounds(1, "n1"))
+def n1_stays_leader(world: World) -> bool:
+    """Assumption: n1 is never deposed, so it rejects no copy of a request that it has proposed."""
+    return world["n1"].role is Role.LEADER
+
+
+@bounded(by=bfs(), within=rounds(1, "n1"), assuming=n1_stays_leader)
 def two_slots(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     """n1 leads, and has two concurrent clients. Messages are reordered and duplicated."""
     clients = [client("c1", ("n1", Write(1))), client("c2", ("n1", Cas(None, 2)))]

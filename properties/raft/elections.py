@@ -41,15 +41,15 @@ def leader_and_follower_lose_touch(kind: type[RaftNode] = RaftNode) -> World:
 
 
 def n1_works(world: World) -> bool:
-    """State constraint: n1 leads, n2 hears from it, and no term exceeds 3."""
-    return leads(world, "n1") and bool(world["n2"].hears_leader) and max_term(3)(world)
+    """Assumption: n1 leads, and n2 hears from it."""
+    return leads(world, "n1") and bool(world["n2"].hears_leader)
 
 
 def leads(world: World, name: str) -> bool:
     return world[name].role is Role.LEADER
 
 
-@bounded(by=bfs(), within=n1_works)
+@bounded(by=bfs(), within=max_term(3), assuming=n1_works)
 def one_server_is_deaf(kind: type[RaftNode] = RaftNode, pre_vote: bool = True) -> World:
     """n1 leads and n2 hears from it. n3 does not and campaigns, over a network that duplicates."""
     options = CAREFUL | {"pre_vote": pre_vote}
@@ -58,11 +58,11 @@ def one_server_is_deaf(kind: type[RaftNode] = RaftNode, pre_vote: bool = True) -
     return world.follow("fire n3 election")
 
 
-def n1_leads_term_1(world: World) -> bool:
-    return leads(world, "n1") and max_term(2)(world)
+def n1_leads(world: World) -> bool:
+    return leads(world, "n1")
 
 
-@bounded(by=bfs(), within=n1_leads_term_1)
+@bounded(by=bfs(), within=max_term(2), assuming=n1_leads)
 def a_follower_loses_touch(kind: type[RaftNode] = RaftNode) -> World:
     """n2 and n3 have timed out on the leader n1, and n2 has granted n3 a pre-vote."""
     world = cluster(3, kind=kind, network=duplicating(), **CAREFUL)

@@ -342,12 +342,11 @@ linearizable_through_changes = linearizable.over(two_changes)
 
 
 def n1_and_n2_work(world: World) -> bool:
-    """State constraint: n1 leads, n2 hears from it, and no term exceeds 3."""
-    works = world["n1"].role is Role.LEADER and bool(world["n2"].hears_leader)
-    return works and max_term(3)(world)
+    """Assumption: n1 leads, and n2 hears from it."""
+    return world["n1"].role is Role.LEADER and bool(world["n2"].hears_leader)
 
 
-@bounded(by=bfs(), within=n1_and_n2_work)
+@bounded(by=bfs(), within=max_term(3), assuming=n1_and_n2_work)
 def one_was_removed(kind: type[RaftNode] = RaftNode, pre_vote: bool = False) -> World:
     """n1 and n2 have removed n3, which does not know and times out repeatedly."""
     options = {"check_quorum": True, "pre_vote": pre_vote, "no_op": True}

@@ -118,7 +118,12 @@ def one_command(kind: type[RaftNode] = RaftNode) -> World:
     return cluster(3, asking, kind=kind, no_op=True, heartbeats=True, network=duplicating())
 
 
-@bounded(by=bfs(), within=max_term(1))
+def n1_stays_leader(world: World) -> bool:
+    """Assumption: n1 is never deposed, so it rejects no copy of a request that it has appended."""
+    return world["n1"].role is Role.LEADER
+
+
+@bounded(by=bfs(), within=max_term(1), assuming=n1_stays_leader)
 def copied_requests(kind: type[RaftNode] = RaftNode) -> World:
     """n1 leads, and duplicates of its client's requests arrive at any time."""
     plan = [Append("k", "x"), Append("k", "y"), Get("k")]

@@ -24,8 +24,8 @@ def linearizable(world: World) -> bool | str:
     """Linearizability: each command takes effect once, between its request and its response.
 
     A command rejected with `NotLeader` is assumed to have no effect, but a duplicate of its request
-    might. So this applies only if the network does not duplicate, or if a server that has sent
-    `NotLeader` never leads again.
+    might, whether it arrives earlier or later. So this applies only if the network does not
+    duplicate, or if no server gets a request both while it leads and while it does not.
     """
     machine = next(node.machine for node in world.nodes() if hasattr(node, "machine"))
     return is_linearizable(world, machine)

@@ -65,13 +65,13 @@ def linearizable(world: World) -> bool | str:
 
 
 def exhaustive(
-    name: str, make: Callable[[], World], checks: Mapping[str, Check], within: Any = None
+    name: str, make: Callable[[], World], checks: Mapping[str, Check], assuming: Any = None
 ) -> Case:
     """Return a case that checks `checks` by breadth-first search from the world `make()`.
 
-    `within` is a state constraint. The number of states is capped, in case a bug makes it explode.
+    `assuming` is as for `bounded`. The number of states is capped, in case a bug makes it explode.
     """
-    return Case(name, make, checks, bfs(), within=within, max_worlds=_STATES_MAX)
+    return Case(name, make, checks, bfs(), assuming=assuming, max_worlds=_STATES_MAX)
 
 
 def progress(world: World) -> bool | str:

@@ -165,8 +165,8 @@ def _guided(chains: ChainScenarios, environment: Environment) -> Iterator[Case]:
     crashes = environment.budget(Faults(crashes=4, unsynced_loss=True))
     for size in environment.sizes(2, 3):
         make = partial(chains.with_failures, size, crashes, network, reads=True)
-        within = invariants.is_fail_stop
-        yield Case(f"{size}_nodes_fail_stop", make, silent, guided(700), within=within)
+        assuming = invariants.is_fail_stop
+        yield Case(f"{size}_nodes_fail_stop", make, silent, guided(700), assuming=assuming)
         # With one update, runs go through many more epochs.
         faults = environment.budget(Faults(crashes=int(size > 2), unsynced_loss=size > 2))
         make = partial(chains.reconfigured, size, faults, network, client("w", ("n1", "x1")))

@@ -93,6 +93,11 @@ def _timed_checks() -> dict[str, Check]:
     return _safety() | checks_of(monitor, justified_verdicts=monitors.JustifiedVerdicts)
 
 
+def _only_listens(world: World) -> bool:
+    """Assumption: m1 starts no probe, so it knows only what it has heard."""
+    return bool(world["m1"].sequence == 0)
+
+
 def _exhaustive(groups: SwimScenarios, environment: Environment) -> Iterator[Case]:
     yield Case(
         "any_gossip",
@@ -101,7 +106,7 @@ def _exhaustive(groups: SwimScenarios, environment: Environment) -> Iterator[Cas
             always, scenarios.override_rules, scenarios.refutation, invariants.self_knowledge
         ),
         bfs(),
-        within=lambda world: world["m1"].sequence == 0,
+        assuming=_only_listens,
     )
     size = environment.size
     checks, network = _search_checks(), unordered()
