@@ -84,7 +84,7 @@ def _growth(scenario: Scenario, tables: Tables) -> str:
         value = f"len(each.{field})" if is_length else f"each.{field}"
         limits.append(f"all({value} <= {_bound(most)} for each in world.nodes({kind}))")
     # Unlike the growth of a field, this is certain.
-    if resent := next(unbounded_sends(scenario, scenario.bounds.within), None):
+    if resent := next(unbounded_sends(scenario, scenario.bounds.constraint), None):
         choice, text = resent
         why = f"`{choice}` can send {text} any number of times before it arrives"
         causes.insert(0, f"{why}, and each copy in flight is a new state")
