@@ -106,7 +106,10 @@ def preflight(
     if capabilities(scenario.bounds.by).is_simulated or getattr(declared, "has_own_run", False):
         check_setup()  # Its handlers may read a clock, and its first run is as quick.
         return None
-    limits = {name: options[name] for name in options.keys() & {"seconds", "memory_mib", "within"}}
+    limits = {
+        name: options[name]
+        for name in options.keys() & {"seconds", "memory_mib", "within", "assuming"}
+    }
     depth = min(_FIRST_DEPTH, options.get("max_depth") or _FIRST_DEPTH)
     try:
         # This comes first, because its watchdog ends a constructor that never returns.

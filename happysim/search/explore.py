@@ -164,7 +164,10 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
         # Workers have tables of their own.
         ran = {name: True for name, has_run in report.handlers.items() if has_run}
         report = replace(report, handlers=handlers_run(subject.tables) | ran, coverage=covered)
-    report = _with_stop_cause(with_vacuity_notes(report, properties, bounds, starts), watchdog)
+    report = _with_stop_cause(report, watchdog)
+    # These notes call the properties again, and nothing would end one that hangs.
+    if not isinstance(watchdog.during, Hang):
+        report = with_vacuity_notes(report, properties, bounds, starts)
     clocks.finish()
     report = _with_clocks_checked(report, vars(subject).get("worlds"))
     if report.stopped == "memory":

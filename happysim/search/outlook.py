@@ -54,35 +54,48 @@ class Frontier:
         points.append(_Point(expanded, waiting, depth, calls))
 
     @property
-    def is_ending(self) -> bool:
+    def outlook(self) -> Outlook:
         """Whether the search is on course to end, after a few times its states so far."""
+        if self.is_past_peak:
+            return Outlook.ENDING
         if not self._points:
-            return False
+            return Outlook.UNCLEAR
         now = self._points[-1]
         before = self._span_before(now)
+        if self._only_counts(now, before):
+            return Outlook.UNCLEAR
         ratio, ratio_before = now.waiting / now.expanded, before.waiting / before.expanded
-        if ratio >= max(1, min(_RATIO_MAX, _FALL * ratio_before)):
-            return False
-        return self.is_past_peak or not self._only_counts(now, before)
+        if ratio < min(_RATIO_MAX, _FALL * ratio_before):
+            return Outlook.ENDING
+        return Outlook.POSSIBLE if ratio < 1 else Outlook.UNCLEAR
+
+    @property
+    def is_slowing(self) -> bool:
+        """Whether the frontier grew by a lower power in its last span than in the one before."""
+        power, power_before = self._powers()
+        return power < power_before
 
     @property
     def is_past_peak(self) -> bool:
         """Whether the frontier has nearly stopped growing, or shrinks. That is a surer sign."""
-        if not self._points:
+        if not self._points or self._span_before(self._points[-1]).waiting < _WAITING_MIN:
             return False
-        now = self._points[-1]
-        before = self._span_before(now)
-        power, power_before = _power(before, now), _power(self._span_before(before), before)
-        return before.waiting >= _WAITING_MIN and power < min(
-            _PEAK_POWER, power_before - _PEAK_FALL
-        )
+        power, power_before = self._powers()
+        return power < min(_PEAK_POWER, power_before - _PEAK_FALL)
 
     def _only_counts(self, now: _Point, before: _Point) -> bool:
         """Return whether the states grow steadily and polynomially, as unbounded counters do."""
         if now.depth < _DEEP or now.calls == before.calls:
             return False
-        power, power_before = _power(before, now), _power(self._span_before(before), before)
+        power, power_before = self._powers()
         return before.waiting < _WAITING_MIN or power > power_before - _POWER_FALL
+
+    def _powers(self) -> tuple[float, float]:
+        """Return the `_power` of the last span, and that of the span before it."""
+        if not self._points:
+            return 1.0, 1.0
+        before = self._span_before(self._points[-1])
+        return _power(before, self._points[-1]), _power(self._span_before(before), before)
 
     def _span_before(self, point: _Point) -> _Point:
         earlier = (each for each in self._points if _SPAN * each.expanded <= point.expanded)
@@ -105,7 +118,7 @@ def outlook_of(
         return Outlook.ENDING
     if next(unbounded_sends(scenario, within), None):
         return Outlook.ENDLESS
-    return Outlook.ENDING if frontier.is_ending else Outlook.UNCLEAR
+    return frontier.outlook
 
 
 def unbounded_sends(

@@ -21,8 +21,8 @@ from happysim.spec.witness import is_companion, is_required
 SECONDS, SECOND = 20.0, 1_000_000
 # Timed models and clusters of programs get this many times as much, because their steps are slow.
 SLOW_MODELS = 2
-# The most budgets of a search that is on course to end, and of one that lacks required evidence.
-_BUDGETS_TO_END, _BUDGETS_FOR_EVIDENCE = 6, 4
+# The most budgets of a search that lacks required evidence.
+_BUDGETS_FOR_EVIDENCE = 4
 # A budget is also used up after this many times its nominal CPU time, but not before the least.
 CAP_FACTOR, _CAP_SECONDS_MIN = 3, 30.0
 # A search that waits for workers or child processes uses no CPU time itself. So this part of the
@@ -33,12 +33,18 @@ _WORK_PER_READING = SECOND // 500
 
 
 class Outlook(enum.Enum):
-    """Whether the search of states will end with a proof."""
+    """Whether the search of states will end with a proof, from the best outlook to the worst."""
 
     ENDING = "ending"
+    # There is only a weak sign that it will.
+    POSSIBLE = "possible"
     UNCLEAR = "unclear"
     # It has infinitely many states, or it cannot prove the properties.
     ENDLESS = "endless"
+
+
+# The most budgets of a search that is on course to end, by its outlook.
+_BUDGETS_TO_END = {Outlook.ENDING: 6, Outlook.POSSIBLE: 2}
 
 
 class Decision(enum.Enum):
@@ -160,7 +166,7 @@ class Budget:
             self.outlook, self._next_outlook = outlook(), math.floor(used) + 1
         if self.wants_proof and self.outlook is not Outlook.ENDLESS:
             return self._go_on(Awaited.PROOF, properties)
-        if self.outlook is Outlook.ENDING and used < _BUDGETS_TO_END:
+        if used < _BUDGETS_TO_END.get(self.outlook, 1):
             return self._go_on(Awaited.END, properties)
         untested = [each for each in properties if is_required(each)]
         if untested and not self.wants_proof and used < _BUDGETS_FOR_EVIDENCE:

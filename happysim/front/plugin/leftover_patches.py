@@ -9,14 +9,8 @@ from collections.abc import Generator
 
 import pytest
 
-from happysim.front.plugin import ctrl_c
 from happysim.sandbox.intercept import here
 from happysim.sandbox.patching import CLOCKS, PATCHES
-
-
-def pytest_configure(config: pytest.Config) -> None:
-    """Register the hooks for Ctrl-C, which every session needs as well."""
-    config.pluginmanager.register(ctrl_c)
 
 
 def _release() -> None:

@@ -126,6 +126,6 @@ def result_of(prop: Property, report: Report, *, strict: bool = False) -> Proper
     said = [
         f"warning: {n}" if n.kind in _WARNINGS else n for n in notes if n.kind is not NoteKind.INFO
     ]
-    is_rejected = strict and any(note.kind.fails_strict for note in notes)
+    is_rejected = strict and any(note.fails_strict for note in notes)
     status = ResultStatus.UNDECIDED if is_rejected else ResultStatus.PASSED
     return PropertyResult(prop, verdict, status, "; ".join([str(verdict), *said]), is_rejected)

@@ -31,7 +31,7 @@ from happysim.search.guided.batches import Batch, Slices, whole_episode
 from happysim.search.guided.checker import Novelty
 from happysim.search.guided.episode import Episode, Hit, Limits, Plan, Run, Tally
 from happysim.search.property_checker import Finding, PropertyChecker
-from happysim.search.runs.work import BUDGET_GUIDED_STEP, GUIDED_STEP, SECOND
+from happysim.search.runs.work import BUDGET_GUIDED_SHARE, BUDGET_GUIDED_STEP, GUIDED_STEP, SECOND
 from happysim.search.schedule import follow
 from happysim.spec.evidence import count_run
 from happysim.spec.property import Property
@@ -111,7 +111,8 @@ class GuidedSearch:
     @property
     def budget_work(self) -> int:
         """See `Sampler`."""
-        return self.tally.work - (GUIDED_STEP - BUDGET_GUIDED_STEP) * self.tally.steps
+        calls_and_checks = self.tally.work - GUIDED_STEP * self.tally.steps
+        return int(BUDGET_GUIDED_SHARE * calls_and_checks + BUDGET_GUIDED_STEP * self.tally.steps)
 
     @property
     def summary(self) -> str:

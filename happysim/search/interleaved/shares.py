@@ -60,7 +60,7 @@ class Shares:
     def __init__(self, search: CheckedSearch, head_start: int, is_by_field: bool) -> None:
         bounds = search.bounds
         self._head_start, self._call = head_start, prices.call_work(search)
-        self._is_by_field, self._is_bounded = is_by_field, bounds.within is not None
+        self._is_by_field, self._is_bounded = is_by_field, bounds.has_size_bound
         # A search with `max_depth` is sure to end, and has no use for the steps beyond its depth.
         self._has_depth = bounds.max_depth is not None
         self._head_work = head_start * _WORK_PER_HEAD_STATE * (_BOUNDED if self._is_bounded else 1)

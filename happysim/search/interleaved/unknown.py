@@ -39,7 +39,7 @@ def with_coverage_text(
     advice = stop.advice
     if report.stopped == "seconds":
         advice = "; allow more time"
-        if bounds.within is None:
+        if not bounds.has_size_bound:
             advice += ", or bound it with within="
     stop = replace(stop, after=f"{stop.after}; {covered}", advice=advice)
     return replace(verdict, reason=stop.reason, notes=notes)

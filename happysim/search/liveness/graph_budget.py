@@ -59,5 +59,5 @@ class GraphBudget:
             return Outlook.ENDING if self._frontier.is_past_peak else Outlook.UNCLEAR
         # A view merges states, and a patient timer does not fire while its messages are in flight.
         if search.space.view or search.prop.liveness.has_patience:
-            return Outlook.ENDING if self._frontier.is_ending else Outlook.UNCLEAR
+            return self._frontier.outlook
         return outlook_of(self._frontier, search.scenario, search.bounds.within)

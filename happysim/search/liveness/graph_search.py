@@ -395,7 +395,7 @@ class GraphSearch:
         """Return warnings if the timed runs of the search for dead states have decided little."""
         search, name = self.search, self.search.prop.name
         found = []
-        if self.space.is_synchronous and self.exploration.outside:
+        if self.space.is_synchronous and self.exploration.outside and search.bounds.has_size_bound:
             found.append(
                 f"{name} was not checked on timed runs that leave the state constraint, as those "
                 "of a stuck cluster often do"

@@ -67,7 +67,7 @@ def has_timers(tables: Tables) -> bool:
 
 def stuck_work(tables: Tables, bounds: Bounds, states: int) -> int:
     """Return the work that is due to a `StuckSearch` once an exhaustive one has `states` states."""
-    may_end = not has_timers(tables) or bounds.within is not None or bounds.max_depth is not None
+    may_end = not has_timers(tables) or bounds.has_size_bound or bounds.max_depth is not None
     work = states * (_SMALL_SHARE if may_end else _SHARE)
     return work if bounds.max_worlds is None else min(work, STUCK_STATE * bounds.max_worlds)
 

@@ -30,7 +30,7 @@ def adversarial(bounds: Bounds) -> Bounds:
     from happysim.sim.adversary.program_runs import Adversarial  # noqa: PLC0415 - seldom needed
 
     own = ADVERSARY.arguments(bounds.by)
-    if "seed" not in own or bounds.within is not None:
+    if "seed" not in own or bounds.has_size_bound:
         raise ScenarioError(
             "programs in a world with timing= or cuts= run in virtual time, and their states are "
             "not searched; use the default strategy, guided() or swarm(), without within="

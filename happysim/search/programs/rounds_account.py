@@ -86,10 +86,9 @@ class RoundsAccount:
         return Decision.GO_ON if self.ask() is Decision.GO_ON else Decision.STOP
 
     def _outlook(self) -> Outlook:
-        assert self._budget is not None
         if self._tables.gap:
             return Outlook.ENDLESS
-        is_near_end = self.run_length and self._depth >= _NEAR_END * self.run_length
-        if self._frontier.is_past_peak or (is_near_end and self._budget.used < 2):
+        if self._frontier.is_past_peak:
             return Outlook.ENDING
-        return Outlook.UNCLEAR
+        is_near_end = self.run_length and self._depth >= _NEAR_END * self.run_length
+        return Outlook.POSSIBLE if is_near_end else Outlook.UNCLEAR

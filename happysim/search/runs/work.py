@@ -63,7 +63,9 @@ _SUITE_PROGRAM_CALL, _SUITE_CALL = 15_000, 600
 # external node.
 BUDGET_STATE, BUDGET_TRANSITION, BUDGET_FIELD_CALL, BUDGET_EXTERNAL_CALL = 0.2, 0.04, 40, 800
 # A step of a guided run, and of a random or simulated one.
-BUDGET_GUIDED_STEP, BUDGET_RANDOM = 4, 25
+BUDGET_GUIDED_STEP, BUDGET_RANDOM = 3, 25
+# The part of its price above that counts for a handler call or a check in a guided run.
+BUDGET_GUIDED_SHARE = 0.8
 # A step of the graph for liveness, if the native kernel can build that, and otherwise.
 BUDGET_GRAPH_STEP, BUDGET_PLAIN_GRAPH_STEP = 0.4, 60
 # A step of a random run that looks for a cycle, and a unit of work of the search for dead states.
@@ -155,7 +157,7 @@ def budget_of_call(search: CheckedSearch) -> int:
 
 
 def budget_of_programs(tables: Tables) -> int:
-    """Return what the default budget counts for the steps that programs of `tables` have computed."""
+    """Return what the default budget counts for the steps computed by the programs."""
     if tables.programs is None:
         return 0
     effort = tables.programs.effort

@@ -268,8 +268,8 @@ class Zones(Search):
         return 0 if has_drift else self.explored.depth - 2
 
     def outlook(self) -> Outlook:
-        """See `Search`."""
-        return Outlook.ENDING if self._frontier.is_ending else Outlook.UNCLEAR
+        """See `Search`. So few zones fit a budget that even an endless frontier falls behind."""
+        return self._frontier.outlook if self._frontier.is_slowing else Outlook.UNCLEAR
 
     def advance(self, properties: list[Property]) -> None:
         """See `Search`."""

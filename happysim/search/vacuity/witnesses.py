@@ -9,6 +9,7 @@ from typing import Any
 
 from happysim.model.note import vacuous
 from happysim.model.program_node import members_of
+from happysim.sandbox.watchdog import limit_reached
 from happysim.search.checked_search import FilteredProgress
 from happysim.search.vacuity.ended_programs import ended_program_witnesses
 from happysim.search.vacuity.sources import is_users
@@ -59,7 +60,8 @@ class Witnesses:
         if not self.companions:
             return report
         verdicts = {p: each for p, each in report.verdicts.items() if p not in self.companions}
-        is_cut_short = report.stopped == "interrupt" or (
+        is_ctrl_c = report.stopped == "interrupt" and limit_reached() is None
+        is_cut_short = is_ctrl_c or (
             not report.complete and any(each.broken for each in verdicts.values())
         )
         is_sample = report.stopped in ("runs", "budget") and report.runs > 0

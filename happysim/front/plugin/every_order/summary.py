@@ -75,7 +75,7 @@ def conclude(item: pytest.Item, result: Result, is_marked: bool) -> None:
     """
     is_strict = item.config.getoption("happysim_strict")
     objections = [f"{result.extent.value}: {result.reason}"] if result.reason else []
-    objections += [note for note in result.notes if note.kind.fails_strict]
+    objections += [note for note in result.notes if note.fails_strict]
     is_unsupported = result.extent is Extent.UNSUPPORTED
     fails = (is_strict and bool(objections)) or (is_unsupported and is_marked)
     record(item, result, Outcome.INCONCLUSIVE if fails else None)
