@@ -75,15 +75,15 @@ def whole(command: str, folder: Path, code: int) -> None:
 
 
 def readme_commands(folder: Path) -> None:
-    """Measure the README's check and replay of a bug, and its pytest run after the fix."""
+    """Measure the README's check and replay of a bug, and its trace under pytest after the fix."""
     page = (ROOT / "README.md").read_text(encoding="utf-8")
-    bank = re.findall(r"file: bank.py -->\n```python\n(.*?)```", page, re.DOTALL)[0]
-    (folder / "bank.py").write_text(bank)
+    source = re.findall(r"file: heartbeat.py -->\n```python\n(.*?)```", page, re.DOTALL)[0]
+    (folder / "heartbeat.py").write_text(source)
     print("the README's commands, with Python")
-    whole("happysim check bank.py --by uniform --seed 7 --save traces", folder, 1)
+    whole("happysim check heartbeat.py --save traces", folder, 1)
     whole("happysim replay traces", folder, 1)
-    (folder / "bank.py").write_text(bank.replace("= set()", "= durable(set())"))
-    whole("pytest bank.py traces", folder, 0)
+    (folder / "heartbeat.py").write_text(source.replace("int = 0", "int = durable(0)"))
+    whole("pytest traces", folder, 0)
 
 
 def main() -> None:

@@ -59,7 +59,8 @@ COSTLY = (
 )
 SERVERS = {"servers.md": Redis, "postgres.md": Postgres}
 
-# Turns off progress output, because it depends on the speed of the machine.
+# Turns off progress output, because it depends on the speed of the machine. The default budget
+# takes a fiftieth of its time.
 PATIENT_PYTEST = """
 import math, sys, pytest
 class Patient:
@@ -67,6 +68,8 @@ class Patient:
         from happysim.front import pytest_plugin
         from happysim.front.reporting import progress, search_listener
         search_listener.PATIENCE = progress._FIRST_SECONDS = pytest_plugin._LONG = math.inf
+        from happysim.spec import budget
+        budget.SECOND //= 50
 sys.exit(pytest.main(plugins=[Patient()]))
 """
 
@@ -275,7 +278,7 @@ def test_the_tutorial_turns_a_trace_green_and_ends_with_a_passing_pytest(
     tmp_path: Path, namespace: dict[str, object]
 ) -> None:
     ran = run_page(TUTORIAL, tmp_path, namespace)
-    assert ran[-1] == ("pytest", 0)
+    assert ran[-1] == ("pytest -v", 0)
     assert [code for command, code in ran if command.startswith("happysim replay")] == [1, 0]
     last_edit = max(each.line for each in blocks_of(TUTORIAL) if each.comment.endswith(".py"))
     assert last_edit < max(each.line for each in blocks_of(TUTORIAL) if each.comment == "run")
@@ -288,7 +291,7 @@ def test_the_front_page_includes_the_example_of_the_readme() -> None:
     options = dict(re.findall(r'^:([\w-]+): "(.*)"$', include.text, re.MULTILINE))
     _, rest = (ROOT / "README.md").read_text(encoding="utf-8").split(options["start-after"])
     shown, _ = rest.split(options["end-before"])
-    assert "<!-- file: bank.py -->" in shown
+    assert "<!-- file: heartbeat.py -->" in shown
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.relative_to(ROOT).as_posix())

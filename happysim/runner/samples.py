@@ -7,7 +7,6 @@ from dataclasses import replace
 from happysim.content.plain_text import count_of
 from happysim.model.choice import BUDGETS
 from happysim.model.note import Note, NoteKind, kind_of
-from happysim.sandbox.watchdog import Hang
 from happysim.spec.budget import Awaited, Budget, BudgetSample, Outlook, Overrun
 from happysim.spec.property import Sort
 from happysim.spec.report import Report
@@ -19,17 +18,12 @@ from happysim.spec.verdict import Unknown
 _ENDS_OF_SAMPLE = "budget", "runs", "seconds", "turn"
 
 
-def has_hung(report: Report) -> bool:
-    """Return whether a call that did not return has ended the search of `report`."""
-    return any(isinstance(getattr(note, "detail", None), Hang) for note in report.warnings)
-
-
 def as_sample(report: Report, budget: Budget) -> Report:
     """Return `report` with what was covered in each verdict that `budget` has left `Unknown`.
 
     Those pass as sampled, unless the user wants a proof.
     """
-    if has_hung(report):
+    if report.has_hung:
         return report
     verdicts = dict(report.verdicts)
     for prop in report.undecided:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, fields, replace
 from itertools import count
 from math import inf
 from typing import Any, NamedTuple
@@ -111,7 +111,8 @@ def _sized(search: Search, scenario: Scenario, size: int) -> tuple[Any, int | No
         policy, states = Guided(workers=1), None  # Its search of states would find nothing new.
     if steps := getattr(policy, "steps_max", None):
         policy = replace(policy, steps_max=size * steps)
-    if runs := getattr(policy, "runs", None):
+    names = {each.name for each in fields(policy)}
+    if "runs" in names and (runs := policy.runs):
         return replace(policy, runs=size * runs), states and size * states
     tables = scenario.tables
     if capabilities(policy).has_all_searches:
@@ -119,6 +120,8 @@ def _sized(search: Search, scenario: Scenario, size: int) -> tuple[Any, int | No
         return policy, size * min(most, states or most)
     if states or tables.declared.timing:
         return policy, size * (states or _TIMED_STEPS)
+    if "runs" not in names:
+        return policy, None  # A strategy of the user's decides on the size of its sample.
     is_of_liveness = any(each.is_of_liveness for each in search.properties)
     return replace(policy, runs=size * (_LIVENESS_RUNS if is_of_liveness else _RUNS)), None
 

@@ -69,7 +69,7 @@ class Search:
     def takes_jobs(self) -> bool:
         """Whether its strategy makes runs that depend on a seed."""
         policy = self.alone().policy
-        return is_dataclass(policy) and hasattr(policy, "seed")
+        return is_dataclass(policy) and any(each.name == "seed" for each in fields(policy))
 
     def alone(self) -> Search:
         """Return this search with a strategy that uses no other process."""

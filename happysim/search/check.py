@@ -11,10 +11,8 @@ from typing import Any
 from happysim.content.freeze import Frozen, freeze
 from happysim.errors import FreezeError, HappysimError
 from happysim.model.note import Note, NoteKind, info
-from happysim.sandbox.intercept import patched
-from happysim.sandbox.signals import ctrl_c_passed_on
 from happysim.sandbox.watchdog import Watchdog
-from happysim.search.explore import explore, is_rejected, warn_if_violation_dropped
+from happysim.search.explore import checking, explore, is_rejected, warn_if_violation_dropped
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.search.vacuity.notes import is_certain
@@ -34,8 +32,7 @@ from happysim.spec.witness import INCONCLUSIVE
 _FIRST_DEPTH, _FIRST_STATES = 3, 1000
 
 
-@ctrl_c_passed_on()
-@patched()
+@checking()
 def check(
     prop: Property | type | Suite,
     *,

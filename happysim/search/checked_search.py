@@ -190,7 +190,9 @@ class CheckedSearch:
 
     def vacuity_warnings(self, exploration: Exploration) -> tuple[str, ...]:
         """Return warnings for faults never injected, and for properties with nothing to check."""
-        if not exploration.complete:
+        # The runs of other models do not take their steps in the tables.
+        is_of_nodes = not self.tables.has_programs and self.tables.declared.timing is None
+        if not (exploration.complete or (exploration.stopped == "budget" and is_of_nodes)):
             return ()
         found = []
         first = self.tables.faults.budgets

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice
-from happysim.model.note import info
+from happysim.model.note import info, sampled
 from happysim.search.checked_search import CheckedSearch
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
@@ -97,6 +97,8 @@ def _quiescent_verdict(search: CheckedSearch, holds: Holds, repeated: Sequence[C
         why = "no state is quiescent, and no lasting difference was found, which is not a proof"
     if waiting:
         why += f"; deadlock in {waiting:,} states: a client waits forever"
+    elif holds.of.divergence:
+        why = sampled(why)
     return Unknown(holds.of, reason=why)
 
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import math
 import sys
-from collections.abc import Callable, Iterable
-from contextlib import ExitStack
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -49,8 +49,14 @@ from happysim.worlds.world import World
 _FILLED_MEMORY: list[Scenario] = []
 
 
-@ctrl_c_passed_on()
-@patched()
+@contextmanager
+def checking() -> Iterator[None]:
+    """Set up a call that checks user code, and that returns its results so far after Ctrl-C."""
+    with ctrl_c_passed_on(), patched():
+        yield
+
+
+@checking()
 def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     scenario: Scenario | World | Callable[..., Any],
     *properties: Property,
@@ -164,10 +170,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
         # Workers have tables of their own.
         ran = {name: True for name, has_run in report.handlers.items() if has_run}
         report = replace(report, handlers=handlers_run(subject.tables) | ran, coverage=covered)
-    report = _with_stop_cause(report, watchdog)
-    # These notes call the properties again, and nothing would end one that hangs.
-    if not isinstance(watchdog.during, Hang):
-        report = with_vacuity_notes(report, properties, bounds, starts)
+    report = with_vacuity_notes(_with_stop_cause(report, watchdog), properties, bounds, starts)
     clocks.finish()
     report = _with_clocks_checked(report, vars(subject).get("worlds"))
     if report.stopped == "memory":

@@ -201,7 +201,7 @@ class BudgetPart:
 
     def __init__(self, whole: Budget, decide_for_whole: Callable[[], Decision]) -> None:
         self._whole, self._decide_for_whole = whole, decide_for_whole
-        self.work, self.faults = 0, whole.faults
+        self.work, self.limit = 0, whole.limit
         self.undecided: Callable[[], Iterable[Property]] | None = None
         self.outlook: Callable[[], Outlook] = lambda: Outlook.UNCLEAR
 

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
 from happysim.model.note import SHARED_DRAW, TIMERS_LEFT, UNIQUE_DRAWS, Note, NoteKind, as_notes
+from happysim.sandbox.watchdog import Hang
 from happysim.spec.assumptions import assumption
 from happysim.spec.coverage import Coverage
 from happysim.spec.declarations.call_sites import guarded_truth
@@ -172,6 +173,11 @@ class Report:
         if any(prop.sort is Sort.NO_RAISE and e.broken for prop, e in self.verdicts.items()):
             return []
         return [p for p, e in self.verdicts.items() if p.sort is not Sort.NO_RAISE and e.unknown]
+
+    @property
+    def has_hung(self) -> bool:
+        """For the engine: whether a call that did not return has ended the search."""
+        return any(isinstance(getattr(note, "detail", None), Hang) for note in self.warnings)
 
     def stopped_by(self, cause: str) -> Report:
         """For the engine.

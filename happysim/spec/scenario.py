@@ -126,8 +126,9 @@ def bounded(  # noqa: PLR0913 - each is a keyword that a user sets alone
         @bounded(within=lambda world: world["n1"].term <= 3)
         def cluster() -> World: ...
 
-    If nothing is found, `max_depth` and `within` give a `Holds` verdict that names the bound. An
-    exhausted budget or a random strategy gives `Unknown`.
+    Under pytest and the command, `by`, `max_depth`, `max_worlds` and `seconds` replace the default
+    budget. If nothing is found, `max_depth` and `within` give a `Holds` verdict that names the
+    bound. A limit that is reached, or a random strategy, gives `Unknown`.
 
     Args:
         by: The search strategy, such as `bfs()` or `uniform()`. The default is `portfolio()`.

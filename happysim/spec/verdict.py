@@ -223,9 +223,9 @@ class Unknown(Verdict):
 
     @property
     def is_sampled(self) -> bool:
-        """True if every schedule was checked, but only for some values of the random draws.
+        """True if every state was visited, but that is no proof.
 
-        Under `eventual_synchrony`, it is also true if only timed runs are left to decide.
+        Only some values of the random draws were tried, or only runs can decide the property.
         """
         return kind_of(self.reason) is NoteKind.SAMPLED
 

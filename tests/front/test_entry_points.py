@@ -85,7 +85,7 @@ BUILT_IN = (
 VALUES = {
     "seed": "2", "runs": "5", "steps": "3", "depth": "1", "until": "8", "calm": "1", "workers": "2",
     "memory": "fingerprint", "reduce": "", "disk": "worlds", "checkpoint": "state",
-    "max_depth": "20", "max_worlds": "2", "seconds": "30", "memory_mib": "9000",
+    "max_depth": "20", "max_worlds": "2", "seconds": "30", "memory_mib": "9000", "budget": "9",
 }  # fmt: skip
 # Each policy gets one in so many options.
 STRIDE = sized(19, 4)

@@ -20,6 +20,7 @@ from tempfile import NamedTemporaryFile
 from happysim.front import cli
 from happysim.front.commands import check_results
 from happysim.front.reporting import progress, search_listener
+from happysim.spec import budget
 
 # Takes the folder and the arguments, and returns the exit code and the output.
 Command = Callable[[Path, list[str]], tuple[int, str]]
@@ -43,6 +44,7 @@ def commands(environment: dict[str, str], seconds_max: int) -> Iterator[Command]
 def _serve() -> None:
     # Turn off progress output, because it depends on the speed of the machine.
     search_listener.PATIENCE = check_results._LONG = progress._FIRST_SECONDS = math.inf
+    budget.SECOND //= 50  # So that the default budget ends within a second.
     cli.parser()  # It imports all commands.
     gc.freeze()
     for line in sys.stdin:

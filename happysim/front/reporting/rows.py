@@ -15,7 +15,6 @@ from happysim.front.reporting.results import (
 )
 from happysim.front.reporting.totals import Outcome
 from happysim.model.note import Note, NoteKind, as_notes, info
-from happysim.runner.samples import has_hung
 from happysim.spec.budget import budget_sample_of
 from happysim.spec.evidence import is_raised
 from happysim.spec.partial_samples import partial_sample_of
@@ -119,7 +118,7 @@ def _how_to_pass(result: PropertyResult, report: Report) -> str:
     is_sought = prop.must_break or prop.sort is Sort.REACHABLE
     is_allowed = prop.is_in_suite or prop.scenario.bounds.unknown_passes
     is_sample = verdict.unknown and report.stopped in ("worlds", "seconds", "runs", "budget")
-    if is_sought or is_allowed or not is_sample or has_hung(report):
+    if is_sought or is_allowed or not is_sample or report.has_hung:
         return ""
     return "to accept this sample, add unknown_passes=True to the scenario's @bounded"
 

@@ -37,8 +37,8 @@ from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 
 _FIRST_PAUSE, _GROWTH = 2, 1.25
 _RUNS_PER_TICK = 16
-# Once this part of the default budget is used, the search also pauses to ask for more each time it
-# has grown by the second part.
+# Once the search has used this part of the default budget, it also pauses to ask for more each time
+# it has grown by the second part.
 _SMALL_PART, _GROWTH_PER_DECISION = 1 / 64, 1 / 32
 # A state costs this many others if `recovers` searches from it. So the search for dead states gets
 # its first turn after only `_FEW` of them.
@@ -145,7 +145,8 @@ class Interleaving:
 
     def next_pause(self, expanded: int) -> int:
         """Return the expanded states at the next pause, on the way to so many `expanded`."""
-        if self.budget is None or self.budget.used < _SMALL_PART:
+        # Only by its own work, because the pauses must not depend on a clock.
+        if self.budget is None or self.search_work < _SMALL_PART * self.budget.limit:
             return expanded
         return min(expanded, math.floor(self.explored.expanded * (1 + _GROWTH_PER_DECISION)) + 1)
 

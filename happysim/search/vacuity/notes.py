@@ -74,7 +74,8 @@ def with_vacuity_notes(
     scenario = report.scenario
     has_raised = any(p.sort is Sort.NO_RAISE and v.broken for p, v in report.verdicts.items())
     passing = [prop for prop in properties if not (report[prop].broken or prop.must_break)]
-    if has_raised or not passing or report.stopped == "interrupt":
+    # These notes call the properties again, and nothing would end one that hangs.
+    if has_raised or not passing or report.stopped == "interrupt" or report.has_hung:
         return report
     classes = classes_in(starts)
     users = [scenario.function, bounds.within, *(prop.function for prop in properties)]

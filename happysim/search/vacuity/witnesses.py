@@ -46,6 +46,10 @@ class Witnesses:
         for _, witness, (companion, *_) in self._checks:
             companion.function.happysim_is_required = bool(witness.name)  # type: ignore[attr-defined]
         self.companions = dict.fromkeys(each for _, _, own in self._checks for each in own)
+        # A complete search knows whether a state was quiescent, but a sample needs a companion.
+        self._of_quiescence = [each for each in owners if bounds.budget and _needs_quiescence(each)]
+        self._no_quiescence = [*map(_no_quiescence, self._of_quiescence[:1])]
+        self.companions |= dict.fromkeys(self._no_quiescence)
 
     def hidden_from(self, progress: Any) -> Any:
         """Wrap `progress` so that it is not told of the hidden properties that test for vacuity."""
@@ -80,6 +84,12 @@ class Witnesses:
             if not (is_cut_short or report[companion].holds or report[prop].broken)
             if (is_whole or not is_inferred) and all(report[each].holds for each in conditions)
         ]
+        if report.stopped == "budget" and not any(report[e].broken for e in self._no_quiescence):
+            lack, missing = "no state was quiescent", Missing("quiescent states")
+            for prop in self._of_quiescence:
+                warnings.append(
+                    vacuous(f"{prop.name} is vacuous: {lack}", lack, prop.name, missing)
+                )
         found = (*dict.fromkeys(warnings), *report.warnings)
         if (evidence := report.evidence) and is_of_suite(report.scenario):
             # Runs are counted by a few of their states, but a companion is checked in all.
@@ -118,6 +128,22 @@ def _inferred(prop: Property, scenario: Scenario, by: Policy) -> Iterator[Witnes
         yield from filter(None, (trigger_witness(each.function) for each in parts))
     elif prop.sort.is_of_clients and (can.is_simulated or can.is_sampling):
         yield Witness(_has_response, "no client was ever answered", is_inferred=True)
+
+
+def _needs_quiescence(prop: Property) -> bool:
+    """Return whether `prop` checks nothing unless some state is quiescent."""
+    is_plain = not (prop.divergence or prop.is_of_deadlock or prop.must_break)
+    return prop.sort is Sort.QUIESCENT and is_plain
+
+
+def _no_quiescence(prop: Property) -> Property:
+    """Return a companion of `prop` that the first quiescent state violates."""
+
+    def is_never_checked(world: World) -> bool:
+        return False
+
+    vars(is_never_checked).update(happysim_is_companion=True, happysim_is_required=True)
+    return Property(Sort.QUIESCENT, prop.scenario, is_never_checked, prop.name)
 
 
 def _is_unmet(goal: Property, world: World) -> bool:

@@ -20,7 +20,7 @@ def test_a_counterexample_does_not_wait_for_its_turn(
     project: Project, run: Runner, monkeypatch: pytest.MonkeyPatch, more: str
 ) -> None:
     monkeypatch.setattr(turns, "explore", explore_by_worlds)
-    monkeypatch.setattr("happysim.runner.runner.FIRST_SECONDS", 0.05)
+    monkeypatch.setattr("happysim.runner.runner.TURN_SECONDS", 0.05)
     monkeypatch.setattr(search_listener, "PATIENCE", 0.0)
     monkeypatch.setattr(search_listener, "GROWTH_AFTER", 0.0)
     project.write("properties/p.py", ENDLESS + more)
@@ -36,7 +36,7 @@ def test_a_counterexample_does_not_wait_for_its_turn(
 @pytest.fixture
 def _in_a_hurry(monkeypatch: pytest.MonkeyPatch, _no_hurry: None) -> None:
     monkeypatch.setattr(turns, "explore", explore_by_worlds)
-    monkeypatch.setattr("happysim.runner.runner.FIRST_SECONDS", 0.05)
+    monkeypatch.setattr("happysim.runner.runner.TURN_SECONDS", 0.05)
     monkeypatch.setattr(search_listener, "PATIENCE", 0.0)
 
 

@@ -1,0 +1,294 @@
+"""A correct model of each style passes as sampled, and says how hard it looked."""
+
+import json
+
+import pytest
+
+from happysim.kernel.switch import kernel
+from happysim.spec import budget as budgets
+from tests.front.plugin.conftest import Runner
+
+MODELS = """
+import asyncio, random
+from happysim import *
+from happysim.invariants import converges, single_leader_per_term
+
+@message
+class Beat: ...
+
+class Leader(Node):
+    def on_start(self, host):
+        host.set_timer("beat", seconds=1)
+
+    @on.timer("beat")
+    def beat(self, host):
+        host.broadcast(Beat(), to=["a", "b"])
+        host.set_timer("beat", seconds=1)
+
+class Follower(Node):
+    heard: int = durable(0)
+
+    @on(Beat)
+    def hear(self, host, sender, beat):
+        self.heard += 1
+
+class Counter(Node):
+    most: int | None = None
+    count: int = 0
+
+    @action(when=lambda self: self.count != self.most)
+    def add(self, host):
+        self.count += 1
+
+def beating(timing=None):
+    nodes = Leader("leader"), Follower("a"), Follower("b")
+    return World.of(*nodes, faults=Faults(crashes=1), timing=timing)
+
+def counters(count=2, most=None):
+    return World.of(*(Counter(name, most) for name in "abcdefgh"[:count]))
+
+class App:
+    heard = 0
+
+    async def run(self, pause):
+        while True:
+            await asyncio.sleep(pause())
+            self.heard += 1
+
+def programs(names="a", pause=lambda: 1, timing=None):
+    every = (program(name, App(), pause) for name in names)
+    return World.of(*every, faults=Faults(crashes=1), timing=timing)
+
+def jitter():
+    return random.uniform(1, 2)
+
+def fine(world):
+    return world["a"].heard >= 0
+
+def counted(world):
+    return world["a"].count >= 0
+
+def runs_fine(world):
+    return world["a"].app.heard >= 0
+
+class Rising:
+    most = 0
+
+    def __call__(self, world, choice):
+        before, self.most = self.most, world["a"].heard
+        return self.most >= before
+"""
+STYLES = {
+    "nodes": "always(beating)(fine)",
+    "one node": "always(counters, count=1)(counted)",
+    "monitor": "monitor(beating)(Rising)",
+    "liveness": "eventually(beating, fair=eventual_synchrony())(lambda w: w['a'].heard > 1)",
+    "timed": "always(beating, timing=Timing())(fine)",
+    "program": "always(programs)(runs_fine)",
+    "cluster": "always(programs, names='ab', pause=jitter)(runs_fine)",
+    "timed cluster": "always(programs, names='ab', timing=Timing())(runs_fine)",
+}
+SMALL = "--budget", "0.1"
+
+
+@pytest.fixture
+def checked(project):
+    """Check `text` below the models with a small budget. Return the output and the JSON results."""
+
+    def check(text, *options):
+        project.write("p.py", MODELS + text)
+        said = project.run("check", "p.py", "--json", "--workers", "1", *SMALL, *options)
+        return " ".join(said.err.split()), json.loads(said.out)["results"]
+
+    return check
+
+
+@pytest.mark.parametrize("style", STYLES)
+def test_a_correct_endless_model_passes_as_sampled(checked, style):
+    text, (result,) = checked(f"prop = {STYLES[style]}")
+    assert (result["status"], result["details"]["stopped"]) == ("passed", "budget")
+    assert "sampled, no violation" in text
+    assert "the default budget ran out" in text
+    budget = result["details"]["budget"]
+    size = 200_000 if "timed" in style or "cluster" in style else 100_000
+    # So small a frontier of zones seems to be on course to end.
+    assert size <= budget["work"] < (6.5 if style == "timed" else 2) * size
+    assert ("crashes" in budget["faults"]) is (style != "one node")
+    assert budget["may_be_finite"] is (style in ("one node", "program", "timed"))
+    assert ("may be finite: prop; for a proof, try --budget=none" in text) is budget[
+        "may_be_finite"
+    ]
+    if style != "timed cluster":
+        assert " run of up to " in text
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("style", STYLES)
+def test_a_sample_is_the_same_on_both_kernels_and_with_workers(checked, monkeypatch, style):
+    def counts(*options):
+        _, (result,) = checked(f"prop = {STYLES[style]}", "--budget", "0.3", *options)
+        return result["details"]["budget"], result["verdict"], {**result["counts"], "seconds": 0}
+
+    first = counts()
+    assert counts("--workers", "2") == first
+    monkeypatch.setenv("HAPPYSIM_KERNEL", "reference")
+    assert kernel().name == "reference"
+    assert counts() == first
+
+
+def test_a_sample_names_the_handlers_that_never_ran(checked):
+    text, _ = checked("""
+class Deaf(Follower):
+    @on.timer("never")
+    def wake(self, host): ...
+
+prop = always(lambda: World.of(Leader("leader"), Deaf("a"), Deaf("b")))(fine)
+""")
+    assert "no fault was injected; 2 of 3 handlers ran, but not Deaf.wake" in text
+
+
+def test_a_search_that_is_on_course_to_end_keeps_its_proof(checked):
+    model = "prop = always(counters, count=7, most=6)(counted)"
+    _, (result,) = checked(model, "--budget", "0.3")
+    assert (result["verdict"]["kind"], result["counts"]["states"]) == ("holds", 7**7)
+    # Its transitions and states alone are more work than that budget.
+    assert 0.04 * result["counts"]["transitions"] + 0.2 * 7**7 > 300_000
+
+
+@pytest.mark.parametrize(
+    ("declared", "options"),
+    [
+        ("max_worlds=300_000", ()),
+        ("", ("--max-worlds", "300000")),
+        ("by=bfs(), max_depth=800", ()),
+        ("max_depth=800", ()),
+    ],
+)
+def test_a_limit_or_a_strategy_replaces_the_budget(checked, declared, options):
+    model = f"prop = always(bounded({declared})(counters))(counted)"
+    text, (result,) = checked(model, "--budget", "0.001", *options)
+    assert result["counts"]["states"] >= 300_000
+    assert "the option budget is ignored" in text
+    assert ("add unknown_passes=True" in text) is (result["status"] == "inconclusive")
+
+
+def test_the_budget_can_be_lifted(checked):
+    model = "prop = always(counters, count=1, most=2000)(counted)"
+    assert checked(model, "--budget", "0.01")[1][0]["verdict"]["kind"] == "unknown"
+    assert checked(model, "--budget", "none")[1][0]["verdict"]["kind"] == "holds"
+
+
+@pytest.mark.parametrize("value", ["0", "-3", "nan", "soon"])
+def test_a_bad_budget_is_rejected(project, value):
+    project.write("p.py", MODELS)
+    said = project.run("check", "p.py", f"--budget={value}")
+    assert (said.code, "give CPU seconds above 0" in said.err) == (2, True)
+
+
+WANTS_PROOF = [("within=lambda world: True", (), "within="), ("", ("--strict",), "strict mode")]
+
+
+@pytest.mark.parametrize(("declared", "options", "asker"), WANTS_PROOF)
+def test_a_proof_goes_on_after_the_budget_and_says_so(checked, declared, options, asker):
+    model = f"prop = always(bounded({declared})(counters), count=1, most=2000)(counted)"
+    text, (result,) = checked(model, "--budget", "0.01", *options)
+    assert (result["status"], result["verdict"]["kind"]) == ("passed", "holds")
+    assert text.count(f"waits for a proof of prop, which {asker} asks for; @bounded(seconds") == 1
+
+
+@pytest.mark.parametrize(("declared", "options", "asker"), WANTS_PROOF)
+def test_a_proof_that_cannot_end_is_inconclusive(checked, declared, options, asker):
+    text, (result,) = checked(f"prop = always(bounded({declared})(beating))(fine)", *options)
+    assert (result["status"], result["details"]["stopped"]) == ("inconclusive", "budget")
+    assert "can send Beat() any number of times" in text
+
+
+def test_an_assumption_does_not_ask_for_a_proof(checked):
+    _, (result,) = checked("prop = always(bounded(assuming=fine)(beating))(fine)")
+    assert result["status"] == "passed"
+
+
+@pytest.mark.parametrize("kind", ["reachable(counters, count=1)", "must_break"])
+def test_a_run_that_is_asked_for_is_awaited(checked, kind):
+    far = "lambda world: world['a'].count == 2000"
+    if kind == "must_break":
+        far = "always(counters, count=1)(lambda world: world['a'].count < 2000)"
+    model = f"far = {kind}({far})\nprop = always(counters, count=1)(counted)"
+    text, results = checked(model, "--budget", "0.01")
+    assert [each["status"] for each in results] == ["passed", "passed"]
+    assert "waits for a run that reaches or breaks far" in text
+
+
+@pytest.mark.parametrize(
+    ("prop", "lack"),
+    [
+        (
+            "single_leader_per_term(beating, term='heard', leads=lambda n: False, of=Follower)",
+            "no leader was ever elected",
+        ),
+        ("quiescent(counters, count=1)(counted)", "no state was quiescent"),
+        (
+            "quiescent(lambda: World.of(program('a', App(), lambda: 1)))(runs_fine)",
+            "no state was quiescent",
+        ),
+    ],
+)
+def test_a_vacuous_sample_gets_more_work_and_is_inconclusive(checked, prop, lack):
+    text, (result,) = checked(f"prop = {prop}", "--budget", "0.05")
+    assert result["status"] == "inconclusive"
+    assert lack in text
+    assert result["details"]["budget"]["work"] >= 4 * 50_000
+
+
+def test_a_sample_with_a_quiescent_state_passes(checked):
+    _, (result,) = checked("""
+class Stopping(Counter):
+    @action(when=lambda self: self.most is None)
+    def stop(self, host):
+        self.most = self.count
+
+prop = quiescent(lambda: World.of(Stopping("a"), Stopping("b")))(counted)
+""")
+    assert (result["status"], result["verdict"]["notes"][1:]) == ("passed", [])
+
+
+def test_a_search_that_fills_the_memory_is_no_sample(checked):
+    _, (result,) = checked(f"prop = {STYLES['nodes']}", "--budget", "20", "--memory-mib", "1")
+    assert (result["status"], result["details"]["stopped"]) == ("inconclusive", "memory")
+
+
+def test_a_verdict_says_if_the_cap_has_cut_it(checked, monkeypatch):
+    monkeypatch.setattr(budgets, "CAP_FACTOR", 0.0002)
+    monkeypatch.setattr(budgets, "_CAP_SECONDS_MIN", 0)
+    text, (result,) = checked(f"prop = {STYLES['nodes']}", "--budget", "3000")
+    assert (result["status"], result["details"]["budget"]["capped"]) == ("passed", True)
+    assert "warning: the cap of 0.6 CPU seconds for each budget cut this search" in text
+
+
+def test_random_draws_of_a_finite_program_pass_as_sampled(checked):
+    model = """
+async def draws():
+    assert random.random() < 1
+
+prop = always(lambda: World.of(program("a", draws)))(lambda world: True)
+"""
+    assert checked(model, "--budget", "20")[1][0]["status"] == "passed"
+    assert checked(model, "--budget", "20", "--strict")[1][0]["status"] == "inconclusive"
+
+
+@pytest.mark.slow
+def test_an_endless_model_passes_a_long_check(checked):
+    _, (result,) = checked(f"prop = {STYLES['nodes']}", "--budget", "500", "--for", "3s")
+    assert (result["status"], result["details"]["stopped"]) == ("passed", "seconds")
+
+
+@pytest.mark.parametrize("option", ["--happysim-budget=0.05", "-ohappysim_budget=0.05"])
+def test_pytest_passes_quietly_and_names_what_may_be_finite(pytester, option):
+    tests = f"test_beats = {STYLES['nodes']}\ntest_counts = {STYLES['one node']}\n"
+    pytester.makepyfile(test_p=MODELS + tests)
+    result = Runner(pytester)("-q", "--disable-warnings", option)
+    result.assert_outcomes(passed=2)
+    assert " ".join(" ".join(result.outlines[1:-1]).split()) == (
+        "note: sampled, but may be finite: test_counts; for a proof, try --happysim-budget=none "
+        "happysim: 0 passed, 0 failed, 0 inconclusive; 2 sampled, no violation"
+    )

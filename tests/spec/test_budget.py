@@ -1,0 +1,88 @@
+"""The rules by which the default budget stops a search, or lets it go on."""
+
+import pickle
+import time
+
+import pytest
+
+from happysim import World, always, must_break, reachable
+from happysim.spec import budget as budgets
+from happysim.spec.budget import SECOND, Awaited, Budget, Decision, Outlook, Overrun
+
+
+@always(World.of)
+def invariant(world):
+    return True
+
+
+@reachable(World.of)
+def goal(world):
+    return False
+
+
+def budgets_until_stop(budget, outlook, properties=(invariant,), most=50):
+    """Return the number of whole budgets after which `budget` stops, or None."""
+    for tenths in range(10 * most):
+        work = tenths * budget.limit // 10
+        if budget.decide(work, lambda: properties, lambda: outlook) is Decision.STOP:
+            return tenths / 10
+    return None
+
+
+@pytest.mark.parametrize(
+    ("outlook", "for_sample", "for_proof"),
+    [
+        (Outlook.ENDLESS, 1, 1),
+        (Outlook.UNCLEAR, 1, None),
+        (Outlook.POSSIBLE, 2, None),
+        (Outlook.ENDING, 6, None),
+    ],
+)
+def test_the_outlook_decides_how_many_budgets_a_search_gets(outlook, for_sample, for_proof):
+    assert budgets_until_stop(Budget(), outlook) == for_sample
+    assert budgets_until_stop(Budget(wants_proof=True), outlook) == for_proof
+
+
+@pytest.mark.parametrize("sought", [goal, must_break(invariant.over(World.of))])
+def test_a_property_that_needs_a_run_keeps_even_an_endless_search_going(sought):
+    told = []
+    budget = Budget(on_overrun=told.append)
+    assert budgets_until_stop(budget, Outlook.ENDLESS, [invariant, sought]) is None
+    assert told == [Overrun(Awaited.RUN, (sought.name,))]
+    assert budget.decide(budget.work, lambda: [invariant], lambda: Outlook.ENDLESS) is Decision.STOP
+
+
+def test_only_the_search_of_states_goes_on_if_it_is_on_course_to_end():
+    arguments = 20 * SECOND, lambda: [invariant], lambda: Outlook.ENDING
+    assert Budget().decide(*arguments) is Decision.FINISH
+    assert Budget(wants_proof=True).decide(*arguments) is Decision.GO_ON
+
+
+def test_a_search_yields_only_if_it_would_go_on():
+    told = []
+    ending, endless = (Budget(must_yield=True, on_overrun=told.append) for _ in range(2))
+    assert budgets_until_stop(ending, Outlook.ENDING) == 1
+    assert budgets_until_stop(endless, Outlook.ENDLESS) == 1
+    assert (ending.has_yielded, endless.has_yielded, told) == (True, False, [])
+
+
+def test_slow_models_get_twice_the_work():
+    budget = Budget(3)
+    budget.begin(budgets.SLOW_MODELS)
+    assert budget.limit == 6 * SECOND
+
+
+@pytest.mark.parametrize(("clock", "enough"), [("process_time", 60), ("perf_counter", 120)])
+def test_the_cap_ends_a_search_whose_work_is_slow(monkeypatch, clock, enough):
+    now = {"process_time": 0.0, "perf_counter": 0.0}
+    for name in ("process_time", "perf_counter"):
+        monkeypatch.setattr(time, name, lambda name=name: now[name])
+    budget, arguments = Budget(), (lambda: [invariant], lambda: Outlook.UNCLEAR)
+    now[clock] = enough - 1
+    assert budget.decide(SECOND, *arguments) is Decision.GO_ON
+    now[clock] = enough
+    assert (budget.decide(2 * SECOND, *arguments), budget.is_capped) == (Decision.STOP, True)
+
+
+def test_a_worker_gets_no_budget_of_its_own():
+    assert pickle.loads(pickle.dumps(Budget(on_overrun=lambda overrun: None))) is None
