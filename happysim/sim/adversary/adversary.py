@@ -19,7 +19,6 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from fractions import Fraction
-from itertools import count
 from typing import Any, TypeVar
 
 from happysim.model.actions import action_name
@@ -78,12 +77,8 @@ class Adversary(TimedRun):
 
     def __init__(self, bounds: Bounds, draw: Callable[[], float], scales: Sequence[int]) -> None:
         self.draw, self.scales, self.unit = draw, scales, scales[-1]
-        queue, tickets = EventQueue(), count()
-        if draw() < 0.5:
-            # Shuffle the events that have the same time.
-            queue.ticket = lambda: int(draw() * 1024) << 32 | next(tickets)
         self._timer_ends: dict[str, tuple[float, float]] = {}
-        super().__init__(bounds, draw, queue)
+        super().__init__(bounds, draw, EventQueue())
         self.strikes = 0
         self.troubles: list[Trouble] = []
         # The messages that the current step has sent.

@@ -6,9 +6,24 @@ from typing import Any
 
 import pytest
 
-from happysim import Host, Node, Pause, ScenarioError, Script, Simulation, World, at, on, post
+from happysim import (
+    Host,
+    Node,
+    Pause,
+    ScenarioError,
+    Script,
+    Simulation,
+    Timing,
+    World,
+    always,
+    at,
+    on,
+    post,
+)
 from happysim.content.prng import Random
+from happysim.sim.adversary.runs import LiveRuns
 from happysim.sim.runtime.event_queue import EventQueue, ns_of, seconds_text
+from happysim.spec.property import no_handler_raises
 from tests.sim.models import Ask, ticking
 from tests.support.kernels import kernel
 
@@ -124,3 +139,33 @@ def test_a_node_may_take_many_steps_at_once_after_a_pause(
 def test_times_are_formatted_exactly(ns: int, text: str) -> None:
     assert seconds_text(ns) == text
     assert ns_of(float(text)) == ns
+
+
+def test_live_runs_under_a_timing_are_the_same_on_both_kernels(monkeypatch) -> None:
+    prop = always(lambda: World.of(Fanning("a"), Hearing("b"), Hearing("c"), timing=Timing()))(
+        lambda world: True
+    )
+
+    def steps(name: str) -> list[int]:
+        monkeypatch.setenv("HAPPYSIM_KERNEL", name)
+        scenario = prop.scenario.afresh()
+        runs = LiveRuns(scenario.worlds[""], no_handler_raises(scenario), 1, None)
+        return [runs.run([prop]).steps for _ in range(200)]
+
+    pytest.importorskip("happysim.kernel._native")
+    assert steps("native") == steps("reference")
+
+
+class Fanning(Node):
+    def on_start(self, host: Host) -> None:
+        host.set_timer("ask", seconds=1)
+
+    @on.timer("ask")
+    def ask(self, host: Host) -> None:
+        host.broadcast(Ask(), to=["b", "c"])
+        self.on_start(host)
+
+
+class Hearing(Node):
+    @on(Ask)
+    def hear(self, host: Host, sender: str, message: Ask) -> None: ...
