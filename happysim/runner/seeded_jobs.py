@@ -66,7 +66,7 @@ class Job:
     def __call__(self, progress: Progress | None = None) -> JobResult:
         """Run the job."""
         size = min(_SIZE_MAX, 2 ** min(self.number - 1, _SIZE_MAX))
-        deadline, total = time.perf_counter() + self.seconds, None
+        deadline, total, done = time.perf_counter() + self.seconds, None, 0
         token = HASHES.set(hashes := set[int]())
         try:
             for part in count():
@@ -74,7 +74,9 @@ class Job:
                 report, work = self._explore(seed, size << part, deadline, progress)
                 total = report if total is None else with_job(total, report)
                 has_ended = report.stopped not in ("runs", "worlds") or not report.steps
-                if has_ended or 2 * work >= size * _WORK_MIN or not total.undecided:
+                # The parts double, unless the strategy has no size that can be set.
+                done += work
+                if has_ended or max(done, 2 * work) >= size * _WORK_MIN or not total.undecided:
                     break
         finally:
             HASHES.reset(token)

@@ -6,6 +6,7 @@ search would keep its memory, its watchdog and its child processes.
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
 from dataclasses import fields, is_dataclass, replace
 from math import inf
@@ -84,8 +85,12 @@ def _explore(
     if allowed < own_limit:
         seconds = Turn(allowed) if own_limit == inf else allowed
     options = {**search.options, "seconds": seconds, "progress": progress, "budget": budget}
+    began = time.perf_counter()
     report = explore(search.scenario, *search.properties, by=by, **options)
-    if is_sliced and report.stopped == "seconds":
+    # A time limit also ends the sample beyond the bound, which the report does not show.
+    may_lack_sample = own_limit < inf and search.limit("within") is not None
+    is_late = may_lack_sample and report.complete and time.perf_counter() - began >= allowed
+    if is_sliced and (report.stopped == "seconds" or is_late):
         return replace(report, stopped="turn")
     limit = own_limit if own_limit <= allowed else round(allowed, 1)
     return with_partial_samples(report, policy, None if limit == inf else limit)

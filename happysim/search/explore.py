@@ -272,6 +272,11 @@ def _simulation_advice(prop: Property) -> str:
 
 
 def _check_bounds(bounds: Bounds) -> None:
+    if not isinstance(bounds.budget, Budget | None):
+        raise ScenarioError(
+            f"budget={bounds.budget!r}: check() and explore() have no default budget; give "
+            "seconds= or max_worlds=, or call happysim.testing.verify"
+        )
     if bounds.assuming is not None and not callable(bounds.assuming):
         raise ScenarioError(
             f"assuming={bounds.assuming!r}: give a function that takes a world and returns a bool"

@@ -1,9 +1,11 @@
 """A correct model of each style passes as sampled, and says how hard it looked."""
 
 import json
+from dataclasses import dataclass
 
 import pytest
 
+from happysim import Node, ScenarioError, World, action, always, check, uniform
 from happysim.kernel.switch import kernel
 from happysim.spec import budget as budgets
 from tests.front.plugin.conftest import Runner
@@ -95,12 +97,12 @@ SMALL = "--budget", "0.1"
 def checked(project):
     """Check `text` below the models with a small budget. Return the output and the JSON results."""
 
-    def check(text, *options):
+    def run(text, *options):
         project.write("p.py", MODELS + text)
         said = project.run("check", "p.py", "--json", "--workers", "1", *SMALL, *options)
         return " ".join(said.err.split()), json.loads(said.out)["results"]
 
-    return check
+    return run
 
 
 @pytest.mark.parametrize("style", STYLES)
@@ -240,6 +242,13 @@ def test_a_vacuous_sample_gets_more_work_and_is_inconclusive(checked, prop, lack
     assert result["details"]["budget"]["work"] >= 4 * 50_000
 
 
+@pytest.mark.slow
+def test_a_search_of_programs_that_runs_out_of_time_says_that_it_was_vacuous(checked):
+    model = "prop = single_leader_per_term(programs, term='app.heard', leads=lambda each: False)"
+    _, (result,) = checked(model, "--seconds", "1.5")
+    assert any("is vacuous: no leader" in note for note in result["verdict"]["notes"])
+
+
 def test_a_sample_with_a_quiescent_state_passes(checked):
     _, (result,) = checked("""
 class Stopping(Counter):
@@ -292,3 +301,56 @@ def test_pytest_passes_quietly_and_names_what_may_be_finite(pytester, option):
         "note: sampled, but may be finite: test_counts; for a proof, try --happysim-budget=none "
         "happysim: 0 passed, 0 failed, 0 inconclusive; 2 sampled, no violation"
     )
+
+
+@pytest.mark.parametrize(
+    ("options", "outcome", "said"),
+    [
+        ("", "passed", "0 exhaustive, 1 sampled"),
+        ("budget='soon'", "failed", "give CPU seconds above 0"),
+        ("max_worlds=40", "failed", "the state budget ran out"),
+    ],
+)
+def test_a_test_in_every_order_ends_at_the_budget(pytester, options, outcome, said):
+    pytester.makepyfile(f"""
+        import asyncio, pytest
+
+        @pytest.mark.every_order({options})
+        async def test_many():
+            order = []
+
+            async def note(number):
+                await asyncio.sleep(1)
+                order.append(number)
+
+            await asyncio.gather(*map(note, range(14)))
+    """)
+    result = Runner(pytester)("--happysim-budget=0.2")
+    result.assert_outcomes(**{outcome: 1})
+    assert said in result.stdout.str()
+
+
+def test_check_rejects_a_budget_and_names_verify():
+    with pytest.raises(ScenarioError, match=r"happysim\.testing\.verify"):
+        check(always(World.of)(lambda world: True), budget=5)
+
+
+class Die(Node):
+    rolls: int = 0
+
+    @action
+    def roll(self, host):
+        self.rolls += 1
+
+
+@dataclass(frozen=True)
+class FewWalks:
+    seed: int = 1
+
+    def explore(self, scenario, properties, bounds, progress=None):
+        return uniform(self.seed, runs=2, steps=2).explore(scenario, properties, bounds, progress)
+
+
+def test_a_strategy_with_a_seed_but_no_runs_gets_jobs():
+    prop = always(lambda: World.of(Die("die")))(lambda world: True)
+    assert "the seed of the jobs was 3" in check(prop, by=FewWalks(), job=1, seed=3).notes

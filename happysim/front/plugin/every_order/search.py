@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import socket
 import time
 from collections.abc import Callable, Iterator
@@ -20,7 +21,8 @@ from happysim.front.plugin.every_order.schedules import always_fails, has_one_sc
 from happysim.front.plugin.every_order.stock_asyncio import passes_on_stock
 from happysim.front.plugin.every_order.summary import Extent, Result, record
 from happysim.front.plugin.every_order.traces import Traces
-from happysim.front.plugin.terminal import exit_if_interrupted, reporter_of
+from happysim.front.plugin.settings import search_settings
+from happysim.front.plugin.terminal import exit_if_interrupted, has_terminal, reporter_of
 from happysim.front.pytest_plugin import FAILURE, MARK
 from happysim.front.reporting.errors_as_text import causes_of
 from happysim.front.reporting.rows import headline_of
@@ -34,6 +36,7 @@ from happysim.programs.servers.relay import relay_of
 from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible
 from happysim.search.programs.until_raised import until_raised
 from happysim.search.schedule import initial_world
+from happysim.spec.budget import SECONDS, Awaited, Budget, Overrun
 from happysim.spec.property import no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import bounded, scenario_of
@@ -43,6 +46,7 @@ from happysim.worlds.world import World
 # A test counts as needing an external server if this many random runs find none.
 _RUNS = 30
 _NO_TIME = 1e-9
+_LIMITS = ("by", "max_depth", "max_worlds", "seconds")
 _BOUNDS = ("by", "max_depth", "max_worlds", "seconds", "memory_mib", "within", "assuming")
 
 
@@ -139,16 +143,38 @@ class Search:
             within = f"{extent.value} within {verdict.bounds}" if verdict.bounds else ""
             return Result(extent, "", verdict.notes, within)
         assert isinstance(verdict, Unknown)
-        if self.test.is_marked and not (verdict.is_sampled and self._has_ended):
+        is_sample = verdict.is_sampled or (report.stopped == "budget" and not self._wants_proof)
+        if self.test.is_marked and not (is_sample and self._has_ended):
             record(self.item, Result(Extent.UNKNOWN, verdict.reason))
             pytest.fail(f"{self.item.name}: {verdict}", pytrace=False)
         if not self._has_ended:
             raise ProgramError(f"no run of {self.item.name} reached its end: {verdict.reason}")
         return Result(Extent.SAMPLED, verdict.reason, verdict.notes)
 
+    @property
+    def _wants_proof(self) -> bool:
+        return "within" in self.options or self.item.config.getoption("happysim_strict")
+
+    def _budget(self) -> Budget | None:
+        """Return the default budget, unless the test has a strategy or a limit of its own."""
+        if any(self.options.get(name) is not None for name in _LIMITS):
+            return None
+        chosen, _ = search_settings(self.item.config)
+        if (seconds := self.options.get("budget", chosen.budget or SECONDS)) == math.inf:
+            return None
+        if type(seconds) not in (int, float) or seconds <= 0:
+            pytest.fail(f"{MARK}(budget={seconds!r}): give CPU seconds above 0", pytrace=False)
+        return Budget(seconds, self._wants_proof, on_overrun=self._say_overrun)
+
+    def _say_overrun(self, overrun: Overrun) -> None:
+        if overrun.awaited is Awaited.PROOF and has_terminal(self.item.config):
+            reporter = reporter_of(self.item.config)
+            text = f"its budget is used up, and it waits for a proof; {MARK}(seconds=...) limits it"
+            reporter.write(reporter.screen.wrapped(f"{self.item.name}: {text}"))
+
     def _explore(self) -> tuple[Verdict, Report]:
         """Run the search. Fail or skip the test, or stop pytest, if its result calls for that."""
-        options = self.options | {"seconds": self.test.seconds_left}
+        options = self.options | {"seconds": self.test.seconds_left, "budget": self._budget()}
         with reporter_of(self.item.config).screen.progress(self.item.name):
             verdict, report = until_raised(self.prop.scenario, **options)
         if isinstance(verdict, Broken):
