@@ -187,12 +187,12 @@ class Runner:
 
     def _turn_of(self, queued: QueuedSearch) -> Report:
         """Let `queued` take its next turn, and return the report."""
-        observer, known = self.observer, self.observer.known_violations(queued)
-        scenario = queued.search.scenario_copy()
-        unknown = [prop for prop in queued.properties if prop not in known]
-        if known and not unknown:
-            return Report(queued.scenario, known, 0, 0, 0, 0.0, complete=False)
+        observer, scenario = self.observer, queued.search.scenario_copy()
         with observer.display(str(scenario)) as display:
+            known = observer.known_violations(queued)
+            unknown = [prop for prop in queued.properties if prop not in known]
+            if known and not unknown:
+                return Report(queued.scenario, known, 0, 0, 0, 0.0, complete=False)
             listener = observer.listener(queued, scenario, display)
             if announce := announcer_of(listener):
                 for prop in known:

@@ -1,11 +1,13 @@
 """A correct model of each style passes as sampled, and says how hard it looked."""
 
 import json
+import time
 from dataclasses import dataclass
 
 import pytest
 
 from happysim import Node, ScenarioError, World, action, always, check, uniform
+from happysim.front.plugin import saved_violations
 from happysim.kernel.switch import kernel
 from happysim.spec import budget as budgets
 from tests.front.plugin.conftest import Runner
@@ -13,7 +15,7 @@ from tests.front.plugin.conftest import Runner
 MODELS = """
 import asyncio, random
 from happysim import *
-from happysim.invariants import converges, single_leader_per_term
+from happysim.invariants import mutual_exclusion, single_leader_per_term
 
 @message
 class Beat: ...
@@ -117,9 +119,9 @@ def test_a_correct_endless_model_passes_as_sampled(checked, style):
     assert size <= budget["work"] < (6.5 if style == "timed" else 2) * size
     assert ("crashes" in budget["faults"]) is (style != "one node")
     assert budget["may_be_finite"] is (style in ("one node", "program", "timed"))
-    assert ("may be finite: prop; for a proof, try --budget=none" in text) is budget[
-        "may_be_finite"
-    ]
+    assert (
+        "may be finite: prop; unless a field grows without bound, --budget=none" in text
+    ) is budget["may_be_finite"]
     if style != "timed cluster":
         assert " run of up to " in text
 
@@ -228,6 +230,7 @@ def test_a_run_that_is_asked_for_is_awaited(checked, kind):
             "single_leader_per_term(beating, term='heard', leads=lambda n: False, of=Follower)",
             "no leader was ever elected",
         ),
+        ("mutual_exclusion(beating, holds=lambda n: False, of=Follower)", "no node ever held"),
         ("quiescent(counters, count=1)(counted)", "no state was quiescent"),
         (
             "quiescent(lambda: World.of(program('a', App(), lambda: 1)))(runs_fine)",
@@ -298,7 +301,8 @@ def test_pytest_passes_quietly_and_names_what_may_be_finite(pytester, option):
     result = Runner(pytester)("-q", "--disable-warnings", option)
     result.assert_outcomes(passed=2)
     assert " ".join(" ".join(result.outlines[1:-1]).split()) == (
-        "note: sampled, but may be finite: test_counts; for a proof, try --happysim-budget=none "
+        "note: sampled, but may be finite: test_counts; unless a field grows without bound, "
+        "--happysim-budget=none lets it finish "
         "happysim: 0 passed, 0 failed, 0 inconclusive; 2 sampled, no violation"
     )
 
@@ -354,3 +358,17 @@ class FewWalks:
 def test_a_strategy_with_a_seed_but_no_runs_gets_jobs():
     prop = always(lambda: World.of(Die("die")))(lambda world: True)
     assert "the seed of the jobs was 3" in check(prop, by=FewWalks(), job=1, seed=3).notes
+
+
+def test_a_slow_replay_of_an_earlier_counterexample_is_given_up(pytester, monkeypatch):
+    def endless(*_):
+        while True:
+            time.sleep(0.01)
+
+    model = MODELS + "test_few = always(counters, most=3)(lambda w: w['a'].count < {})"
+    pytester.makepyfile(test_p=model.format(3))
+    Runner(pytester)().assert_outcomes(failed=1)
+    pytester.makepyfile(test_p=model.format("40"))
+    monkeypatch.setattr(saved_violations, "replay", endless)
+    monkeypatch.setattr(saved_violations, "_SECONDS_MAX", 0.05)
+    Runner(pytester)().assert_outcomes(passed=1)

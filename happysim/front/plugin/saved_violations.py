@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
 from happysim.errors import HappysimError
 from happysim.front.reporting.replay_text import verdict_of
+from happysim.sandbox.watchdog import Watchdog, interruptible
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Broken
@@ -18,6 +19,10 @@ from happysim.trace.file.record import home_of, own_arguments
 from happysim.trace.file.storage import newest_first, read, saved
 from happysim.trace.replay import replay
 from happysim.trace.shared_search import SharedSearch
+
+# The wall-clock seconds for the traces of one scenario. They only save time, because the search
+# that follows has its own budget. With slow handlers, the search near a fixed trace takes minutes.
+_SECONDS_MAX = 15.0
 
 
 class SavedViolations:
@@ -37,15 +42,26 @@ class SavedViolations:
         # Finding the names of their traces would scan all loaded modules for each property.
         if scenario.name not in map(self._scenario_of, self.folder.rglob("*.trace")):
             return {}
+        found: dict[Property, Broken] = {}
+        watchdog = Watchdog(_SECONDS_MAX, None)
+        try:
+            with watchdog, interruptible():
+                found.update(self._violations(scenario, properties))
+        except KeyboardInterrupt:
+            if watchdog.ended is None:
+                raise
+        return found
+
+    def _violations(
+        self, scenario: Scenario, properties: Sequence[Property]
+    ) -> Iterator[tuple[Property, Broken]]:
         raised = self._saved_violation(no_handler_raises(scenario))
-        found = {}
         for prop in properties:
             if not prop.must_break and prop.sort is not Sort.REACHABLE:
                 verdict = self._saved_violation(prop)
                 verdict = raised if verdict is None else verdict
                 if verdict is not None:
-                    found[prop] = verdict
-        return found
+                    yield prop, verdict
 
     def _scenario_of(self, path: Path) -> str:
         """Return the name of the scenario of the trace at `path`, or "" if it is unreadable."""

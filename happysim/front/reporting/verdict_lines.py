@@ -46,8 +46,8 @@ def unfinished_lines(rows: Sequence[Row], screen: Screen, option: str) -> list[s
     names = [*dict.fromkeys(row.name for row in rows if row.may_be_finite)]
     if not names:
         return []
-    text = f"note: sampled, but may be finite: {', '.join(names)}; for a proof, try {option}=none"
-    return screen.wrapped(text)
+    remedy = f"unless a field grows without bound, {option}=none lets it finish"
+    return screen.wrapped(f"note: sampled, but may be finite: {', '.join(names)}; {remedy}")
 
 
 def _width(screen: Screen) -> int:

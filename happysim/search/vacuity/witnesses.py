@@ -41,7 +41,7 @@ class Witnesses:
             (prop, witness, [_companion(prop, e) for e in (witness.holds, witness.only_if) if e])
             for prop in owners
             if not prop.must_break
-            for witness in (*witnesses_of(prop.function), *_inferred(prop, scenario, by))
+            for witness in (*_declared(prop, bounds), *_inferred(prop, scenario, by))
         ]
         for _, witness, (companion, *_) in self._checks:
             companion.function.happysim_is_required = bool(witness.name)  # type: ignore[attr-defined]
@@ -97,6 +97,13 @@ class Witnesses:
             least = {name: 1 for name in names if not evidence.counts.get(name)}
             report = replace(report, evidence=evidence + Evidence(counts=least))
         return replace(report, verdicts=verdicts, warnings=found)
+
+
+def _declared(prop: Property, bounds: Bounds) -> Iterator[Witness]:
+    """Yield the witnesses of `prop`. Outside a suite, the default budget requires them all."""
+    for witness in witnesses_of(prop.function):
+        is_required = bounds.budget and not (witness.is_inferred or is_of_suite(prop.scenario))
+        yield witness._replace(name=witness.name or witness.lack) if is_required else witness
 
 
 def _inferred(prop: Property, scenario: Scenario, by: Policy) -> Iterator[Witness]:
