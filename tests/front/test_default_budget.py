@@ -119,9 +119,8 @@ def test_a_correct_endless_model_passes_as_sampled(checked, style):
     assert size <= budget["work"] < (6.5 if style == "timed" else 2) * size
     assert ("crashes" in budget["faults"]) is (style != "one node")
     assert budget["may_be_finite"] is (style in ("one node", "program", "timed"))
-    assert (
-        "may be finite: prop; unless a field grows without bound, --budget=none" in text
-    ) is budget["may_be_finite"]
+    advice = "may be finite: prop; unless a field grows without bound, --budget=none"
+    assert (advice in text) is budget["may_be_finite"]
     if style != "timed cluster":
         assert " run of up to " in text
 

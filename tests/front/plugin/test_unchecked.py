@@ -56,7 +56,7 @@ def test_what_cannot_be_checked_is_named(project, run):
     project.write("test_used.py", "def helper():\n    from checks.used import known")
     result = run("-q")
     result.assert_outcomes(passed=1, skipped=1)
-    assert [line[:60] for line in result.outlines if "warning" in line] == [
+    assert [line[:60] for line in result.outlines if ": warning" in line] == [
         "happysim: warning: test_p.py::p[counting] was not checked: i",
         "happysim: warning: pytest did not collect checks/lost.py (fo",
     ]
