@@ -73,7 +73,7 @@ def test_ci_has_settings_of_its_own(
     [
         ("happysim_seconds=soon", "argument --seconds: 'soon' is not a positive number"),
         ("happysim_by=guess", "--by guess: no such policy; choose from bfs, *"),
-        ("happysim_ci=pace = 7", "happysim_ci: 'pace = 7': write NAME = VALUE, with one of by, *"),
+        ("happysim_ci=pace = 7", "happysim_ci: 'pace = 7': write NAME = VALUE, with one of *by, *"),
     ],
 )
 def test_an_invalid_setting_is_rejected(

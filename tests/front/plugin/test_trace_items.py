@@ -188,6 +188,38 @@ def test_a_file_with_the_header_anywhere_is_replayed_or_is_an_error(
     result.stdout.fnmatch_lines(["*prose.trace, line 3: a trace must begin with *"])
 
 
+BANK = """
+from happysim import Faults, Node, World, always, durable, message, on
+
+@message
+class Deposit:
+    id: int
+
+class Bank(Node):
+    booked: list[int] = durable([])
+    seen: set[int] = set()
+
+    @on(Deposit)
+    def deposit(self, host, sender, request):
+        if request.id not in self.seen:
+            self.seen.add(request.id)
+            self.booked.append(request.id)
+
+class Client(Node):
+    def on_start(self, host):
+        for id in range(3):
+            host.send("bank", Deposit(id))
+
+def deposits():
+    return World.of(Bank("bank"), Client("client"), faults=Faults(crashes=1, duplicates=1))
+
+@always(deposits)
+def booked_once(world):
+    booked = world["bank"].booked
+    return len(booked) == len(set(booked))
+"""
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("targets", "searches_near"), [("traces", True), ("bank.py traces", False)]
@@ -195,11 +227,9 @@ def test_a_file_with_the_header_anywhere_is_replayed_or_is_an_error(
 def test_a_proof_by_the_propertys_own_test_spares_the_search_near_its_trace(
     pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch, targets, searches_near
 ) -> None:
-    page = (Path(__file__).parents[3] / "README.md").read_text(encoding="utf-8")
-    bank = page.split("```python\n")[1].split("```")[0]
-    pytester.makepyfile(bank=bank)
+    pytester.makepyfile(bank=BANK)
     pytester.runpytest("bank.py", "--happysim-save=traces").assert_outcomes(failed=1)
-    pytester.makepyfile(bank=bank.replace("= set()", "= durable(set())"))
+    pytester.makepyfile(bank=BANK.replace("= set()", "= durable(set())"))
     calls, run = [], bug_search.PlanSearch.run
     monkeypatch.setattr(bug_search.PlanSearch, "run", lambda *each: calls.append(1) or run(*each))
     pytester.runpytest(*targets.split()).assert_outcomes(passed=len(targets.split()))
