@@ -4,7 +4,7 @@
 """
 
 from benchmarks import deep_bugs, public_bugs, stuck_bugs, timed_bugs
-from benchmarks.correct_models import heartbeats, programs
+from benchmarks.correct_models import heartbeats, programs, window
 from happysim import Property
 
 
@@ -19,6 +19,7 @@ STYLES: dict[str, dict[str, Property]] = {
         **_of_modules(deep_bugs.CORRECT, "raft vr kafka shards"),
         **_of_modules(public_bugs.CORRECT, "cassandra redis"),
         "heartbeats": heartbeats.counts_grow,
+        "window": window.acked_has_arrived,
     },
     "adopted": _of_modules(public_bugs.CORRECT, "adopted_paxos adopted_raft_members"),
     "one node": _of_modules(public_bugs.CORRECT, "one_node_epaxos one_node_elasticsearch"),

@@ -276,7 +276,7 @@ class PolicyOptions:
 
     def noted(self, report: Report, search: Search, unused: Sequence[str] = ()) -> Report:
         """Return the `report` of `search` with notes on its ignored and `unused` options."""
-        if self.budget not in (None, inf) and not (search.has_budget or search.is_of_suite):
+        if self.budget not in (None, inf) and not search.has_budget:
             unused = [*unused, "budget"]
         return with_ignored(report, Bounds(by=search.policy or Portfolio()), self.flags, unused)
 

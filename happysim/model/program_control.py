@@ -79,6 +79,10 @@ class ProgramControl(Protocol):
         """The totals of all programs so far."""
 
     @property
+    def injected_faults(self) -> set[str]:
+        """The names of the budgets of `Faults` that the steps of programs have used so far."""
+
+    @property
     def changed_globals(self) -> set[str]:
         """The paths of the globals that programs have changed so far, such as `app.state.sold`."""
 

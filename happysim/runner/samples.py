@@ -73,6 +73,8 @@ def _injected(report: Report, budget: Budget) -> set[str]:
         if tables.declared.timing is None:
             declared = (at for at, count in enumerate(tables.budgets) if count)
             faults.update([*BUDGETS][at] for at in declared if tables.fault_budgets.was_paid(at))
+            if tables.programs is not None:
+                faults |= tables.programs.injected_faults
     return faults
 
 
@@ -89,9 +91,10 @@ def _handler_text(report: Report) -> str:
 
 
 def _cap_text(budget: Budget) -> str:
+    percent = 100 * budget.work // budget.limit
     return (
         f"the cap of {budget.cap_seconds:g} CPU seconds for each budget cut this search after "
-        f"{budget.work / budget.limit:.0%} of a budget's work, so its size depends on the machine"
+        f"{percent}% of a budget's work, so its size depends on the machine"
     )
 
 

@@ -125,7 +125,7 @@ def with_assumption(report: Report, bounds: Bounds) -> Report:
 def assumed_in(verdict: Verdict, assuming: Callable[..., bool]) -> Verdict:
     """Return `verdict` with a note on the assumption `assuming`, unless a run is its evidence."""
     name = getattr(assuming, "__name__", "")
-    text = f"assuming {name if name.isidentifier() else 'the condition in assuming='}"
+    text = f"assuming {name if name.isidentifier() else 'the given condition'}"
     note = assumption(text, detail="assuming")
     if getattr(verdict, "schedule", None) is not None or note in verdict.notes:
         return verdict

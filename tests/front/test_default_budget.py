@@ -150,6 +150,52 @@ prop = always(lambda: World.of(Leader("leader"), Deaf("a"), Deaf("b")))(fine)
     assert "no fault was injected; 2 of 3 handlers ran, but not Deaf.wake" in text
 
 
+LOSSY = """
+from happysim import rpc
+
+class Caller(App):
+    async def run(self):
+        while True:
+            await asyncio.sleep(1)
+            try:
+                await rpc.call("a", "hear", timeout=0.5)
+            except TimeoutError:
+                continue
+
+class Callee(App):
+    async def run(self):
+        rpc.serve(self)
+        await asyncio.Event().wait()
+
+    async def hear(self):
+        self.heard += 1
+
+def lossy(nodes, timing=None):
+    return World.of(*nodes(), faults=Faults(drops=1, duplicates=1), timing=timing)
+
+def of_nodes():
+    return Leader("leader"), Follower("a"), Follower("b")
+
+def of_programs():
+    return program("a", Callee()), program("b", Caller())
+"""
+
+
+@pytest.mark.parametrize("timing", ["None", "Timing()"])
+@pytest.mark.parametrize("nodes", ["of_nodes", "of_programs"])
+def test_a_sample_names_the_faults_of_messages(checked, nodes, timing):
+    holds = "fine" if nodes == "of_nodes" else "runs_fine"
+    prop = f"prop = always(lambda: lossy({nodes}, {timing}))({holds})"
+    _, (result,) = checked(LOSSY + prop, "--budget", "0.3")
+    assert {"drops", "duplicates"} <= {*result["details"]["budget"]["faults"]}
+
+
+def test_a_suite_says_that_it_ignores_the_budget(project):
+    project.write("p.py", "from happysim import suites\n\nphi = suites.phi_accrual()\n")
+    said = project.run("check", "p.py", "--budget=100", "--runs=1", "--workers=1")
+    assert said.flat.count("the option budget is ignored") == 1
+
+
 def test_a_search_that_is_on_course_to_end_keeps_its_proof(checked):
     model = "prop = always(counters, count=7, most=6)(counted)"
     _, (result,) = checked(model, "--budget", "0.3")

@@ -65,6 +65,7 @@ class Shares:
         self._has_depth = bounds.max_depth is not None
         self._head_work = head_start * _WORK_PER_HEAD_STATE * (_BOUNDED if self._is_bounded else 1)
         self._budget_call = prices.budget_of_call(search)
+        self._is_ordered = search.tables.network.kind == "ordered"
         self._has_max_worlds = bounds.max_worlds is not None
         is_small = bounds.max_worlds is not None and bounds.max_worlds <= head_start
         # `recovers` has runs of its own, which start much sooner.
@@ -84,6 +85,8 @@ class Shares:
         check = prices.FIELD_CHECK if meter.field_calls else prices.CHECK
         calls = self._budget_call * meter.calls + prices.BUDGET_FIELD_CALL * meter.field_calls
         states = prices.BUDGET_STATE * explored.worlds + prices.BUDGET_TRANSITION * explored.steps
+        if self._is_ordered:
+            states += prices.BUDGET_WAITING_IF_ORDERED * explored.waiting
         return int(states) + calls + check * evaluations
 
     def is_young(self, spent: Spent) -> bool:

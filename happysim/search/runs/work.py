@@ -62,6 +62,9 @@ _SUITE_PROGRAM_CALL, _SUITE_CALL = 15_000, 600
 # A state and a transition of a search, a call of an action in a search by fields, and a call of an
 # external node.
 BUDGET_STATE, BUDGET_TRANSITION, BUDGET_FIELD_CALL, BUDGET_EXTERNAL_CALL = 0.2, 0.04, 40, 800
+# A state that is still waiting, on an ordered network. If messages pile up there, most states have
+# a queue that no other has, which the kernel must store and number.
+BUDGET_WAITING_IF_ORDERED = 1.2
 # A step of a guided run, and of a random or simulated one.
 BUDGET_GUIDED_STEP, BUDGET_RANDOM = 3, 25
 # The part of its price above that counts for a handler call or a check in a guided run.

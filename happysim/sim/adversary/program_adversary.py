@@ -18,6 +18,7 @@ from functools import partial
 from typing import Any
 
 from happysim.content.random_streams import floats
+from happysim.model.choice import Kind
 from happysim.model.declared import is_of_stream
 from happysim.sim.adversary.adversary import Effect
 from happysim.sim.adversary.program_run import ProgramRun
@@ -122,10 +123,14 @@ class ProgramAdversary(ProgramRun):
         is_doomed = effect is Effect.LOSE if now < until else draw() < self._late / 4
         may_drop = self._declared.faults.may_drop(*ends)
         if is_doomed and (self._is_lossy or (may_drop and self._spends("drops"))):
+            self.struck.add(Kind.DROP)
             return []
         repeats = not route.ordered and draw() < surprise / 8 and self._spends("duplicates")
         second_delay = self._duration()
-        return [delay, second_delay] if repeats else [delay]
+        if not repeats:
+            return [delay]
+        self.struck.add(Kind.DUPLICATE)
+        return [delay, second_delay]
 
     def _strike(self, budget: str, near: str, other: str) -> None:
         """Start a fault of `budget` around `near`, which talks to `other`, or else a trouble."""

@@ -288,6 +288,7 @@ class TimedRun(Controls):
         if not is_dropped:
             route.arrive(trip.message, trip.operation, route.epoch)
             return
+        self.struck.add(Kind.DROP)
         self.recorder.lost_or_copied(Kind.DROP, route, trip.message, trip.operation)
         for each in [each for each in trips if self._is_duplicating and each.is_like(trip)]:
             each.at = None
@@ -302,6 +303,7 @@ class TimedRun(Controls):
             # A `duplicate` step does not say which of several equal messages it copies.
             if sum(map(trip.is_like, route.trips)) > 1 or not self._pay(DUPLICATE):
                 return False
+            self.struck.add(Kind.DUPLICATE)
             self.recorder.lost_or_copied(Kind.DUPLICATE, route, trip.message, trip.operation)
         self.deliver_at(trip, at)
         return True

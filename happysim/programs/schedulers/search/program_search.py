@@ -351,6 +351,10 @@ class ProgramSearch(Control):
             )
         return [*found, *sorted(self.notes.assumptions), _SHARED]
 
+    @property
+    def injected_faults(self) -> set[str]:
+        return self._spent.intersection(_BUDGETS)
+
     def _unused_budgets(self) -> list[str]:
         declared = (each for each in _BUDGETS if getattr(self.faults, each))
         return [
