@@ -13,10 +13,15 @@ from happysim.spec.budget import Budget, Decision, Outlook
 
 
 class GraphBudget:
-    """The account of the graph of `search`, and of the `samplers` that take turns with it."""
+    """The account of the graph of `search`, and of the `samplers` that take turns with it.
+
+    Attributes:
+        guided: The guided runs of a monitor, once they have begun.
+    """
 
     def __init__(self, search: TemporalSearch, samplers: Callable[[], Sequence[Sampler]]) -> None:
         self._search, self._samplers = search, samplers
+        self.guided: Sampler | None = None
         self._budget: Budget | None = search.bounds.budget
         self._frontier, self._decision, self._calls = Frontier(), Decision.GO_ON, 0
         self._call = prices.budget_of_call(search)
@@ -48,6 +53,7 @@ class GraphBudget:
         work = int(self._step * search.graph.steps) + self._call * self._calls
         work += prices.budget_of_programs(search.tables)
         work += sum(each.budget_work for each in self._samplers())
+        work += self.guided.budget_work if self.guided else 0
         self._decision = self._budget.decide(work, lambda: [search.prop], self._outlook)
         return self._decision is Decision.STOP
 

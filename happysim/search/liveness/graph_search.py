@@ -179,7 +179,8 @@ class GraphSearch:
             self.starts.setdefault(self.explorer.start(state), at)
         # The evidence that the view is unsound, if there is any.
         self.view_error = ""
-        self._budget = GraphBudget(search, lambda: self._samplers)
+        # It must not refer to `self`: a cycle through the native explorer would never be collected.
+        self._budget = GraphBudget(search, partial(samplers_of, self.searchers))
         search.is_over_budget = self._budget.is_over
 
     @property
@@ -265,6 +266,7 @@ class GraphSearch:
             search.tables.states_in_order = [range(len(each)) for each in search.tables.states]
             runs = self._guided = self._cleanup.enter_context(closing(policy.sampler(search)))
             self._cleanup.callback(self._take_guided_findings, runs)
+            self._budget.guided = runs
         runs.other_work, runs.may_run_ahead = spent.work, shares.is_far_from_end(spent)
         for _ in () if runs.found else runs.advance(shares.for_new_states(spent), at_least):
             if runs.found or (runs.runs % _RUNS_PER_TICK == 0 and not self._wants_runs()):
