@@ -150,6 +150,11 @@ prop = always(lambda: World.of(Leader("leader"), Deaf("a"), Deaf("b")))(fine)
     assert "no fault was injected; 2 of 3 handlers ran, but not Deaf.wake" in text
 
 
+def test_the_properties_of_one_search_do_not_repeat_its_account(checked):
+    text, _ = checked("one = always(beating)(fine)\ntwo = always(beating)(lambda world: True)")
+    assert (text.count("the default budget ran out"), text.count("as above")) == (1, 1)
+
+
 LOSSY = """
 from happysim import rpc
 

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from itertools import groupby
 
 from happysim.content.plain_text import plain
 from happysim.front.reporting.rows import Row, is_warning
 from happysim.front.reporting.screen import Screen
+from happysim.front.reporting.totals import Outcome
 from happysim.model.note import Note, NoteKind
 
 COLUMNS = 80
@@ -24,13 +26,22 @@ def verdict_lines(rows: Sequence[Row], screen: Screen, is_verbose: bool = False)
         name_width = name_width_of([(row.name, row.headline) for row in listed], screen)
         for shared, group in groupby(listed, lambda row: row.shared):
             sharing = [*group]
-            for row in sharing:
+            for row in _without_repeated_details(sharing):
                 own = row.own if sharing[1:] else (*row.own, *shared)
                 yield from _row_lines(row, name_width, screen, is_verbose)
                 yield from note_lines(own, screen, is_verbose)
             if sharing[1:]:
                 whose = "both" if len(sharing) == 2 else f"all {len(sharing)}"
                 yield from note_lines(shared, screen, is_verbose, whose=f" ({whose} above)")
+
+
+def _without_repeated_details(rows: Sequence[Row]) -> Iterator[Row]:
+    """Yield `rows`. A sample with the same details as the row before only refers to those."""
+    before: tuple[str, ...] = ()
+    for row in rows:
+        is_repeated = row.outcome is Outcome.SAMPLED and before and row.details == before
+        yield replace(row, details=("as above",)) if is_repeated else row
+        before = row.details
 
 
 def ignored_lines(rows: Sequence[Row], screen: Screen) -> Iterator[str]:
