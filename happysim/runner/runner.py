@@ -253,13 +253,13 @@ class Runner:
 
     def run_jobs(self, queue: Sequence[QueuedSearch]) -> None:
         """Give jobs to the searches of `queue` until the long check ends."""
-        from happysim.runner.long_check import progress_text  # noqa: PLC0415 - for a quick start
-
         long, observer = self.long, self.observer
         self.close()
         self.series = []
         if long is None or self.is_interrupted or self._has_violation(queue):
             return
+        from happysim.runner.long_check import progress_text  # noqa: PLC0415 - for a quick start
+
         searches = {
             long.series(each.search, each.report): each
             for each in queue

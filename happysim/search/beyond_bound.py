@@ -26,11 +26,10 @@ from happysim.sandbox.watchdog import Watchdog, interruptible, suspended_watchdo
 from happysim.search import outside_bound
 from happysim.search.engines import subject_of
 from happysim.search.exhaustive import OBJECTS_PER_COLLECTION
-from happysim.search.jobs import run_job
+from happysim.search.jobs import run_job, under_timing
 from happysim.search.liveness.dispatch import jobs_for
 from happysim.search.runs import work as prices
 from happysim.search.strategies.short import ShortBfs, short_runs, step_price
-from happysim.search.timing.strategy import under_timing
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.report import Report
@@ -64,7 +63,7 @@ def with_sample_beyond_bound(
     `bounds` are those of its search, which has taken `seconds_used`. After Ctrl-C the verdicts
     stand, and the report says that it was interrupted.
     """
-    if not bounds.has_size_bound or report.stopped == "interrupt":
+    if report.stopped == "interrupt":
         return report
     proved = [prop for prop in properties if _needs_sample(prop, report)]
     if not proved or capabilities(bounds.by).has_schedule:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 import sys
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from functools import partial
@@ -21,7 +21,6 @@ from happysim.model.program_control import STALE_CLOCK
 from happysim.sandbox.intercept import patched
 from happysim.sandbox.signals import ctrl_c_passed_on
 from happysim.sandbox.watchdog import Hang, OutOfBudget, Watchdog, interruptible
-from happysim.search.beyond_bound import with_sample_beyond_bound
 from happysim.search.checked_search import Progress
 from happysim.search.coverage import coverage_of, handlers_run, tracing_handlers
 from happysim.search.engines import with_assumption, with_ignored
@@ -179,9 +178,20 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     kept = {e: getattr(bounds, e) for e in ("max_worlds", "memory_mib", "within", "history")}
     report = after_memory(report, bounds, partial(explore, subject, progress=progress, **kept))
     if beyond_bound:
-        report = with_sample_beyond_bound(report, properties, bounds, watchdog.lasted)
+        report = _sampled_beyond_bound(report, properties, bounds, watchdog.lasted)
     warn_if_violation_dropped(report.verdicts.values())
     return with_ignored(with_assumption(report, bounds), bounds)
+
+
+def _sampled_beyond_bound(
+    report: Report, properties: Sequence[Property], bounds: Bounds, seconds_used: float
+) -> Report:
+    """Return `report` with the results of a sample beyond `within`, if there is such a bound."""
+    if not bounds.has_size_bound:
+        return report
+    from happysim.search import beyond_bound  # noqa: PLC0415 - for a quick start
+
+    return beyond_bound.with_sample_beyond_bound(report, properties, bounds, seconds_used)
 
 
 def _with_clocks_checked(report: Report, worlds: dict[str, World] | None) -> Report:

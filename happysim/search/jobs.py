@@ -22,13 +22,12 @@ from happysim.search.programs.adversarial import adversarial
 from happysim.search.programs.cut_off import WithoutCutOff, unless_cut_off
 from happysim.search.programs.sampling import with_samples
 from happysim.search.strategies.guided import as_asked
-from happysim.search.timing.strategy import under_timing
 from happysim.search.vacuity.required import with_more_work, with_work_required
 from happysim.search.vacuity.witnesses import Witnesses
 from happysim.search.validation import validate
 from happysim.spec.budget import SLOW_MODELS, Budget
 from happysim.spec.evidence import RunsSeen, counted_by, sometimes_of
-from happysim.spec.policy import capabilities
+from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
@@ -103,6 +102,15 @@ def plan(scenario: Scenario, properties: Sequence[Property], bounds: Bounds) -> 
         own = [prop for prop in own if not (prop.is_of_liveness and prop.liveness.is_synchronous)]
     warnings = _simulation_warnings([prop for prop in own if prop.sort.is_of_runs])
     return JobPlan(scenario, jobs, searched, witnesses, decided, warnings)
+
+
+def under_timing(scenario: Scenario, job: Job, chosen: Policy) -> Job:
+    """Return `job` such that it obeys the timing of `scenario`. `chosen` is the user's strategy."""
+    if capabilities(chosen).is_simulated or subject_of(scenario) != "timed_nodes":
+        return job
+    from happysim.search.timing.strategy import UnderTiming  # noqa: PLC0415 - for a quick start
+
+    return Job(job.properties, replace(job.bounds, by=UnderTiming(job.bounds.by, chosen)))
 
 
 def run_job(scenario: Scenario, job: Job, progress: Progress | None) -> Report:

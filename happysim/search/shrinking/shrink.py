@@ -22,8 +22,6 @@ from happysim.search.shrinking.local_search import EFFORT_MAX, suits_local_searc
 from happysim.search.shrinking.programs import script_of, simplified
 from happysim.search.shrinking.shortest import shortest
 from happysim.search.timing.early_timers import with_timer_note
-from happysim.search.timing.shrink import shrink_under_timing
-from happysim.search.timing.stuck_runs import shrink_stuck
 from happysim.search.validation import first_valid, is_under_timing
 from happysim.spec.policy import Policy
 from happysim.spec.property import Sort
@@ -99,6 +97,9 @@ def shrink(
 
         return shrink_in_time(broken, progress=progress, seconds=seconds, quick=quick)
     if is_under_timing(broken):
+        from happysim.search.timing.shrink import shrink_under_timing  # noqa: PLC0415 - as below
+        from happysim.search.timing.stuck_runs import shrink_stuck  # noqa: PLC0415 - slow to import
+
         in_time = shrink_under_timing if broken.cycle is None else shrink_stuck
         shrunk = in_time(broken, progress, effort_max, deadline)
         return deadline.noted(first_valid(shrunk, broken))

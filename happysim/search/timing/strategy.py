@@ -29,8 +29,7 @@ from happysim.model.choice import Choice
 from happysim.model.note import info
 from happysim.sandbox.watchdog import interruptible
 from happysim.search.checked_search import CheckedSearch, Progress
-from happysim.search.engines import TIMED_RUNS, subject_of
-from happysim.search.liveness.dispatch import Job
+from happysim.search.engines import TIMED_RUNS
 from happysim.search.liveness.stalls import Violation, shortest
 from happysim.search.liveness.walk import Lasso
 from happysim.search.property_checker import Finding
@@ -61,13 +60,6 @@ _WORK_PER_TICK = SECOND // 20
 # The seconds that a turn gets to end after the time limit.
 _PATIENCE = 2.0
 _NOT_REPLAYED = "a timed run that decided {} did not replay, so it does not count; try simulated()"
-
-
-def under_timing(scenario: Scenario, job: Job, chosen: Policy) -> Job:
-    """Return `job` such that it obeys the timing of `scenario`. `chosen` is the user's strategy."""
-    if capabilities(chosen).is_simulated or subject_of(scenario) != "timed_nodes":
-        return job
-    return Job(job.properties, replace(job.bounds, by=UnderTiming(job.bounds.by, chosen)))
 
 
 @dataclass(frozen=True)
