@@ -213,6 +213,7 @@ DEFERRED = tuple(
     for each in (
         *("front.reporting.plain_console", "search.distributed", "sim", "smt", "trace.timed"),
         *("cluster.job_pool", "runner.long_check", "front.plugin.long_session"),
+        *("search.beyond_bound", "search.timing"),
     )
 )
 FUNCTIONS = ast.FunctionDef, ast.AsyncFunctionDef, ast.Lambda

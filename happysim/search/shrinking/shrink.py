@@ -97,8 +97,8 @@ def shrink(
 
         return shrink_in_time(broken, progress=progress, seconds=seconds, quick=quick)
     if is_under_timing(broken):
-        from happysim.search.timing.shrink import shrink_under_timing  # noqa: PLC0415 - as below
-        from happysim.search.timing.stuck_runs import shrink_stuck  # noqa: PLC0415 - slow to import
+        from happysim.search.timing.shrink import shrink_under_timing  # noqa: PLC0415 - seldom used
+        from happysim.search.timing.stuck_runs import shrink_stuck  # noqa: PLC0415 - seldom used
 
         in_time = shrink_under_timing if broken.cycle is None else shrink_stuck
         shrunk = in_time(broken, progress, effort_max, deadline)
