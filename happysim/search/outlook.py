@@ -149,8 +149,10 @@ def unbounded_sends(
             after[before].append(effect.state)
         place = components(after)
         for before, effect in own:
-            if place[before] == place[effect.state]:
-                batches = [(to, tables.batches.values[each]) for to, each in effect.sends]
-                for to, batch in (slot, effect.own), *batches:
-                    for sent in batch if ("inbox", to) not in reads else ():
+            if place[before] != place[effect.state]:
+                continue
+            batches = [(to, tables.batches.values[each]) for to, each in effect.sends]
+            for to, batch in (slot, effect.own), *batches:
+                if ("inbox", to) not in reads:
+                    for sent in batch:
                         yield effect.choice, tables.envelopes.values[sent].text

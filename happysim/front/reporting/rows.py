@@ -68,10 +68,11 @@ class Row:
     @classmethod
     def loads(cls, text: str) -> Row:
         """Return the row that `dumps` has written."""
-        home, name, outcome, headline, counts, details, sample, is_finite, *notes = json.loads(text)
-        own, shared = (tuple(Note(NoteKind(k), *rest) for k, *rest in some) for some in notes)
+        home, name, outcome, headline, counts, details, *rest = json.loads(text)
+        sample, may_be_finite, *notes = rest
+        own, shared = (tuple(Note(NoteKind(k), *more) for k, *more in some) for some in notes)
         row = cls(home, name, Outcome(outcome), headline, (*counts,), (*details,), own, shared)
-        return replace(row, sample=sample and Sample(*sample), may_be_finite=is_finite)
+        return replace(row, sample=sample and Sample(*sample), may_be_finite=may_be_finite)
 
 
 def is_warning(note: Note) -> bool:

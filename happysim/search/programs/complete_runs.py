@@ -193,8 +193,9 @@ class CompleteRuns:
             self.length = max(self.length, steps)
             self._longest = max(self._longest, result.seen.steps)
         self.had_choice |= had_choice
-        self.runs, self.work = self.runs + 1, self.work + steps + _START_WORK
-        self.budget_work += budget_of_run_step(self.search.tables) * (steps + _START_WORK)
+        work = steps + _START_WORK
+        self.runs, self.work = self.runs + 1, self.work + work
+        self.budget_work += work * budget_of_run_step(self.search.tables)
         self._profile |= result.seen
         if result.learned is not None:
             self._plan.walker.programs.learn(result.learned)

@@ -273,9 +273,8 @@ class ProgramRounds:
             if decision is Decision.STOP or (decision is Decision.FINISH and not is_full):
                 return "budget"
             steps = self._early_timed_steps
-            if steps >= _TIMED_GROWTH * max(
-                _EARLY_TIMED_STEPS, self.timed.steps if self.timed else 0
-            ):
+            taken = self.timed.steps if self.timed else 0
+            if steps >= _TIMED_GROWTH * max(_EARLY_TIMED_STEPS, taken):
                 with interruptible(PATIENCE_SECONDS):
                     self._adversarial_runs(worlds, steps)
                 if self._is_decided:
