@@ -560,10 +560,13 @@ class _Adopt:
     - `adopt.advance(field, seconds)` advances the object's own clock, which otherwise stands still.
       In a world with `timing=`, the object reads its node's clock, unless its own is ahead.
 
-    Two adopted objects are the same state if everything that they hold is equal. A crash restores
-    the object as it was adopted, unless the field is `durable`. A draw from the `random` module
-    with at most 64 outcomes is a nondeterministic choice. A larger draw has one fixed outcome, and
-    the verdict says so.
+    Two adopted objects are the same state if everything that they hold is equal. Equal copies of an
+    immutable value, such as a frozen dataclass or a `UUID`, become one object, unless a method of
+    the object or its parts compares variables with `is`, or uses `id`.
+
+    A crash restores the object as it was adopted, unless the field is `durable`. A draw from the
+    `random` module with at most 64 outcomes is a nondeterministic choice. A larger draw has one
+    fixed outcome, and the verdict says so.
 
     An object that holds a generator or an opaque C object, such as a hash or a `re.Match`, is
     rebuilt by repeating its calls. Change it only through its methods, its attributes or

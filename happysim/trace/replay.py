@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from happysim.content.garbage_collection import no_collection
+from happysim.content.snapshots.interning import legacy_format
 from happysim.errors import NoClock, ProtocolError
 from happysim.model.choice import Choice
 from happysim.model.external_control import children_stopped
@@ -31,6 +32,7 @@ from happysim.trace.divergence.legacy_programs import (
     with_old_clocks,
     with_old_pace,
 )
+from happysim.trace.divergence.legacy_snapshots import holds_snapshots, with_current_texts
 from happysim.trace.divergence.new_fields import is_as_recorded, new_fields
 from happysim.trace.divergence.other_hash_seeds import doubt_about
 from happysim.trace.divergence.set_order import ADVICE, HASH_SEED_HINT, advice_on, advice_on_first
@@ -147,6 +149,8 @@ def _replay_here(trace: Trace, root: Path, effort: Effort, shared: SharedSearch)
     prop = as_saved(resolve(trace, root), trace)
     try:
         found = _replay(trace, prop)
+        if not found.exact and holds_snapshots(found.run):
+            found = min(found, _replay_legacy(trace, prop), key=_distance)
         if not found.exact and (older := with_old_pace(prop, trace)):
             both = found, _replay(trace, older)
             found = min(both, key=lambda e: (len(e.missing), not e.exact, e.run.wrong is None))
@@ -157,7 +161,7 @@ def _replay_here(trace: Trace, root: Path, effort: Effort, shared: SharedSearch)
             endless = replace(prop, scenario=prop.scenario.with_endless_daemons(True), case_of=prop)
             found = again if (again := _replay(trace, endless)).exact else found
         if not found.exact and (older := with_old_clocks(prop, trace)):
-            found = min(found, _replay(trace, older), key=lambda e: (len(e.missing), not e.exact))
+            found = min(found, _replay(trace, older), key=_distance)
         return _searched(found, effort, shared)
     except NoClock:
         raise
@@ -166,6 +170,20 @@ def _replay_here(trace: Trace, root: Path, effort: Effort, shared: SharedSearch)
             raise
         recording_errors = replace(prop, scenario=replace(prop.scenario, errors={}), case_of=prop)
         return _searched(_replay(trace, recording_errors), effort, shared)
+
+
+def _distance(replayed: Replayed) -> tuple[int, bool]:
+    return len(replayed.missing), not replayed.exact
+
+
+def _replay_legacy(trace: Trace, prop: Property) -> Replayed:
+    """Replay `trace` with snapshots in the legacy format, and repeat that run in today's."""
+    with legacy_format():
+        legacy = _replay(trace, prop)
+    current = _replay(with_current_texts(trace, legacy.run), prop)
+    if len(current.missing) > len(legacy.missing):
+        return replace(current, trace=trace)
+    return replace(current, trace=trace, drift=legacy.drift, missing=legacy.missing)
 
 
 def _searched(replayed: Replayed, effort: Effort, shared: SharedSearch) -> Replayed:

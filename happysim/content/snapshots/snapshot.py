@@ -8,6 +8,7 @@ from typing import Any
 
 from happysim.content.describe import describe, digest
 from happysim.content.freeze import Frozen, element_text, freeze_as_atom
+from happysim.content.snapshots.interning import Format
 from happysim.content.snapshots.restoring import restored
 from happysim.content.snapshots.text import DisplayedTexts, Texts
 from happysim.content.snapshots.tree import OPAQUE, Tree, constants_in
@@ -104,11 +105,14 @@ class Snapshot:
         return Snapshot, (self.tree, self.uncopied, self.is_opaque, self.history, self.shared)
 
     def __repr__(self) -> str:
-        return "".join(self._text)
+        return "".join(self._written() if Format.is_legacy else self._text)
 
     @cached_property
     def _text(self) -> tuple[str, str]:
-        """The text for traces, and the digest that follows it if it is only a beginning."""
+        return self._written()
+
+    def _written(self) -> tuple[str, str]:
+        """Return the text for traces, and the digest that follows it if it is only a beginning."""
         text = Texts(self.tree).whole
         if len(text) <= _TEXT_MAX and not self.is_opaque:
             return text, ""

@@ -8,12 +8,13 @@ from functools import lru_cache
 from typing import Any
 
 from happysim.content.snapshots import tree
+from happysim.content.snapshots.interning import Format
 from happysim.content.snapshots.tree import Tree, pairs
 from happysim.content.value_diff import SHORT, UNSET, Edit, How
 
 _PRIVATE = re.compile(r"^_[A-Z]\w*?(?=__\w)")
-# A repeated object is written out again if its text is at most this long, and otherwise by its
-# path.
+# A repeated object is written out again if its text is at most this long, and no earlier object has
+# that text. Otherwise it is written as its path.
 _REPEATED_MAX, _DISPLAYED_MAX = 40, 400
 # The attributes of standard classes that only some versions of Python have, with their default.
 # That value is not written, so that a state has the same text on every version.
@@ -37,6 +38,7 @@ class Texts:
         # By the number of an object: the text of a later reference to it, and its first path.
         self._again: list[str] = []
         self._paths: list[str] = []
+        self._taken: set[str] = set()
         self.whole = self._attribute(root, "")
 
     def _attribute(self, part: Tree, path: str) -> str:
@@ -77,7 +79,10 @@ class Texts:
 
     def _repeated(self, text: str) -> str:
         """Return the text for a later reference to the object with `text`, or "" for its path."""
-        return f"&{text}" if len(text) <= _REPEATED_MAX else ""
+        if len(text) > _REPEATED_MAX or (text in self._taken and not Format.is_legacy):
+            return ""
+        self._taken.add(text)
+        return f"&{text}"
 
 
 class DisplayedTexts(Texts):

@@ -26,6 +26,7 @@ from typing import Any
 from happysim.content.codec import native_part
 from happysim.content.snapshots import restoring, tree
 from happysim.content.snapshots.constants import Scope
+from happysim.content.snapshots.interning import Format, copies_among, interned_classes
 from happysim.content.snapshots.tree import Constant, Tree, address_of
 from happysim.content.stable_set import StableFrozenSet, StableSet
 from happysim.errors import DeterminismError
@@ -105,6 +106,7 @@ class TreeBuilder:
     # Few walks change these, and many are so short that setting them would count.
     _scope, _constants = _NO_GLOBALS, _NO_GLOBALS.constants
     _by_id: Mapping[int, Any] = types.MappingProxyType({})
+    _originals: Mapping[int, Any] = types.MappingProxyType({})
     _is_sorting = False
 
     def __init__(
@@ -134,10 +136,24 @@ class TreeBuilder:
         if self._large:
             held = (each for _, each in self._seen.values())
             self._by_id = {id(each): each for each in held if id(each) in self._large}
-        if not self._by_id:
+        if not (self._by_id or self._finds_copies()):
             return found
         self._seen.clear()
         return self.take(value)
+
+    def _finds_copies(self) -> bool:
+        """Return whether the walk saw equal immutable objects, which the next walk interns."""
+        readers = _readers(*self._classes)
+        if not readers or self._weakly or Format.is_legacy:
+            return False
+        values = [held for _, held in self._seen.values() if type(held) in readers]
+        if len(values) < 2:
+            return False
+        self._originals = copies_among(values, readers)
+        # The native library does not know of copies, so it must leave their classes to Python.
+        for original in self._originals.values():
+            self.plans[type(original)] = 0, None
+        return bool(self._originals)
 
     def numbered(self) -> list[Any]:
         """Return the objects that have a number in the tree, in the order of their numbers."""
@@ -154,6 +170,8 @@ class TreeBuilder:
             return value
         if self._leaves and issubclass(type(value), self._leaves):
             return value
+        if self._originals:
+            value = self._originals.get(address_of(value), value)
         known = self._seen.get(address_of(value))
         return _rule(kind)(self, value) if known is None else (tree.AGAIN, known[0])
 
@@ -311,6 +329,27 @@ def _outline(value: Any) -> str:
     """Return a shallow sort key for `value`: the text of its primitive attributes or items."""
     held = value if isinstance(value, tuple) else attributes_of(value).values()
     return ascii([each for each in (value, *held) if type(each) in EXACT_ATOMS])
+
+
+@lru_cache(maxsize=4096)
+def _readers(*kinds: Any) -> dict[type, Callable[[Any], tuple[Any, ...]]]:
+    """Return a function that lists an instance's parts, for those of `kinds` that are interned."""
+    return {kind: _reader(kind) for kind in interned_classes(kinds)}
+
+
+def _reader(kind: Any) -> Callable[[Any], tuple[Any, ...]]:
+    if _rule(kind) is not TreeBuilder.instance:
+        return lambda value: (_reduce(value) or (None, value))[1:]
+    if slots_of(kind) or not kind.__dictoffset__:
+        return _attribute_parts
+    return lambda value: (*value.__dict__, *value.__dict__.values())
+
+
+def _attribute_parts(value: Any) -> tuple[Any, ...]:
+    held = attributes_of(value)
+    if "__pydantic_fields_set__" in held:
+        held["__pydantic_fields_set__"] = frozenset(held["__pydantic_fields_set__"])
+    return *held, *held.values()
 
 
 def _reduce(value: Any) -> Any:

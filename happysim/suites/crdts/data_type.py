@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from functools import cache, partial
 from typing import Any, NamedTuple, TypeVar
 
+from happysim.content.snapshots.interning import snapshot_cache
 from happysim.content.snapshots.restoring import class_of
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import FreezeError, HappysimError, ProtocolError
@@ -84,8 +85,8 @@ class DataType:
         self.definition, self.conventions = definition, conventions
         # For properties. Handlers call the functions themselves, so that the search can repeat a
         # call to test that it is deterministic.
-        self.merged = cache(self._merged)
-        self.applied = cache(self._applied)
+        self.merged = snapshot_cache(self._merged)
+        self.applied = snapshot_cache(self._applied)
         self.difference = cache(self._difference)
         self.can_change = cache(self._can_change)
         self._observed = cache(self._observe)

@@ -10,7 +10,7 @@ from __future__ import annotations
 from happysim.model.choice import OF_MESSAGES, Choice, Kind
 from happysim.step.local_step import DOWN, NEW, UP, NodeState
 from happysim.trace.file.format import DIGITS, Step
-from happysim.trace.file.spelling import canonical_choice, suggested_spelling
+from happysim.trace.file.spelling import canonical_choice, has_snapshot, suggested_spelling
 from happysim.worlds.world import World
 
 # The status that a node must have for each kind of step.
@@ -21,6 +21,8 @@ def misspelling(text: str) -> str:
     """Return an error with advice if `text` is not in the canonical form of a choice, else ""."""
     choice = Choice.parse(text)
     if choice is None or choice.kind.is_timed or canonical_choice(choice) == choice:
+        return ""
+    if has_snapshot(text):
         return ""
     meant = suggested_spelling(text)
     advice = f"write `{meant}`" if meant and meant != text else "write the message that was sent"

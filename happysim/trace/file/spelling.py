@@ -51,6 +51,8 @@ FORMS = {
     Kind.HEAL: "`heal`",
 }
 _ANY = re.compile(r".+")
+# The parts of a snapshot's text that are not Python: a repeated object, a path and a digest.
+_OF_SNAPSHOT = re.compile(r"&(?![a-z]+;)[\w\[{]|<self|\.\.\. #[0-9a-f]{16}")
 
 
 def odd_character(line: str) -> str:
@@ -74,6 +76,11 @@ def is_choice(text: str) -> bool:
         return is_routed and what != "" and what == what.strip()
     is_placed = choice.kind in (Kind.PARTITION, Kind.HEAL) or _is_name(choice.node)
     return is_placed and _BEHIND.get(choice.kind, _ANY).fullmatch(what) is not None
+
+
+def has_snapshot(text: str) -> bool:
+    """Return whether the choice `text` holds a snapshot, whose spelling cannot be checked."""
+    return any(map(_OF_SNAPSHOT.search, _IN_QUOTES.split(text)[::2]))
 
 
 def _is_name(text: str) -> bool:
