@@ -64,6 +64,8 @@ Workload = Generator[Any, Any, None]
 Pause = tuple[float, float] | None
 # The timeouts that a hasty call waits for its response.
 _HASTY = 0.001
+# The timeouts from a lost reply to the retry. A restart or a change of leader fits into them.
+_RETRY_AFTER = 4, 6
 
 
 class Attempt(NamedTuple):
@@ -94,6 +96,10 @@ class Client:
     its calls so far, the next operation, and the number of failures or denials in a row. It
     hardly waits for the responses to its first `hasty_calls`, so these overlap. It begins after
     `start` seconds.
+
+    `loses_reply` says whether the reply to its next call is lost, given the number of its results
+    so far and the operation. The client then hangs up before a reply can arrive, and retries much
+    later. To the servers that is a lost reply, and it needs no fault of the network.
     """
 
     name: str
@@ -108,6 +114,7 @@ class Client:
     pause: Callable[[int, Any, int], Pause] | None = None
     hasty_calls: int = 0
     start: float = 0.0
+    loses_reply: Callable[[int, ClientOperation], bool] = lambda results, operation: False
 
 
 @dataclass(frozen=True)
@@ -138,7 +145,7 @@ class Interface:
 
         def run() -> Workload:
             workload, at, outcome = client.workload(client.name), client.home, None
-            last, retries = None, 0
+            last, retries, results = None, 0, 0
             # Overtime lasts several times the longest timer, so each sleep is short.
             for _ in range(sleeps := ceil(client.start / self.timeout)):
                 yield sleep(client.start / sleeps)
@@ -163,10 +170,16 @@ class Interface:
                 if client.chooses and not has_failed:
                     at = servers.index((yield choose(servers)))
                 request = self.read("request", self.request, operation)
-                wait = self.timeout * (_HASTY if made < client.hasty_calls else 1)
+                # Only a call that follows a result goes to a server that is known to work.
+                may_be_lost = results > 0 and not has_failed
+                is_lost = may_be_lost and client.loses_reply(results, operation)
+                wait = self.timeout * (_HASTY if is_lost or made < client.hasty_calls else 1)
                 timeout = wait if client.times_out else None
                 outcome = self.outcome((yield call(servers[at % len(servers)], request, timeout)))
                 at += isinstance(outcome, Failure) and not client.stays
+                results += not isinstance(outcome, Failure)
+                if is_lost:
+                    yield sleep((_RETRY_AFTER[0] * self.timeout, _RETRY_AFTER[1] * self.timeout))
 
         return Script(client.name, run)
 

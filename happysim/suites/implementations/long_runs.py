@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 from happysim.content.prng import Random
 from happysim.suites.implementations import clients
-from happysim.suites.implementations.clients import Client, Pause
+from happysim.suites.implementations.clients import Client, ClientOperation, Pause
 from happysim.suites.protocols.stuck import Goal
 from happysim.suites.suite import Check
 
@@ -19,6 +19,8 @@ COMMANDS, _OPERATIONS, _HOLDS = (135, 48), (40, 16), (8, 4)
 _BURSTS_BEGIN, _BURSTS_PERIOD = (0, 1, 3, 4, 12), 15
 # The retries of a client that waits for a dead holder, before it backs off.
 _QUICK_RETRIES = 120
+# The writes in the bursts of a client that loses replies.
+_WRITES = 3, 2, 5, 3
 
 
 class Load(NamedTuple):
@@ -101,6 +103,49 @@ def holders(token_of: Any, expires: bool, lease: float, is_faulty: bool) -> list
         return Client(f"c{number}", 0, workload, chooses=number > 2, pause=pause)
 
     return [*map(client, (1, 2, 3))]
+
+
+def unanswered_writers(repeats: bool) -> list[Client]:
+    """Return three clients that read, write a few times, and lose the reply to the last write.
+
+    While one waits to retry, another reads its value and overwrites it, which may also cause a
+    snapshot. If the retry then takes effect again, the client's own next read shows that.
+    """
+
+    def pause(made: int, operation: Any, retries: int) -> Pause:
+        if retries:
+            return _back_off(retries)
+        return None if made else (0, 2)
+
+    def client(number: int) -> Client:
+        kinds, lost = ["read"], set()
+        for writes in _WRITES[number:] + _WRITES[:number]:
+            kinds += ["write"] * writes
+            lost.add(len(kinds) - 1)
+            kinds.append("read")
+        workload = partial(clients.reads_and_writes, kinds, repeats)
+        return Client(f"c{number}", 0, workload, pause=pause, loses_reply=lambda n, _: n in lost)
+
+    return [*map(client, (1, 2, 3))]
+
+
+def unanswered_holders(token_of: Any) -> list[Client]:
+    """Return two clients that lose the replies to their releases, and to some of their acquires.
+
+    A hold lasts long enough for the other client's retry to arrive during it.
+    """
+
+    def pause(made: int, operation: Any, retries: int) -> Pause:
+        if retries:
+            return _back_off(retries)
+        return (0, 0.5) if operation.kind == "acquire" else (1, 7)
+
+    def loses_reply(results: int, operation: ClientOperation) -> bool:
+        is_drawn = not Random(operation.serial, f"reply to {operation.client}").below(4)
+        return operation.kind == "release" or is_drawn
+
+    workload = partial(clients.holds, token_of, steps=6)
+    return [Client(e, 0, workload, pause=pause, loses_reply=loses_reply) for e in ("c1", "c2")]
 
 
 def dying(token_of: Any, lease: float) -> list[Client]:

@@ -7,7 +7,7 @@ from dataclasses import KW_ONLY, dataclass, replace
 from functools import partial
 from zlib import crc32
 
-from happysim.suites.implementations import searches, simulations
+from happysim.suites.implementations import lost_replies, searches, simulations
 from happysim.suites.implementations.implementation import Implementation
 from happysim.suites.implementations.options import Style
 from happysim.suites.implementations.subject import Specification, Subject
@@ -171,12 +171,12 @@ ROWS = (
     Row("5_nodes_crashes", _for(_SEARCHED, partial(searches.with_faults, size=5)), _chooses_size),
     Row(
         "random_faults",
-        _for(_SIMULATED_NODES, simulations.random_faults)
-        | _for(_PROGRAMS, simulations.short_random_faults),
+        _for(_SIMULATED_NODES, lost_replies.in_some_runs(simulations.random_faults, 3))
+        | _for(_PROGRAMS, lost_replies.in_some_runs(simulations.short_random_faults, 3)),
     ),
     Row(
         "power_losses",
-        _for(_PROGRAMS, simulations.power_losses),
+        _for(_PROGRAMS, lost_replies.in_some_runs(simulations.power_losses, 2)),
         lambda it: it.tested.has_programs,
         needs=_needs_power_loss,
     ),
@@ -219,6 +219,12 @@ ROWS = (
     ),
     Row("dead_holder", _for(_SIMULATED, simulations.dead_holder), lambda it: it.spec.deaths),
     Row(
+        "lost_replies",
+        _for(_SIMULATED, simulations.late_retries),
+        lambda it: it.spec.retries,
+        needs=lost_replies.needs,
+    ),
+    Row(
         "long_run",
         _for(_SIMULATED, simulations.long_run),
         lambda it: it.spec.load,
@@ -228,7 +234,7 @@ ROWS = (
     ),
     Row(
         "long_outages",
-        _for(_SIMULATED, simulations.long_outages),
+        _for(_SIMULATED, lost_replies.in_some_runs(simulations.long_outages, 3)),
         lambda it: it.spec.load,
         needs=_needs_effort,
         group="long runs",

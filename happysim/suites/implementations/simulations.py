@@ -246,6 +246,25 @@ def dead_holder(subject: Subject, name: str) -> Case:
     return _long(subject, name, deaths, plans)
 
 
+def late_retries(subject: Subject, name: str) -> Case:
+    """Return runs in which replies are lost, and restarts or new leaders precede the retries."""
+    load, timeout, faults = subject.spec.retries, subject.timeout, subject.env.faults
+    assert load
+    crashes = inf if faults is None else min(faults.crashes, faults.restarts or 0)
+    if faults is None or min(crashes, faults.down_max) >= subject.size:
+        outages = product((4, 8, 19), server_names(subject.size))
+        plans = [at(start * timeout, Crash(server), timeout / 4) for start, server in outages]
+    else:
+        starts = (4, 19)[: int(min(crashes, 2))] if faults.down_max else ()
+        plans = [_at_leader(subject, start, Crash(), 0.25) for start in starts]
+    if subject.minority and Partition() in depositions(subject):
+        plans += [_at_leader(subject, 11 + 4 * n, Partition(), 3, rank=n) for n in (0, 1)]
+    needs = _needs_of_leaders(subject) or _needs_of_outages(subject)
+    case = _long(subject, name, load, plans, needs if load.goals else "")
+    by: Any = case.by
+    return replace(case, by=replace(by, steps_max=by.steps_max // 3))
+
+
 def _needs_of_leaders(subject: Subject) -> str:
     """Return what the user must change for a leader to last until a server has caught up.
 

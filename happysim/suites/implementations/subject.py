@@ -34,6 +34,7 @@ class Specification:
         reads: Each tries one of the user's accessors on a new server.
         load: Returns the clients and the checks of a long run, given whether it has faults.
         deaths: Clients that die at a bad moment, and the goals that must still be reached.
+        retries: Clients that lose replies and retry much later, if responses matter.
         lease: The seconds after which a hold expires, if the user has given them.
         leaders: Returns the servers that lead, if the user has given an accessor for that.
         is_up: Whether the cluster has worked, as by a commit.
@@ -49,6 +50,7 @@ class Specification:
     reads: Sequence[Read] = ()
     load: Callable[[bool], Load] | None = None
     deaths: Load | None = None
+    retries: Load | None = None
     lease: float = 0.0
     leaders: Callable[[World], Sequence[str]] = lambda world: ()
     _: KW_ONLY

@@ -266,14 +266,18 @@ def linearizable_store(  # noqa: PLR0913 - each is a keyword that a user sets al
     linearizable.happysim_is_news = rules.is_news
     safety, goals = {"linearizable": _always(linearizable)}, {"never_stuck": rules.never_stuck}
 
-    def load(is_faulty: bool) -> Load:
-        busy = replace(rules, clients=long_runs.readers_and_writers(exactly_once, keys, is_faulty))
+    def load_of(writers: list[Client], faulty: float) -> Load:
+        busy = replace(rules, clients=writers)
         checks = {"linearizable": busy.on_results(busy.witness, busy.linearizable)}
         goals = {"never_stuck": busy.all_finish}
-        return Load(busy.clients, interface.has_success, checks, goals, 18)
+        return Load(busy.clients, interface.has_success, checks, goals, faulty)
+
+    def load(is_faulty: bool) -> Load:
+        return load_of(long_runs.readers_and_writers(exactly_once, keys, is_faulty), 18)
 
     spec = Specification(safety, goals, *_racing(everyone, 3), load=load, is_up=rules.has_written)
-    suite = suite_for(tested, replace(spec, takes_duplicates=exactly_once))
+    retries = load_of(long_runs.unanswered_writers(exactly_once), 20)
+    suite = suite_for(tested, replace(spec, takes_duplicates=exactly_once, retries=retries))
     return requiring_work(suite, [Sometimes("successful calls", interface.has_success, 0)])
 
 
@@ -342,9 +346,8 @@ def fenced_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
         del safety["mutual_exclusion"]
         safety |= {} if lease else {"mutual_exclusion": "expires=False"}
 
-    def load(is_faulty: bool) -> Load:
-        idle = lease / tested.timeout if lease else 2
-        busy = replace(rules, clients=long_runs.holders(token_of, expires, idle, is_faulty))
+    def load_of(holders: list[Client], faulty: float) -> Load:
+        busy = replace(rules, clients=holders)
         checks = {
             e: busy.on_results(busy.witness, getattr(busy, e))
             for e in safety
@@ -355,11 +358,18 @@ def fenced_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
             least = NS_PER_S * lease / 2 / (1 + tested.env.drift)
             checks["mutual_exclusion"] = busy.on_results(busy.witness, busy.keeps_leases, least)
         goals = {"never_stuck": busy.all_finish}
-        return Load(busy.clients, interface.has_success, checks, goals, max(12, 6 * idle))
+        return Load(busy.clients, interface.has_success, checks, goals, faulty)
+
+    def load(is_faulty: bool) -> Load:
+        idle = lease / tested.timeout if lease else 2
+        return load_of(long_runs.holders(token_of, expires, idle, is_faulty), max(12, 6 * idle))
 
     goals = {"never_stuck": rules.never_stuck}
     spec = Specification(safety, goals, *_racing(everyone, 4), load=load, is_up=rules.is_granted)
-    spec = replace(spec, takes_duplicates=False)
+    retries = load_of(long_runs.unanswered_holders(token_of), 24)
+    # Each lost grant may block the others for a whole lease.
+    retries = retries._replace(goals={}) if expires else retries
+    spec = replace(spec, takes_duplicates=False, retries=retries)
     dying = replace(rules, clients=long_runs.dying(token_of, (lease or 0) / tested.timeout))
     outlasts = {"never_stuck": dying.outlasts_holders}
     deaths = Load(dying.clients, interface.has_success, {}, outlasts, 5)
