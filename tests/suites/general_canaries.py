@@ -383,6 +383,10 @@ class NumbersAtEachServer(Store):
 class UnsyncedStore(Unsynced, Store): ...
 
 
+class ForgetsSessions(Store):
+    DURABLE = ("value",)
+
+
 class DropsWritesWhenFull(Store):
     writes: int = 0
 

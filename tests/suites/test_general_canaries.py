@@ -28,6 +28,7 @@ BY_NAME = {row.name.format(size=3): row for row in ROWS}
 OPTIONS = {
     "3_nodes_given_faults": {"faults": Faults(crashes=1, unsynced_loss=True)},
     "given_faults": {"faults": Faults(crashes=1)},
+    "lost_replies": {"exactly_once": True},
     "permanent_cuts": {"progress_under_cuts": True},
 }
 
@@ -77,6 +78,7 @@ CANARIES = [
     Canary("leader_changes", LOG, "never_stuck", servers.NeverLeadsAgain),
     Canary("leader_changes", LOG, "never_stuck", servers.WantsNewerAndLonger, ("nodes",)),
     Canary("dead_holder", LOCK, "never_stuck", servers.RenewsOnDenial),
+    Canary("lost_replies", STORE, "linearizable", servers.ForgetsSessions),
     Canary("long_run", STORE, "linearizable", servers.DropsWritesWhenFull, ("nodes", "slow")),
     Canary("long_run", LOG, "logs_agree", servers.WrapsAround),
     Canary("long_outages", LOG, "logs_agree", servers.SkipsOldEntries),

@@ -141,7 +141,7 @@ def unanswered_holders(token_of: Any) -> list[Client]:
         return (0, 0.5) if operation.kind == "acquire" else (1, 7)
 
     def loses_reply(results: int, operation: ClientOperation) -> bool:
-        is_drawn = not Random(operation.serial, f"reply to {operation.client}").below(4)
+        is_drawn = not Random(operation.serial, f"reply to {operation.client}").below(2)
         return operation.kind == "release" or is_drawn
 
     workload = partial(clients.holds, token_of, steps=6)

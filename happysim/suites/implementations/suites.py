@@ -366,7 +366,7 @@ def fenced_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
 
     goals = {"never_stuck": rules.never_stuck}
     spec = Specification(safety, goals, *_racing(everyone, 4), load=load, is_up=rules.is_granted)
-    retries = load_of(long_runs.unanswered_holders(token_of), 24)
+    retries = load_of(long_runs.unanswered_holders(token_of), 24)._replace(runs=16)
     # Each lost grant may block the others for a whole lease.
     retries = retries._replace(goals={}) if expires else retries
     spec = replace(spec, takes_duplicates=False, retries=retries)
