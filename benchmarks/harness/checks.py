@@ -19,8 +19,8 @@ from typing import Any
 import hypothesis
 import pytest
 
-from happysim.front.commands.mutate.trial import status_of
 from happysim.front.plugin.property_items import PropertyItem
+from happysim.front.reporting.results import ResultStatus, result_of
 from happysim.search.check import group_by_scenario
 from happysim.search.explore import explore
 from happysim.sim.simulated_strategy import Simulated
@@ -141,7 +141,12 @@ def _search(scenario: Any, properties: Sequence[Property]) -> str:
         )
     except _Broken as broken:
         return str(broken)
-    return status_of(properties, report)[1]
+    results = [result_of(prop, report) for prop in properties]
+    for status in (ResultStatus.FAILED, ResultStatus.UNDECIDED):
+        for result in results:
+            if result.status is status:
+                return f"{result.prop.name}: {result.text}".partition("\n")[0]
+    return ""
 
 
 def with_checks(root: Path, work: Callable[[Checks], None]) -> None:

@@ -17,7 +17,7 @@ from types import CodeType, FunctionType
 from typing import Any
 
 import happysim
-from happysim.front.commands.mutate.trial import substitute
+from happysim.front.commands.mutate.loading import substitute
 
 _LOADED_ANEW = ("happysim.protocols", "happysim.suites", "properties", "tests.")
 

@@ -11,7 +11,7 @@ import pytest
 from happysim.cluster import forked_workers
 from happysim.front.commands.mutate import forking
 from happysim.front.commands.mutate.forking import Job, run_forked
-from happysim.front.commands.mutate.selection import wanted_mutants
+from happysim.front.commands.mutate.selection import PRAGMA
 from happysim.sandbox.forking import can_fork
 from properties.support.sizes import sized
 from tests.support.project import Project
@@ -58,14 +58,18 @@ def lamp(project: Project) -> Project:
 def test_mutants_are_reported_in_source_order(lamp: Project, workers: str) -> None:
     before = lamp.files()
     said = lamp.run("mutate", "lamp.py", "--show", "--workers", workers)
-    assert said.out.splitlines()[:-1] == [
+    assert said.out.splitlines()[:8] == [
         "lamp.py:9: killed: Lamp.switch: self.state = 'on' -> nothing",
         "    shines: Broken (none of the 2 states satisfies it)",
         "lamp.py:10: survived: Lamp.switch: self.log = 'switched' -> nothing",
+        "    no property noticed",
         "lamp.py:13: not covered: Lamp.reset: self.state = 'off' -> nothing",
+        "    it never ran",
         "",
         "mutants: 3; 1 killed, 1 survived, 1 not covered, 0 inconclusive",
     ]
+    assert "a property about Lamp.log: survivors changed that, and no property mentions" in said.out
+    assert "gets to Lamp.reset: line 13 never ran" in said.out
     assert (said.code, lamp.files()) == (1, before)
 
 
@@ -91,20 +95,188 @@ def test_simulations_kill_mutants_too(lamp: Project) -> None:
 
 
 @pytest.mark.slow
-def test_a_mutant_with_an_endless_search_is_inconclusive(project: Project) -> None:
+def test_a_mutant_whose_exhaustive_search_does_not_end_is_inconclusive(project: Project) -> None:
     project.count("p.py", "small = always(counting)(lambda world: world['a'].n <= 3)\n")
-    out = project.run("mutate", "p.py", "--show").out
-    assert (
-        "inconclusive: Counter.go: self.n += 1 -> self.n -= 1\n    small: Unknown (the state budget"
-        in out
-    )
+    project.edit("p.py", ("def counting", "@bounded(by=bfs())\ndef counting"), (", b", ", bfs, b"))
+    out = project.run("mutate", "p.py", "--show", "--budget", "0.3").out
+    assert "inconclusive: Counter.go: self.n += 1 -> self.n -= 1\n    the time ran out" in out
     assert "world[" not in out, "the property beside the protocol is not to be changed"
 
 
-def test_only_code_that_the_nodes_use_is_mutated() -> None:
-    source = "A = True\nB = False\ndef f(): return not A\ndef g(): return not B\nclass N: x = f\n"
-    names = [each.name for each in wanted_mutants(source, {"N"})]
-    assert names == ["module: True -> False", "f: not A -> A"]
+@pytest.mark.slow
+@pytest.mark.parametrize("bounds", ["", "by=bfs()", "within=lambda world: True"])
+def test_seconds_hold_for_an_endless_original(project: Project, bounds: str) -> None:
+    project.count("p.py", "grows = always(counting)(lambda world: world['a'].n >= 0)\n")
+    project.edit(
+        "p.py",
+        ("(when=lambda self: self.n < 3)", ""),
+        ("def counting", f"@bounded({bounds})\ndef counting"),
+        (", b", ", bfs, b"),
+    )
+    said = project.run("mutate", "p.py", "--seconds", "0.9", "--sample", "1")
+    assert "mutants: 1 of" in said.out, said
+
+
+@pytest.mark.slow
+def test_a_goal_that_an_endless_mutant_never_reaches_kills_it(project: Project) -> None:
+    project.count("p.py", "full = reachable(counting)(lambda world: world['a'].n == 3)\n")
+    out = project.run("mutate", "p.py", "--show", "--budget", "0.2").out
+    assert "killed: Counter.go: self.n += 1 -> self.n -= 1\n    full: not reached within" in out
+
+
+# -- what would kill a survivor --------------------------------------------------------------------
+
+POLL = """from happysim import Faults, Node, World, action, always, durable, message, on, ordered
+
+@message
+class Yes: ...
+
+class Voter(Node):
+    voted: bool = durable(False)
+
+    @action(when=lambda self: not self.voted)
+    def vote(self, host):
+        self.voted = True
+        host.sync()
+        host.send("box", Yes())
+
+class Box(Node):
+    seen: set[str] = durable(set())
+    count: int = durable(0)
+
+    @on(Yes)
+    def yes(self, host, sender, message):
+        if sender not in self.seen and self.count < 2:
+            self.seen.add(sender)
+            self.count += 1
+
+def poll():
+    return World.of(Box("box"), Voter("a"), Voter("b"))
+
+@always(poll)
+def counted_once(world):
+    return world["box"].count == len(world["box"].seen) <= 2
+"""
+
+
+def mutate_only(project: Project, source: str, text: str, *more: str) -> str:
+    """Return the output for the mutants of the line of `source` that has `text`."""
+    lines = [line if text in line else f"{line}  # {PRAGMA}" for line in source.splitlines()]
+    project.write("model.py", "\n".join(lines))
+    said = project.run("mutate", "model.py", "--show", "--budget", "0.2", "--workers", "1", *more)
+    assert said.code != 2, said
+    return said.out
+
+
+def test_a_forgotten_field_asks_for_a_crash(project: Project) -> None:
+    out = mutate_only(project, POLL, "seen: set")
+    assert out.splitlines()[:3] == [
+        "model.py:16: survived: Box: a crash loses seen",
+        "    it changed no run: no node crashes",
+        "    to kill it, give poll() a crash, Faults(crashes=1)",
+    ]
+    assert "- a crash, Faults(crashes=1): in poll(), that kills 1 mutant (line 16)" in out
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("network", ["None", "ordered()"])
+def test_each_dropped_condition_gets_only_the_change_that_it_needs(
+    project: Project, network: str
+) -> None:
+    source = POLL.replace('Voter("b")', f'Voter("b"), network={network}')
+    out = mutate_only(project, source, "if sender", "--sample", "2")
+    assert "self.seen\n    it changed no run\n    to kill it, give poll() a duplicated m" in out
+    assert "< 2\n    it changed no run\n    to kill it, give poll() a larger size, 3 nodes" in out
+    assert " and " not in out.partition("to kill it")[2].partition("\n")[0]
+
+
+@pytest.mark.slow
+def test_a_larger_size_is_named_by_its_parameter(project: Project) -> None:
+    source = POLL.replace("def poll()", "def poll(size=2)")
+    source = source.replace('Voter("a"), Voter("b")', '*map(Voter, "abcd"[:size])')
+    assert "give poll() a larger size, size=3\n" in mutate_only(project, source, "if sender")
+
+
+@pytest.mark.slow
+def test_a_dropped_sync_asks_for_a_crash_that_loses_writes(project: Project) -> None:
+    source = POLL.replace('count == len(world["box"].seen) <= 2', 'count < 2 or world["a"].voted')
+    out = mutate_only(project, source, "host.sync")
+    assert "a crash, Faults(crashes=1) and lost writes, Faults(unsynced_loss=True)\n" in out
+
+
+@pytest.mark.slow
+def test_a_fault_that_breaks_the_original_too_is_no_remedy(project: Project) -> None:
+    out = mutate_only(project, POLL.replace("sender not in self.seen and ", ""), "count: int")
+    assert "note: the unmutated code fails if poll() has a " in out
+    assert "give poll() a duplicated" not in out
+
+
+@pytest.mark.slow
+def test_a_mutant_that_stops_progress_asks_for_a_goal(project: Project) -> None:
+    out = mutate_only(project, POLL, "host.send")
+    assert "    it only stopped progress: line 21, in yes, no longer runs" in out
+    assert "- a property that demands progress" in out
+
+
+THREADS = """import threading
+from happysim import World, program, quiescent
+
+def work(box, lock):
+    with lock:
+        seen = box[0]
+        box[0] = seen + 1
+
+def main(workers):
+    box, lock = [0], threading.Lock()
+    threads = [threading.Thread(target=work, args=(box, lock)) for _ in range(workers)]
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        thread.join()
+    assert box[0] == workers
+
+def counter(workers=1):
+    return World.of(program("p", main, workers, preemptions=1))
+
+ends = quiescent(counter)(lambda world: True)
+"""
+
+
+@pytest.mark.slow
+def test_a_lock_in_a_thread_asks_for_a_second_thread(project: Project) -> None:
+    out = mutate_only(project, THREADS, "with lock", "--budget", "5")
+    assert "survived: work: lock is not taken" in out
+    assert "give counter() a larger size, workers=2" in out
+
+
+# -- errors are not kills --------------------------------------------------------------------------
+
+
+@pytest.mark.slow
+def test_a_mutant_that_renames_or_breaks_its_checks_is_invalid(lamp: Project) -> None:
+    lamp.write("lamp.py", PROTOCOL + "SIZE = 1\n")
+    checks = "from lamp import SIZE\nassert SIZE\nmore = {SIZE: always(room)(lambda world: True)}\n"
+    lamp.write("properties/room.py", PROPERTIES + checks)
+    out = lamp.run("mutate", "lamp.py").out
+    assert "invalid: module: 1 -> 0\n    properties/room.py: cannot be imported" in out
+    assert "invalid: module: 1 -> 2\n    it changes which properties there are" in out
+    assert "1 killed, 1 survived, 1 not covered, 0 inconclusive, 2 invalid" in out
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("error", ["IndexError", "InternalError"])
+def test_an_error_of_happysim_is_not_a_kill(lamp: Project, error: str) -> None:
+    sabotage = f"""
+import lamp
+from happysim.errors import InternalError
+from happysim.front.commands.mutate import trial
+if "switched" not in lamp.Lamp.switch.__code__.co_consts:
+    exec(compile("def search(*_): raise {error}", trial.__file__, "exec"), vars(trial) | globals(), vars(trial))
+"""  # noqa: E501
+    lamp.write("properties/room.py", PROPERTIES + sabotage)
+    out = lamp.run("mutate", "lamp.py").out
+    assert f"self.log = 'switched' -> nothing\n    happysim failed: {error}" in out
+    assert "1 killed, 0 survived, 1 not covered, 1 inconclusive" in out
 
 
 @pytest.mark.parametrize(

@@ -6,35 +6,42 @@ import argparse
 import ast
 import os
 import tokenize
-from collections import Counter
-from collections.abc import Iterator
-from contextlib import closing
 from pathlib import Path
 
 from rich.console import Console
 
-from happysim.front.commands.mutate.forking import TIME_RAN_OUT, Job, run_forked
-from happysim.front.commands.mutate.mutants import Mutant, sample
-from happysim.front.commands.mutate.selection import PRAGMA, wanted_mutants
-from happysim.front.commands.mutate.trial import Baseline, MutantStatus, baseline, trial
+from happysim.front.commands.mutate.mutants import Mutant
+from happysim.front.commands.mutate.selection import (
+    PRAGMA,
+    attributes_in_checks,
+    balanced_sample,
+    has_checks,
+    subjects_in,
+    wanted_mutants,
+)
+from happysim.front.commands.mutate.session import Session
+from happysim.front.commands.mutate.summary import finding_lines, summary_lines, tally
+from happysim.front.commands.mutate.survivors import Finding
+from happysim.front.commands.mutate.trial import Baseline, MutantStatus, Project
 from happysim.front.discovery.property_files import Target, parse_target
 from happysim.front.discovery.source_files import FOLDER, seems_to_define_properties
 from happysim.front.options import UsageError, count, positive
 from happysim.front.reporting.results import ResultStatus
 from happysim.kernel.memory import default_budget_mib
 from happysim.kernel.processes import processors
+from happysim.spec.budget import SECONDS
 
-# CPU time limits. The baseline checks all properties on the original source. A mutant gets a
-# multiple of the time that its searches took in the baseline, plus a constant.
-_BASELINE_SECONDS, _TIMES_AS_LONG, _MORE_SECONDS = 600.0, 10, 5.0
+# What the searches of one mutant share, in nominal CPU seconds.
+_BUDGET = SECONDS / 4
 
 
 def add_arguments(command: argparse.ArgumentParser) -> None:
     """Define the command `mutate`."""
     command.description = (
-        "Make small changes (mutants) to a protocol, and check the properties against "
-        "each. A mutant is killed if a property fails; one that survives shows a gap in the "
-        f"properties or scenarios. Lines marked `# {PRAGMA}` are skipped."
+        "Put one bug at a time into a protocol, such as a forgotten durable field or a dropped "
+        "condition, and check the properties against each such mutant. A mutant is killed if a "
+        "property fails. Each survivor gets its likely reason, and the fault or the larger size "
+        f"that would kill it. Lines marked `# {PRAGMA}` are skipped."
     )
     command.epilog = (
         "Exit codes: 0 all mutants were killed, 1 some survived or are not covered, "
@@ -49,14 +56,27 @@ def add_arguments(command: argparse.ArgumentParser) -> None:
         help="files, folders or FILE::PROPERTY to check (default: FILE if it defines properties, "
         f"otherwise the folder {FOLDER})",
     )
-    add("--sample", type=count, metavar="N", help="test only N random mutants (default: all)")
+    add(
+        "--sample",
+        type=count,
+        metavar="N",
+        help="test only N random mutants, most of them typical bugs of protocols (default: all)",
+    )
     add("--seed", type=int, default=1, metavar="N", help="seed of the sample (default: 1)")
+    add(
+        "--budget",
+        type=positive,
+        default=_BUDGET,
+        metavar="S",
+        help="give the searches of each mutant about S CPU seconds together; a survivor gets a "
+        f"fifth of that with more faults, and with a larger size (default: {_BUDGET:g})",
+    )
     add(
         "--seconds",
         type=positive,
         metavar="S",
-        help=f"CPU time limit for each mutant (default: {_TIMES_AS_LONG} times what the original "
-        f"takes, plus {_MORE_SECONDS:g})",
+        help="CPU time limit for each mutant, and for the unmutated code; it lowers the budget "
+        "to fit (default: none)",
     )
     add(
         "--workers",
@@ -72,77 +92,50 @@ def add_arguments(command: argparse.ArgumentParser) -> None:
 def _mutate(options: argparse.Namespace, console: Console) -> int:
     if not hasattr(os, "fork"):
         raise UsageError("mutate limits the CPU time of each mutant, which this system cannot do")
-    trials = _Trials(options)
-    known = trials.known
-    every = wanted_mutants(trials.source, known.nodes if known.defines_properties else None)
+    source = _read(options.file)
+    targets = [parse_target(text) for text in options.targets] or [_default_target(options.file)]
+    memory_mib = default_budget_mib(options.workers)
+    project = Project(options.file.resolve(), targets, options.budget, options.seconds, memory_mib)
+    session = Session(project, source, options.workers)
+    baseline = session.baseline
+    property_sources = [_read(path) for path in baseline.property_files]
+    mentioned = {
+        name for text in property_sources for name in attributes_in_checks(text, baseline.nodes)
+    }
+    every = _mutants_of_protocol(source, property_sources, baseline)
     if not every:
         raise UsageError(f"{options.file}: nothing to mutate; name the file that has the handlers")
-    chosen = sample(every, options.sample, options.seed) if options.sample else every
-    counts = Counter[MutantStatus]()
-    of_all = f" of {len(every)}" if len(chosen) < len(every) else ""
+    chosen = balanced_sample(every, options.sample, options.seed) if options.sample else every
+    findings: list[Finding] = []
     try:
-        for mutant, fate, why in trials.in_order(chosen):
-            counts[fate] += 1
-            if options.show or fate is not MutantStatus.KILLED:
-                line = f"{options.file}:{mutant.line}: {fate.value}: {mutant.name}"
-                console.out(f"{line}\n    {why}" if why else line, highlight=False)
+        for finding in session.findings(chosen):
+            findings.append(finding)
+            if options.show or finding.status is not MutantStatus.KILLED:
+                console.out("\n".join(finding_lines(finding, options.file)), highlight=False)
     finally:
-        tally = ", ".join(f"{counts[fate]} {fate.value}" for fate in MutantStatus)
-        console.out(f"\nmutants: {counts.total()}{of_all}; {tally}", highlight=False)
-    if counts[MutantStatus.SURVIVED] or counts[MutantStatus.NOT_COVERED]:
-        advice = f"add a property or a scenario, or mark an irrelevant line with `# {PRAGMA}`"
-        console.out(advice, highlight=False)
-        return ResultStatus.FAILED.value
-    status = ResultStatus.UNDECIDED if counts[MutantStatus.UNDECIDED] else ResultStatus.PASSED
-    return status.value
+        sampled_from = len(every) if len(chosen) < len(every) else None
+        console.out(f"\n{tally(findings, sampled_from)}", highlight=False)
+        for line in summary_lines(findings, session, mentioned):
+            console.out(line, highlight=False)
+    return _result_of({finding.status for finding in findings}).value
 
 
-class _Trials:
-    """Tests the mutants of one file. Raises `UsageError` if the original file does not pass."""
+def _result_of(statuses: set[MutantStatus]) -> ResultStatus:
+    if statuses & {MutantStatus.SURVIVED, MutantStatus.NOT_COVERED}:
+        return ResultStatus.FAILED
+    # Invalid mutants alone have tested nothing.
+    if MutantStatus.UNDECIDED in statuses or MutantStatus.KILLED not in statuses:
+        return ResultStatus.UNDECIDED
+    return ResultStatus.PASSED
 
-    def __init__(self, options: argparse.Namespace) -> None:
-        self.options, self.file = options, options.file.resolve()
-        self.source = _read(options.file)
-        self.targets = [parse_target(text) for text in options.targets] or [
-            _default_target(options.file)
-        ]
-        self.memory_mib = default_budget_mib(options.workers)
-        seconds = max(_BASELINE_SECONDS, options.seconds or 0)
-        arguments = self.file, self.source, self.targets, self.memory_mib
-        (ended,) = run_forked(iter([Job(None, baseline, arguments, seconds, quiet=False)]), 1)
-        if ended.fault == TIME_RAN_OUT:
-            raise UsageError(f"the properties take more than {seconds:g} s; name smaller scenarios")
-        if not isinstance(ended.result, Baseline):
-            raise UsageError(ended.fault or ended.result)
-        self.known = ended.result
 
-    def in_order(self, mutants: list[Mutant]) -> Iterator[tuple[Mutant, MutantStatus, str]]:
-        """Yield the outcome of each of `mutants` in order, even if the jobs finish out of order."""
-        jobs = {each: self._job(each) for each in mutants}
-        outcomes = {
-            each: (MutantStatus.NOT_COVERED, "") for each, job in jobs.items() if job is None
-        }
-        with closing(run_forked(filter(None, jobs.values()), self.options.workers)) as ending:
-            for mutant in mutants:
-                while mutant not in outcomes:
-                    ended = next(ending)
-                    undecided = MutantStatus.UNDECIDED, ended.fault or ""
-                    outcomes[ended.job.key] = ended.result or undecided
-                yield mutant, *outcomes[mutant]
-
-    def _job(self, mutant: Mutant) -> Job | None:
-        """Return a job for the searches that cover the line of `mutant`, or None if none does."""
-        searches = [
-            each
-            for each in self.known.searches
-            if mutant.on_import or not each.lines.isdisjoint(mutant.lines)
-        ]
-        if not searches:
-            return None
-        usual = self.known.import_seconds + sum(each.seconds for each in searches)
-        seconds = self.options.seconds or _TIMES_AS_LONG * usual + _MORE_SECONDS
-        arguments = self.file, mutant.source(self.source), self.targets, searches, self.memory_mib
-        return Job(mutant, trial, arguments, seconds)
+def _mutants_of_protocol(
+    source: str, property_sources: list[str], baseline: Baseline
+) -> list[Mutant]:
+    if not has_checks(source, baseline.checks):
+        return wanted_mutants(source, None)
+    subjects = baseline.nodes.union(*map(subjects_in, [source, *property_sources]))
+    return wanted_mutants(source, subjects, baseline.checks)
 
 
 def _read(file: Path) -> str:

@@ -12,7 +12,7 @@ The mutation operators are the usual ones (DeMillo, Lipton and Sayward 1978):
 - optionally, an assignment to a field or an item is removed.
 
 Annotations, strings, `raise` and `assert` are not mutated, nor are functions that only validate or
-describe (`__post_init__`, `__repr__`, `__str__`).
+describe (`__post_init__`, `__repr__`, `__str__`). `protocol_bugs.py` has further operators.
 """
 
 from __future__ import annotations
@@ -66,6 +66,11 @@ class Mutant:
         return self.lines[-1]
 
     @property
+    def edit(self) -> tuple[int, int, str]:
+        """A key that identifies the change, and sorts mutants in source order."""
+        return self.start, self.end, self.after
+
+    @property
     def name(self) -> str:
         """A description of the mutation that does not depend on line numbers."""
         again = f" (no. {self.repeat})" if self.repeat > 1 else ""
@@ -73,9 +78,13 @@ class Mutant:
         return f"{self.function or 'module'}: {self.before} -> {after}{again}"
 
     def source(self, original: str) -> str:
-        """Return `original` with this mutation applied."""
+        """Return `original` with this mutation applied. Other lines keep their numbers."""
         data = original.encode()
-        after = self.after if _is_statement(self.after) else f"({self.after})"
+        line_breaks = "\n" * data.count(b"\n", self.start, self.end)
+        if _is_statement(self.after):
+            after = self.after + line_breaks
+        else:
+            after = f"({self.after}{line_breaks})"
         return (data[: self.start] + after.encode() + data[self.end :]).decode()
 
 
@@ -84,32 +93,47 @@ def mutants(source: str, assignments: bool = False) -> list[Mutant]:
 
     With `assignments`, they include the deletion of each assignment to a field or an item.
     """
-    starts = [0, *accumulate(map(len, source.encode().splitlines(keepends=True)))]
     found: dict[tuple[int, int, str], Mutant] = {}
     repeats: Counter[str] = Counter()
-    for scope, node, after in _changes(ast.parse(source), _Scope()):
-        if isinstance(node, ast.Assign | ast.AugAssign) and after == "pass" and not assignments:
-            continue
-        first, last = node.lineno, node.end_lineno or node.lineno
-        start = starts[first - 1] + node.col_offset
-        end = starts[last - 1] + (node.end_col_offset or 0)
-        lines = range(min(scope.statement, first), first + 1)
-        before = ast.unparse(node)
-        made = Mutant(scope.function, before, after, start, end, lines, scope.on_import)
-        if (start, end, after) not in found:
-            repeats[made.name] += 1
-            found[start, end, after] = replace(made, repeat=repeats[made.name])
-    return sorted(found.values(), key=lambda each: (each.start, each.end, each.after))
+    starts = line_starts(source)
+    for scope, parent in nodes_in_scope(ast.parse(source), Scope()):
+        for node, after in (*_own_changes(parent), *_conditions(parent), *_assignments(parent)):
+            if isinstance(node, ast.Assign | ast.AugAssign) and after == "pass" and not assignments:
+                continue
+            mutant = mutant_at(starts, scope, node, after)
+            if mutant.edit not in found:
+                repeats[mutant.name] += 1
+                found[mutant.edit] = replace(mutant, repeat=repeats[mutant.name])
+    return sorted(found.values(), key=lambda mutant: mutant.edit)
+
+
+def line_starts(source: str) -> list[int]:
+    """Return the offset in bytes of each line of `source`."""
+    return [0, *accumulate(map(len, source.encode().splitlines(keepends=True)))]
+
+
+def mutant_at(starts: list[int], scope: Scope, node: ast.expr | ast.stmt, after: str) -> Mutant:
+    """Return the mutant that replaces `node` by `after`, in a source with these line `starts`."""
+    first, last = node.lineno, node.end_lineno or node.lineno
+    start = starts[first - 1] + node.col_offset
+    end = starts[last - 1] + (node.end_col_offset or 0)
+    lines = range(min(scope.statement, first), first + 1)
+    return Mutant(scope.function, ast.unparse(node), after, start, end, lines, scope.on_import)
 
 
 def sample(found: list[Mutant], count: int, seed: int) -> list[Mutant]:
     """Return at most `count` of `found`, in order, chosen by a hash of `seed` and their names."""
+    chosen = shuffled(found, seed)[:count]
+    return [mutant for mutant in found if mutant in chosen]
+
+
+def shuffled(found: list[Mutant], seed: int) -> list[Mutant]:
+    """Return `found` in the order of a hash of `seed` and their names."""
 
     def draw(mutant: Mutant) -> bytes:
         return hashlib.sha256(f"{seed} {mutant.name}".encode()).digest()
 
-    chosen = sorted(found, key=draw)[:count]
-    return [mutant for mutant in found if mutant in chosen]
+    return sorted(found, key=draw)
 
 
 # -- mutation operators ----------------------------------------------------------------------------
@@ -118,22 +142,23 @@ _Node = ast.expr | ast.stmt
 
 
 @dataclass(frozen=True)
-class _Scope:
+class Scope:
+    """Where a node is: its function, whether that runs on import, and its statement's line."""
+
     function: str = ""
     on_import: bool = True
     statement: int = 0
 
 
-def _changes(node: ast.AST, scope: _Scope) -> Iterator[tuple[_Scope, _Node, str]]:
-    """Yield the scope, target node and replacement of each mutation in the tree `node`."""
+def nodes_in_scope(node: ast.AST, scope: Scope) -> Iterator[tuple[Scope, ast.AST]]:
+    """Yield each node that may be mutated in the tree `node`, which is in `scope`, with its own."""
     if isinstance(node, _NOT_BEHAVIOUR) or _is_not_run(node):
         return
     if isinstance(node, ast.stmt):
         scope = replace(scope, statement=node.lineno)
-    for changed, after in (*_own_changes(node), *_conditions(node), *_assignments(node)):
-        yield scope, changed, after
+    yield scope, node
     for name, child in _children(node):
-        yield from _changes(child, _inner(node, name, scope))
+        yield from nodes_in_scope(child, _inner(node, name, scope))
 
 
 def _children(node: ast.AST) -> Iterator[tuple[str, ast.AST]]:
@@ -147,7 +172,7 @@ def _children(node: ast.AST) -> Iterator[tuple[str, ast.AST]]:
                 yield name, child
 
 
-def _inner(node: ast.AST, field: str, scope: _Scope) -> _Scope:
+def _inner(node: ast.AST, field: str, scope: Scope) -> Scope:
     """Return the scope of the child `field` of the AST `node`, which itself is in `scope`."""
     if isinstance(node, ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef) and field == "body":
         name = f"{scope.function}.{node.name}" if scope.function else node.name

@@ -1,7 +1,6 @@
-"""Runs the properties against one mutant, to see whether they kill it.
+"""Runs the properties against the original file or one mutant, to see whether they kill it.
 
-Each function here runs in a forked process that imports the project again. The source file is never
-written, and no bytecode of a mutant is kept.
+`baseline` and `trial` each run in a child process that imports the project again.
 """
 
 from __future__ import annotations
@@ -10,176 +9,355 @@ import enum
 import sys
 import time
 from collections.abc import Sequence
-from dataclasses import dataclass
-from functools import partial
-from importlib.machinery import SourceFileLoader
+from dataclasses import dataclass, field
 from pathlib import Path
-from types import CodeType
-from typing import Any
+from typing import NamedTuple
 
-from happysim.front.discovery.property_files import Target, collect_properties, expectations
+from happysim.errors import HandlerRaised, ProtocolError, ScenarioError
+from happysim.front.commands.mutate.loading import substitute, take_path
+from happysim.front.commands.mutate.searches import (
+    Behaviour,
+    Limits,
+    Searched,
+    Violated,
+    counts_work,
+    has_default_budget,
+    search,
+)
+from happysim.front.commands.mutate.variations import Crashes, crashes_in
+from happysim.front.discovery.property_files import (
+    CollectError,
+    Target,
+    collect_properties,
+    expectations,
+    scenario_name_of,
+)
 from happysim.front.reporting.errors_as_text import error_as_text
-from happysim.front.reporting.progress import ProgressLog
 from happysim.front.reporting.results import ResultStatus, result_of
+from happysim.model.connected import Connected
 from happysim.model.node import Node
+from happysim.model.note import NoteKind
+from happysim.sandbox.internal_errors import entries_of
+from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.search.check import group_by_scenario
-from happysim.search.explore import explore
-from happysim.spec.coverage.branches import tracing
-from happysim.spec.policy import capabilities
-from happysim.spec.property import Property
+from happysim.search.vacuity.required import missing_in
+from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
+from happysim.spec.suite import is_of_suite, members_in
+from happysim.spec.verdict import Verdict
 
-# A mutant may have infinitely many states. Its limit is a multiple of the baseline plus a constant.
-_TIMES_THE_WORLDS, _MORE_WORLDS = 10, 2_000
+Group = tuple[Scenario, list[Property]]
+# However many searches share a budget, each gets at least one of this many parts.
+_SHARES_MAX = 5
+# A search that counts its work may take this many times its nominal CPU time.
+_SLOWNESS = 3
+# The parts of `--seconds` for counted work, and for all searches. The import needs the rest.
+_COUNTED_PART, _SEARCHED_PART = 0.5, 0.8
+# A goal is lost if the original reaches it in this part of a sample, and a mutant not in all of it.
+_EARLY = 0.25
+# A mutant that takes this many times fewer steps than the original in its time may be hanging.
+_FEWER_STEPS = 10
+_SORTS_OF_GOALS = Sort.REACHABLE, Sort.QUIESCENT
+_TIME_RAN_OUT = "the time ran out in a search that ends without mutation"
 
 
 class MutantStatus(enum.Enum):
-    """The outcome of testing a mutant."""
+    """The outcome of testing a mutant. One that is `INVALID` leaves no scenario to check."""
 
     KILLED = "killed"
     SURVIVED = "survived"
     NOT_COVERED = "not covered"
     UNDECIDED = "inconclusive"
+    INVALID = "invalid"
+
+
+class Project(NamedTuple):
+    """The `file` to mutate, the `targets` with its properties, and the limits for each mutant.
+
+    `budget` is in nominal CPU seconds, and `seconds` is the user's limit on CPU time, if any.
+    """
+
+    file: Path
+    targets: list[Target]
+    budget: float
+    seconds: float | None
+    memory_mib: float
+
+    def limits(self, scenarios: Sequence[Scenario]) -> list[Limits]:
+        """Return the limits for the search of each of `scenarios`.
+
+        Those that would get the default budget share that of the mutant. Any other has a size of
+        its own, and is cut only if it takes a whole budget.
+        """
+        shares = min(sum(map(has_default_budget, scenarios)), _SHARES_MAX)
+        found = []
+        for scenario in scenarios:
+            budget = self.budget / shares if has_default_budget(scenario) else self.budget
+            seconds = _SLOWNESS * budget if counts_work(scenario) else budget
+            if self.seconds is not None:
+                budget = min(budget, _COUNTED_PART * self.seconds / len(scenarios))
+                seconds = min(seconds, _SEARCHED_PART * self.seconds / len(scenarios))
+            found.append(Limits(budget, seconds, self.memory_mib))
+        return found
 
 
 @dataclass(frozen=True)
 class Search:
-    """The search of one scenario on unmutated code: its cost, and the lines that it covers."""
+    """The search of one scenario on unmutated code.
+
+    Attributes:
+        number: Its place among the `groups_in` the targets.
+        title: The name of its scenario.
+        names: The names of its properties.
+        limits: What it gets for each mutant.
+        behaviour: What it saw.
+        is_stopped_early: Whether its limits have ended it.
+        passed: The names of the properties that passed. Only those can kill a mutant.
+        reached: By the name of a `reachable` property, the part of the limits that it took.
+        goals: The names of the properties that demand progress.
+        has_liveness: Whether one of those demands it of every run.
+        warnings: What keeps its properties from killing mutants.
+        is_of_suite: Whether a suite has made its scenario.
+        crashes: What its crashes can do.
+        has_programs: Whether it has programs.
+        has_saved_objects: Whether it has connected objects with a durable part.
+    """
 
     number: int
-    steps: int
-    seconds: float
-    max_worlds: int | None
-    lines: frozenset[int]
+    title: str
+    names: tuple[str, ...]
+    limits: Limits
+    behaviour: Behaviour
+    is_stopped_early: bool
+    passed: frozenset[str]
+    reached: dict[str, float]
+    goals: tuple[str, ...]
+    has_liveness: bool
+    warnings: tuple[str, ...]
+    is_of_suite: bool
+    crashes: Crashes
+    has_programs: bool
+    has_saved_objects: bool
 
 
 @dataclass(frozen=True)
 class Baseline:
-    """The searches of the original file, cheapest first, and the names of its node classes.
+    """What the original file does.
 
-    `defines_properties` is True if the file also defines properties or scenarios.
+    Attributes:
+        searches: Its searches, cheapest first.
+        import_seconds: The CPU time that it takes to collect the properties.
+        import_lines: The lines of its functions that run meanwhile.
+        nodes: The names of its node classes.
+        checks: The names of its scenarios, properties and suites.
+        property_files: The files that define the properties.
+        modules: The modules of happysim that its searches have imported.
     """
 
     searches: list[Search]
     import_seconds: float
+    import_lines: frozenset[int]
     nodes: frozenset[str]
-    defines_properties: bool
+    checks: frozenset[str]
+    property_files: tuple[Path, ...]
+    modules: tuple[str, ...]
 
 
-def substitute(file: Path, source: str) -> list[str]:
-    """Make later imports of `file` load `source` instead.
+@dataclass(frozen=True)
+class Outcome:
+    """The `status` of a mutant, the `reason` for it, and by number what its searches saw."""
 
-    Returns a list that collects the module name of each such import.
+    status: MutantStatus
+    reason: str = ""
+    behaviours: dict[int, Behaviour] = field(default_factory=dict)
+
+
+def baseline(project: Project, source: str) -> Baseline | str:
+    """Check the properties on `source`, the unmutated text of the project's file.
+
+    Returns an error message instead if they cannot test mutants, as if one fails already.
     """
-    usual, imported = SourceFileLoader.get_code, []
-
-    def get_code(loader: SourceFileLoader, name: str) -> CodeType | None:
-        if Path(loader.path).resolve() != file.resolve():
-            return usual(loader, name)
-        imported.append(name)
-        return compile(source, str(file), "exec", dont_inherit=True)
-
-    SourceFileLoader.get_code = get_code  # type: ignore[method-assign, assignment]
-    return imported
-
-
-def status_of(properties: Sequence[Property], report: Report) -> tuple[MutantStatus, str]:
-    """Return whether the search with `report` killed the mutant, and the property that says so.
-
-    The text has the name and the verdict of one of `properties`; it is "" if all have passed.
-    """
-    results = [result_of(prop, report) for prop in properties]
-    fates = {
-        ResultStatus.FAILED: MutantStatus.KILLED,
-        ResultStatus.UNDECIDED: MutantStatus.UNDECIDED,
-    }
-    for status, fate in fates.items():
-        for result in results:
-            if result.status is status:
-                # An unknown verdict after a complete search, such as a lost witness, fails a test.
-                is_whole = report.stopped in (None, "runs")
-                why = f"{result.prop.name}: {result.text}".partition("\n")[0]
-                return MutantStatus.KILLED if is_whole else fate, why
-    return MutantStatus.SURVIVED, ""
-
-
-def baseline(file: Path, source: str, targets: list[Target], memory_mib: float) -> Baseline | str:
-    """Check the properties in `targets` on `source`, the unmutated text of `file`.
-
-    Returns the cost and coverage of their searches, or an error message if they cannot test
-    mutants, for example because one fails already.
-    """
-    imported, began = substitute(file, source), time.process_time()
+    imported, began = substitute(project.file, source, probes=True), time.process_time()
     try:
-        with tracing(str(file).__eq__) as on_import:
-            groups = _groups(targets)
-        import_seconds, searches = time.process_time() - began, []
+        groups, files = groups_in(project.targets)
+        import_seconds, import_lines = time.process_time() - began, frozenset(take_path().counts)
+        searches, all_limits = [], project.limits([scenario for scenario, _ in groups])
         for number, (scenario, properties) in enumerate(groups):
-            began = time.process_time()
-            say = partial(print, file=sys.stderr, flush=True)
-            progress = ProgressLog(f"{scenario}, without mutation", say)
-            with tracing(str(file).__eq__) as traced:
-                report = _explore(scenario, properties, memory_mib=memory_mib, progress=progress)
-            if why := status_of(properties, report)[1]:
-                return f"without mutation, {why}; fix that, or name other properties"
-            most = _TIMES_THE_WORLDS * report.worlds + _MORE_WORLDS if report.complete else None
-            lines = frozenset({*on_import.get(str(file), ()), *traced.get(str(file), ())})
-            seconds = time.process_time() - began
-            searches.append(Search(number, report.steps, seconds, most, lines))
+            limits = all_limits[number]
+            searched = search(scenario, properties, limits)
+            raise_if_violated(properties, searched.report)
+            searches.append(_search_of(number, (scenario, properties), limits, searched))
+            scenario.renew()
+            take_path()
+    except Violated as violated:
+        text = verdict_text(violated.verdict)
+        return f"without mutation, {text}; fix that, or name other properties"
     except Exception as error:
         return error_as_text(error)
     if not groups:
         return "all of these properties are expected to fail; name some that hold"
     if not imported:
-        return f"none of these properties imports {file.name}; name properties that check it"
+        return f"none of these properties imports {project.file.name}; name some that check it"
+    if not any(one.behaviour.states or one.behaviour.runs for one in searches):
+        return "without mutation, no search took a step in time; give more --seconds or --budget"
     defined = vars(sys.modules[imported[0]])
-    nodes = [
-        name for name, each in defined.items() if isinstance(each, type) and issubclass(each, Node)
-    ]
-    homes = {scenario.function.__module__ for scenario, _ in groups}
-    states = imported[0] in homes or any(isinstance(each, Property) for each in defined.values())
-    searches.sort(key=lambda each: each.steps)
-    return Baseline(searches, import_seconds, frozenset(nodes), states)
+    classes = {name: value for name, value in defined.items() if isinstance(value, type)}
+    nodes = frozenset(name for name, kind in classes.items() if issubclass(kind, Node))
+    scenarios = [scenario.function for scenario, _ in groups]
+    checks = frozenset(
+        name
+        for name, value in defined.items()
+        if isinstance(value, Property)
+        or any(members_in(name, value))
+        or any(value is function for function in scenarios)
+    )
+    searches.sort(key=lambda one: one.behaviour.steps)
+    modules = tuple(name for name in sys.modules if name.startswith("happysim."))
+    return Baseline(searches, import_seconds, import_lines, nodes, checks, files, modules)
 
 
-def trial(
-    file: Path, source: str, targets: list[Target], searches: Sequence[Search], memory_mib: float
-) -> tuple[MutantStatus, str]:
-    """Run `searches` with `source`, a mutant of `file`, until one of them kills the mutant.
+def _search_of(number: int, group: Group, limits: Limits, searched: Searched) -> Search:
+    (scenario, properties), report = group, searched.report
+    passed, warnings = set(), []
+    for prop in properties:
+        is_sample = searched.behaviour.is_cut and prop.sort is not Sort.REACHABLE
+        if is_sample or result_of(prop, report).status is ResultStatus.PASSED:
+            passed.add(prop.name)
+        elif prop.sort is Sort.REACHABLE:
+            warnings.append(f"{prop.name} is not reached within the budget, so it kills nothing")
+        notes = (*report[prop].notes, *report.notes_on(prop))
+        # Another scenario of a suite may have the evidence that this one lacks.
+        if not prop.is_in_suite:
+            warnings += [str(note) for note in notes if note.kind is NoteKind.VACUOUS]
+    goals = [prop for prop in properties if prop.is_of_liveness or prop.sort in _SORTS_OF_GOALS]
+    tables = report.scenario.tables if "worlds" in vars(report.scenario) else None
+    kinds = [process.kind for process in tables.nodes] if tables else []
+    return Search(
+        number,
+        scenario_name_of(properties[0]) or str(scenario),
+        names_of(properties),
+        limits,
+        searched.behaviour,
+        searched.behaviour.is_cut or report.stopped == "budget",
+        frozenset(passed),
+        {prop.name: part for prop, part in searched.reached.items()},
+        names_of(goals),
+        any(prop.sort is not Sort.REACHABLE for prop in goals),
+        tuple(dict.fromkeys(warnings)),
+        is_of_suite(scenario),
+        crashes_in(scenario),
+        tables is not None and tables.has_programs,
+        any(issubclass(kind, Connected) and kind.connection.durable for kind in kinds),
+    )
 
-    `targets` name the properties. Returns the mutant's status and the reason, "" if it survived.
-    """
-    substitute(file, source)
-    outcome = MutantStatus.SURVIVED, ""
+
+def trial(project: Project, source: str, searches: Sequence[Search]) -> Outcome:
+    """Run `searches` with `source`, a mutant of the project's file, until one of them kills it."""
+    substitute(project.file, source, probes=True)
     try:
-        groups = _groups(targets)
-        for search in searches:
-            scenario, properties = groups[search.number]
-            most = scenario.bounds.max_worlds or search.max_worlds
-            report = _explore(scenario, properties, max_worlds=most, memory_mib=memory_mib)
-            fate, why = status_of(properties, report)
-            if fate is MutantStatus.KILLED:
-                return fate, why
-            if fate is MutantStatus.UNDECIDED:
-                outcome = fate, why
-    except Exception as error:
-        # `happysim check` would also fail with this error.
-        return MutantStatus.KILLED, error_as_text(error).partition("\n")[0]
+        groups, _ = groups_in(project.targets)
+    except CollectError as error:
+        return Outcome(MutantStatus.INVALID, _first_line(error))
+    take_path()
+    behaviours, doubt = {}, ""
+    for original in searches:
+        if original.number >= len(groups) or names_of(groups[original.number][1]) != original.names:
+            return Outcome(MutantStatus.INVALID, "it changes which properties there are")
+        scenario, properties = groups[original.number]
+        try:
+            searched = search(scenario, properties, _limits_for_mutant(original, project))
+            raise_if_violated(properties, searched.report)
+        except Violated as violated:
+            return Outcome(MutantStatus.KILLED, verdict_text(violated.verdict))
+        except Exception as error:
+            return _outcome_of_error(error)
+        status, reason = _status_without_violation(properties, searched, original)
+        if status is MutantStatus.KILLED:
+            return Outcome(status, reason)
+        doubt = doubt or reason
+        behaviours[original.number] = searched.behaviour
+        scenario.renew()
+    return Outcome(MutantStatus.UNDECIDED if doubt else MutantStatus.SURVIVED, doubt, behaviours)
+
+
+def _limits_for_mutant(original: Search, project: Project) -> Limits:
+    """Leave a mutant room to finish a search that the original has only just finished."""
+    if original.behaviour.is_cut or project.seconds is not None:
+        return original.limits
+    seconds = max(original.limits.seconds, 2 * original.behaviour.seconds)
+    return original.limits._replace(seconds=seconds)
+
+
+def _outcome_of_error(error: Exception) -> Outcome:
+    """Count `error` as a kill only if it is a check's objection to what the mutant does."""
+    if isinstance(error, ProtocolError | PropertyError):
+        return Outcome(MutantStatus.KILLED, _first_line(error))
+    if isinstance(error, ScenarioError | HandlerRaised) or _is_raised_by_user(error):
+        return Outcome(MutantStatus.INVALID, _first_line(error))
+    return Outcome(MutantStatus.UNDECIDED, f"happysim failed: {type(error).__name__}: {error}")
+
+
+def _is_raised_by_user(error: Exception) -> bool:
+    files = [entry.tb_frame.f_code.co_filename for entry in entries_of(error)]
+    return owner_of_file(files[-1]) is Owner.USER
+
+
+def _status_without_violation(
+    properties: Sequence[Property], searched: Searched, original: Search
+) -> tuple[MutantStatus, str]:
+    """Return what follows from the properties that passed in the `original`, and are now open."""
+    report, behaviour = searched.report, searched.behaviour
+    if behaviour.is_cut and _FEWER_STEPS * behaviour.steps < original.behaviour.steps:
+        return MutantStatus.UNDECIDED, "the time ran out after few steps; it may loop forever"
+    outcome = MutantStatus.SURVIVED, ""
+    for prop in properties:
+        result = result_of(prop, report)
+        if prop.name not in original.passed or result.status is ResultStatus.PASSED:
+            continue
+        text = f"{prop.name}: {result.text}".partition("\n")[0]
+        # An unknown verdict after a whole search, such as a lost witness, fails a test.
+        if report.stopped in (None, "runs"):
+            return MutantStatus.KILLED, text
+        if prop.sort is Sort.REACHABLE:
+            text = f"{prop.name}: not reached within the budget, unlike without mutation"
+            if original.reached.get(prop.name, 1) <= _EARLY:
+                return MutantStatus.KILLED, text
+            outcome = MutantStatus.UNDECIDED, text
+        elif report.stopped == "budget" and (missing := missing_in(report, prop)):
+            return MutantStatus.KILLED, f"{prop.name}: fails as vacuous: {missing[0].brief}"
+        elif not behaviour.is_cut or original.behaviour.is_complete:
+            outcome = MutantStatus.UNDECIDED, _TIME_RAN_OUT if behaviour.is_cut else text
     return outcome
 
 
-def _groups(targets: list[Target]) -> list[tuple[Scenario, list[Property]]]:
-    """Group the properties by scenario. Skip expected failures, because a mutant may fix those."""
+def raise_if_violated(properties: Sequence[Property], report: Report) -> None:
+    """Raise `Violated` if one of `properties` fails according to `report`."""
+    for prop in properties:
+        if (result := result_of(prop, report)).status is ResultStatus.FAILED:
+            raise Violated(result.verdict)
+
+
+def verdict_text(verdict: Verdict) -> str:
+    """Return the name of the property of `verdict` and the verdict, in one line."""
+    return f"{verdict.of.name}: {verdict}".partition("\n")[0]
+
+
+def _first_line(error: Exception) -> str:
+    return error_as_text(error).partition("\n")[0]
+
+
+def names_of(properties: Sequence[Property]) -> tuple[str, ...]:
+    """Return the names of `properties`."""
+    return tuple(prop.name for prop in properties)
+
+
+def groups_in(targets: list[Target]) -> tuple[list[Group], tuple[Path, ...]]:
+    """Return the properties in `targets` by scenario, and their files.
+
+    Expected failures are skipped, because a mutant may fix those.
+    """
     found = collect_properties(targets, Path.cwd())
     marked = expectations(found, Path.cwd())
-    return group_by_scenario([prop for _, prop in found if not (prop.must_break or prop in marked)])
-
-
-def _explore(scenario: Scenario, properties: Sequence[Property], **budgets: Any) -> Report:
-    policy = scenario.bounds.by
-    if in_one_process := capabilities(policy).in_one_process:
-        policy = in_one_process()  # Line coverage and CPU time are measured only in this process.
-    report = explore(scenario, *properties, by=policy, beyond_bound=False, **budgets)
-    scenario.renew()
-    return report
+    wanted = [prop for _, prop in found if not (prop.must_break or prop in marked)]
+    return group_by_scenario(wanted), tuple(dict(found))
