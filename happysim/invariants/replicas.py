@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
+from inspect import signature
 from typing import Any
 
 from happysim.errors import ScenarioError
@@ -10,8 +11,9 @@ from happysim.invariants.accessors import Accessor, make_property, same, shown
 from happysim.invariants.subjects import Subjects
 from happysim.model.node import Node
 from happysim.spec.liveness.divergence import Divergence
+from happysim.spec.liveness.updates import Update, Updates
 from happysim.spec.property import Property, Sort
-from happysim.spec.scenario import ScenarioLike
+from happysim.spec.scenario import ScenarioLike, scenario_of
 from happysim.spec.witness import Witness
 from happysim.worlds.past import Past
 from happysim.worlds.world import World
@@ -26,22 +28,35 @@ def converges(
     *,
     value: Accessor | None = None,
     of: type[Node] | None = None,
+    updates: Update | Collection[Update] | Any = None,
     **arguments: Any,
 ) -> Property:
     """State convergence: once the values have settled, all nodes that are up have equal ones.
 
     They have settled in a quiescent state. If gossip goes on forever, they have settled once no
-    node is down, no link is cut, and no run without a new fault can change a value. It is vacuous
-    if the values never differ. `suites.state_crdt` also checks that replicas with the same updates
-    are equal at every moment.
+    node is down, no link is cut, and no run without a new fault can change a value. With `updates`,
+    such a run makes no further update either, so it asks in every state whether the replicas agree
+    if the updates stop now. It is vacuous if the values never differ, or never settle.
+    `suites.state_crdt` also checks that replicas with the same updates are equal at every moment.
 
     Args:
         scenario: The scenario, as for `always`.
         value: The accessor for the replicated value.
         of: The class of the nodes to cover.
+        updates: The steps that write, one or a list: actions and timers, by name or as methods;
+            client scripts, by name or as functions; and the classes of the clients' requests. Do
+            not name a step that also gossips. If the scenario has a parameter `updates`, it goes
+            there instead, unless that parameter's default is a number and this is not.
         arguments: Keyword arguments for the scenario.
+
+    Raises:
+        ScenarioError: When it is checked, if one of `updates` matches nothing, or if they are given
+            for programs or external nodes.
     """
     read = Subjects("converges", of, value=value)
+    stopping = None if updates is None else _updates_of(updates, scenario)
+    if updates is not None and stopping is None:
+        arguments["updates"] = updates
 
     def difference(world: World) -> str:
         nodes = filter(read.is_up, read.nodes(world))
@@ -53,16 +68,35 @@ def converges(
 
     def converges(world: World) -> bool | str:
         """The replicas are equal once their values have settled."""
-        if (found := difference(world)) and any(e.is_up and e.timers for e in read.nodes(world)):
+        found = difference(world)
+        if found and stopping is not None:
+            return f"{found}; if the updates stop here, no later step changes a value"
+        if found and any(e.is_up and e.timers for e in read.nodes(world)):
             return f"{found}; the timers go on, but no later step changes a value"
         return found or True
 
-    def value_of(node: Any) -> Any:
-        return read.read("value", node) if read.covers(node.__class__) else None
+    def value_of(node: Any) -> tuple[Any, ...]:
+        is_replica = node.is_up and read.covers(node.__class__)
+        return (read.read("value", node),) if is_replica else ()
 
-    vars(converges)["happysim_divergence"] = Divergence(difference, value_of)
+    vars(converges)["happysim_divergence"] = Divergence(difference, value_of, stopping)
     witness = Witness(lambda world: bool(difference(world)), "the replicas never differed")
     return make_property(converges, scenario, arguments, witness, sort=Sort.QUIESCENT)
+
+
+def _updates_of(updates: object, scenario: ScenarioLike) -> Updates | None:
+    """Return the steps that `updates` names, or None if it is an argument for `scenario`."""
+    parameters = signature(scenario_of(scenario).function).parameters
+    named, own = Updates.of(updates), parameters.get("updates")
+    if own is not None and not isinstance(own.default, int | float):
+        return None
+    takes_any = any(each.kind is each.VAR_KEYWORD for each in parameters.values())
+    if named is None and own is None and not takes_any:
+        raise ScenarioError(
+            f"converges: updates={updates!r:.60} does not name a step; give the name or the method "
+            "of an action or a timer, a client's name, a class of requests, or a list of these"
+        )
+    return named
 
 
 def _difference(one: tuple[str, Any], other: tuple[str, Any]) -> str:

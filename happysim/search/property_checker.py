@@ -18,7 +18,7 @@ from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.search.evaluation_journal import JournaledProperty
 from happysim.search.outside_bound import is_checked
 from happysim.spec.constraint import parts_of
-from happysim.spec.liveness.divergence import is_eligible, settled_check
+from happysim.spec.liveness.divergence import settled_check
 from happysim.spec.memoization.memoized_property import OF_STATES, MemoizedProperty
 from happysim.spec.memoization.symmetric_property import SymmetricProperty
 from happysim.spec.property import Property, PropertyError, Sort
@@ -428,7 +428,7 @@ class PropertyChecker:
 def diverging_in(properties: Sequence[Property], tables: Tables) -> list[Property]:
     """Return the `quiescent` properties that replicas can also violate while their timers go on."""
     found = [each for each in properties if each.sort is Sort.QUIESCENT and each.divergence]
-    return found if found and is_eligible(tables) else []
+    return [each for each in found if each.divergence.covers(tables)]
 
 
 def reads_messages(reads: Iterable[tuple[Any, ...]]) -> bool:

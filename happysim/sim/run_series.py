@@ -479,7 +479,7 @@ class RunSeries:
         if self.broken.keys() - self.dropped:
             return ()
         found: list[str] = [
-            vacuous(f"{prop.name} had nothing to check", "it had nothing to check", prop.name)
+            _unevaluated(prop)
             for at, prop in enumerate(self.properties)
             if prop.sort in _WARN_IF_UNEVALUATED and not self.evaluations[at] and self.made
             if at not in self.broken
@@ -533,3 +533,10 @@ class RunsSoFar:
     worlds: int
     steps: int
     depth: int = 0
+
+
+def _unevaluated(prop: Property) -> Note:
+    """Return the warning that no run has evaluated `prop`."""
+    if prop.divergence:
+        return prop.divergence.never_settled(prop.name)  # type: ignore[no-any-return]
+    return vacuous(f"{prop.name} had nothing to check", "it had nothing to check", prop.name)

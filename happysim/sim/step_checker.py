@@ -26,6 +26,9 @@ from happysim.worlds.past import pasts_of
 
 # The most values of a monitor's state to scan for references to live nodes.
 _PARTS_MAX = 200
+# `converges` with `updates=` costs many handler calls. So it is checked after this many steps, or
+# in a long run once that has grown by one part in the second number.
+_STOP_STEPS, _STOP_GROWTH = 5, 16
 
 
 class CheckedProperty:
@@ -77,6 +80,8 @@ class StepChecker:
             CheckedProperty(each) for each in props if each.sort is Sort.STEP_ALWAYS
         ]
         self._at_end = [each for each in props if each.sort in _AT_END]
+        self._with_updates = [each for each in props if each.divergence and each.divergence.updates]
+        self._steps, self._next_stop = 0, _STOP_STEPS
         pasts = [*dict.fromkeys(past for each in props for past in pasts_of(each.function))]
         self._pasts = LivePasts(world, pasts, self._fields) if pasts else None
         # Each monitor of this run, with its property.
@@ -157,6 +162,8 @@ class StepChecker:
             changed.add(PAST)
         if self._monitors:
             self._run_monitors(process.name)
+        if self._with_updates:
+            self._check_convergence()
         if not has_work:
             return
         version = self._history.version
@@ -278,14 +285,27 @@ class StepChecker:
         for checked in list(self._every_step):
             self._evaluate(checked, is_last=True)
         for prop in self._at_end:
-            if prop.sort is Sort.QUIESCENT and not prop.applies_to(self.world):
-                if prop.divergence and not prop.divergence.is_differing(self.world):
-                    self._evaluations[prop] = 1  # The replicas agree, although they are busy.
-                continue
-            said = prop.judge(self.world)  # type: ignore[arg-type]
-            self._evaluations[prop] = self._evaluations.get(prop, 0) + 1
-            if said is not None:
-                self._record_violation(prop, said)
+            self._check_if_settled(prop)
+
+    def _check_if_settled(self, prop: Property) -> None:
+        """Evaluate the end-of-run property `prop`, unless it needs a state that has settled."""
+        if prop.sort is Sort.QUIESCENT and not prop.applies_to(self.world):
+            is_unchecked = prop.divergence and prop not in self._evaluations
+            if is_unchecked and prop.divergence.of_any_values.is_permanent(self.world):
+                self._evaluations[prop] = 1  # A difference would have counted here.
+            return
+        said = prop.judge(self.world)  # type: ignore[arg-type]
+        self._evaluations[prop] = self._evaluations.get(prop, 0) + 1
+        if said is not None:
+            self._record_violation(prop, said)
+
+    def _check_convergence(self) -> None:
+        """Ask now and then whether the replicas would agree if their updates stopped."""
+        self._steps += 1
+        if self._steps >= self._next_stop:
+            self._next_stop = self._steps + max(_STOP_STEPS, self._steps // _STOP_GROWTH)
+            for prop in self._with_updates:
+                self._check_if_settled(prop)
 
 
 _ALWAYS_STEPS = {Kind.FIRE, Kind.ACT, Kind.INVOKE, Kind.START, Kind.CRASH, Kind.RESTART}

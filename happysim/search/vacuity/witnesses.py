@@ -50,6 +50,14 @@ class Witnesses:
         self._of_quiescence = [each for each in owners if bounds.budget and _needs_quiescence(each)]
         self._no_quiescence = [*map(_no_quiescence, self._of_quiescence[:1])]
         self.companions |= dict.fromkeys(self._no_quiescence)
+        # A simulation knows by itself whether values have settled.
+        settling = () if can.is_simulated or _has_checkpoint(by) else owners
+        self._never_settled = {
+            prop: _never_settled(prop)
+            for prop in settling
+            if prop.divergence and not prop.must_break
+        }
+        self.companions |= dict.fromkeys(self._never_settled.values())
 
     def hidden_from(self, progress: Any) -> Any:
         """Wrap `progress` so that it is not told of the hidden properties that test for vacuity."""
@@ -97,6 +105,12 @@ class Witnesses:
                 warnings.append(
                     vacuous(f"{prop.name} is vacuous: {lack}", lack, prop.name, missing)
                 )
+        warnings += [
+            prop.divergence.never_settled(prop.name)
+            for prop, companion in self._never_settled.items()
+            if not (is_cut_short or report[companion].broken or report[prop].broken)
+            if companion not in undecided
+        ]
         found = (*dict.fromkeys(warnings), *report.warnings)
         if (evidence := report.evidence) and is_of_suite(report.scenario):
             # Runs are counted by a few of their states, but a companion is checked in all.
@@ -119,8 +133,7 @@ def _inferred(prop: Property, scenario: Scenario, by: Policy) -> Iterator[Witnes
     They are inferred from the kind of `prop`, or from its source.
     """
     can = capabilities(by)
-    # A checkpoint lists the properties of its search.
-    if is_of_suite(scenario) or getattr(by, "checkpoint", None) or getattr(by, "resume", None):
+    if is_of_suite(scenario) or _has_checkpoint(by):
         return
     if not can.is_simulated:
         tables = scenario.tables
@@ -142,6 +155,22 @@ def _inferred(prop: Property, scenario: Scenario, by: Policy) -> Iterator[Witnes
         yield from filter(None, (trigger_witness(each.function) for each in parts))
     elif prop.sort.is_of_clients and (can.is_simulated or can.is_sampling):
         yield Witness(_has_response, "no client was ever answered", is_inferred=True)
+
+
+def _has_checkpoint(by: Policy) -> bool:
+    """Return whether `by` has a checkpoint, which lists the properties of its search."""
+    return bool(getattr(by, "checkpoint", None) or getattr(by, "resume", None))
+
+
+def _never_settled(prop: Property) -> Property:
+    """Return a companion of the `converges` property `prop` that any settled state violates."""
+
+    def is_never_checked(world: World) -> bool:
+        return False
+
+    divergence = prop.divergence.of_any_values
+    vars(is_never_checked).update(happysim_is_companion=True, happysim_divergence=divergence)
+    return Property(Sort.QUIESCENT, prop.scenario, is_never_checked, prop.name)
 
 
 def _needs_quiescence(prop: Property) -> bool:

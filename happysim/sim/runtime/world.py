@@ -6,7 +6,7 @@ logged, so that a property is evaluated again only if something that it read has
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any, NoReturn
 
 from happysim.content.describe import describe
@@ -328,15 +328,25 @@ class LiveWorld(NodesByName):
         self._note_present("is_terminal")
         return self._cluster.is_terminal
 
-    def without_time(self) -> tuple[Tables, list[Any], list[Envelope]] | None:
-        """For the engine: return the tables, local states and messages that a search would have.
+    @property
+    def initial_tables(self) -> Tables:
+        """For the engine: the tables that a search from the initial state would use."""
+        return self._cluster.initial_world.tables
 
-        Return None while a fault is in force, or a client script has not ended.
+    def without_time(
+        self, has_stopped: Callable[[int, str, Any], bool]
+    ) -> tuple[list[Any], list[Envelope]] | None:
+        """For the engine: return the local states and messages that a search would have.
+
+        Return None while a fault is in force, or a client script has not ended. It counts as ended
+        if it awaits no response, and `has_stopped(slot, name, its next request)`.
         """
         cluster, states = self._cluster, list[Any]()
         for each in cluster.processes.values():
             if not isinstance(each, LiveNode):
-                if each.script.request is not None:
+                asked = each.script.request
+                is_stopped = not each.waiting and has_stopped(each.slot, each.name, asked)
+                if asked is not None and not is_stopped:
                     return None
                 states.append(cluster.initial_state(each))
             elif each.gate is not None or each.waiting:
@@ -346,10 +356,9 @@ class LiveWorld(NodesByName):
                 states.append(NodeState(each.status, each.fields(), timers, version=each.version))
         if any(each.cuts or each.clogs or each.holds_back for each in cluster.routes()):
             return None
-        tables = cluster.initial_world.tables
-        slots = tables.slot_of
+        slots = self.initial_tables.slot_of
         sent = [(slots[e.source], slots[e.target.name], it) for e, it in cluster.on_their_way()]
-        return tables, states, [Envelope(a, b, freeze(it), None, "", None) for a, b, it in sent]
+        return states, [Envelope(a, b, freeze(it), None, "", None) for a, b, it in sent]
 
     @property
     def script_calls(self) -> dict[str, Any]:

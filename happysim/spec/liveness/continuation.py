@@ -124,6 +124,10 @@ class Steps:
         self.readers: set[tuple[int, str]] = set()
         self.outcomes, self.events = cache(self._outcomes), cache(self._events)
 
+    def over(self, tables: Tables) -> Steps:
+        """Return steps with the same rules, and no cache, for other `tables` of these processes."""
+        return Steps(tables, self.duty, fills_rows=False)
+
     def _events(self, slot: int, state: int) -> dict[Event, Duty]:
         """Return the enabled timers, actions and requests that have to happen."""
         name = self.tables.names[slot]

@@ -16,7 +16,7 @@ from happysim.model.message_class import message_class
 from happysim.model.timer import DataTimer, name_of
 from happysim.sandbox.stacks import is_supported
 from happysim.spec.liveness.branch_distances import Approach, Distances
-from happysim.spec.liveness.continuation import Continuation, Ending, Start, Steps
+from happysim.spec.liveness.continuation import Continuation, Ending, Start
 from happysim.spec.liveness.counters import ROUNDS_MAX, blind_jumps, counters_of, moved_on
 from happysim.step.local_step import Event
 from happysim.worlds.local_world import MessagesRead
@@ -115,7 +115,7 @@ class _Leg:
 
 
 def _sequel(run: Continuation, start: Start) -> Continuation:
-    steps = Steps(start.world.tables, run.steps.duty, fills_rows=False)
+    steps = run.steps.over(start.world.tables)
     steps.needs_inboxes, steps.readers = run.steps.needs_inboxes, {*run.steps.readers}
     return (start.kind or Continuation)(steps, start, run.demand, 0, run.rounds)
 
