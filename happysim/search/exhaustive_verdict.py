@@ -10,6 +10,7 @@ from happysim.model.choice import Choice
 from happysim.model.note import info, sampled, unexplored
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.property_checker import diverging_in
+from happysim.spec.liveness.divergence import ONLY_QUIESCENT
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
 from happysim.spec.stop_reason import Stop
@@ -18,7 +19,6 @@ from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 
 # The number of steps that a note shows of a run that never becomes quiescent.
 _SHOWN = 4
-_ONLY_QUIESCENT = "a search with checkpoints does not compare replicas whose timers go on"
 
 
 def infinite_space_advice(scenario: Scenario, more: str = "") -> str:
@@ -93,10 +93,10 @@ def _quiescent_verdict(search: CheckedSearch, holds: Holds, repeated: Sequence[C
                 info(f"some runs never become quiescent, because they can repeat: {steps}{more}")
             )
         if is_partial:
-            notes.append(unexplored(_ONLY_QUIESCENT))
+            notes.append(unexplored(ONLY_QUIESCENT))
         return replace(holds, waiting=waiting, endless=tuple(repeated), notes=tuple(notes))
     if is_partial:
-        return Unknown(holds.of, reason=f"no state is quiescent, and {_ONLY_QUIESCENT}")
+        return Unknown(holds.of, reason=f"no state is quiescent, and {ONLY_QUIESCENT}")
     why = "no state is quiescent, so there was nothing to check"
     if holds.of.divergence:
         why = "no state is quiescent, and no lasting difference was found, which is not a proof"

@@ -16,6 +16,7 @@ from happysim.search.liveness.monitor_state import MonitorState
 from happysim.search.property_checker import Finding, PropertyChecker
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import PropertyError, Sort
+from happysim.spec.witness import is_companion
 from happysim.worlds.local_world import EmptyCells, LocalWorld, MessagesRead
 from happysim.worlds.tables.rows import Effect
 from happysim.worlds.world import World
@@ -175,11 +176,16 @@ class GuidedChecker:
         try:
             return check(*map(self._without_messages, states))
         except MessagesRead:
-            self.property_checker.world_class = World
-            self.reads.add([(0, "inbox", 0)])
             # An earlier property may have failed before this one was reached.
             self.property_checker.reopen(dict(list(self.property_checker.findings.items())[:found]))
-            return LEARNED | check(*map(self._with_messages, states))
+        with overriding(self.property_checker, "world_class", World):
+            bits = check(*map(self._with_messages, states))
+        decided = [*self.property_checker.findings][found:]
+        # The witness that `converges` is not vacuous reads messages, usually only once.
+        if not any(is_companion(prop) and prop.divergence for prop in decided):
+            self.property_checker.world_class = World
+            self.reads.add([(0, "inbox", 0)])
+        return LEARNED | bits
 
     def _without_messages(self, state: State) -> Numbers:
         states, _, fault_state, history = state

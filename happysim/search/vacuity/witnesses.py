@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from happysim.model.note import info, vacuous
+from happysim.model.note import Note, info, unexplored, vacuous
 from happysim.model.program_node import members_of
 from happysim.sandbox.watchdog import limit_reached
 from happysim.search.checked_search import FilteredProgress
@@ -15,6 +15,7 @@ from happysim.search.vacuity.ended_programs import ended_program_witnesses
 from happysim.search.vacuity.sources import is_users
 from happysim.search.vacuity.triggers import trigger_witness
 from happysim.spec.evidence import Evidence
+from happysim.spec.liveness.divergence import ONLY_QUIESCENT
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.report import Report
@@ -51,11 +52,10 @@ class Witnesses:
         self._no_quiescence = [*map(_no_quiescence, self._of_quiescence[:1])]
         self.companions |= dict.fromkeys(self._no_quiescence)
         # A simulation knows by itself whether values have settled.
-        settling = () if can.is_simulated or _has_checkpoint(by) else owners
+        converging = [e for e in owners if e.divergence and not (e.must_break or can.is_simulated)]
+        self._checkpointed = converging if _has_checkpoint(by) else []
         self._never_settled = {
-            prop: _never_settled(prop)
-            for prop in settling
-            if prop.divergence and not prop.must_break
+            prop: _never_settled(prop) for prop in converging if prop not in self._checkpointed
         }
         self.companions |= dict.fromkeys(self._never_settled.values())
 
@@ -105,12 +105,8 @@ class Witnesses:
                 warnings.append(
                     vacuous(f"{prop.name} is vacuous: {lack}", lack, prop.name, missing)
                 )
-        warnings += [
-            prop.divergence.never_settled(prop.name)
-            for prop, companion in self._never_settled.items()
-            if not (is_cut_short or report[companion].broken or report[prop].broken)
-            if companion not in undecided
-        ]
+        if not is_cut_short:
+            warnings += self._of_convergence(report, undecided)
         found = (*dict.fromkeys(warnings), *report.warnings)
         if (evidence := report.evidence) and is_of_suite(report.scenario):
             # Runs are counted by a few of their states, but a companion is checked in all.
@@ -118,6 +114,20 @@ class Witnesses:
             least = {name: 1 for name in names if not evidence.counts.get(name)}
             report = replace(report, evidence=evidence + Evidence(counts=least))
         return replace(report, verdicts=verdicts, warnings=found)
+
+    def _of_convergence(self, report: Report, undecided: Collection[Property]) -> Iterator[Note]:
+        """Yield a warning for each `converges` that no state of `report` could have violated."""
+        for prop, companion in self._never_settled.items():
+            # A prover that declines a companion reports that it holds, although it is not complete.
+            is_declined = report[companion].holds and not report.complete
+            is_checked = report[companion].broken or report[prop].broken
+            if not (is_checked or is_declined or companion in undecided):
+                yield prop.divergence.never_settled(prop.name)
+        for prop in self._checkpointed:
+            # The verdict of a complete search says this itself.
+            is_open = not (report.complete or report[prop].broken)
+            if is_open and prop.divergence.covers(report.scenario.tables):
+                yield unexplored(ONLY_QUIESCENT, "", prop.name)
 
 
 def _declared(prop: Property, bounds: Bounds) -> Iterator[Witness]:

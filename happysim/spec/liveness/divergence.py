@@ -23,6 +23,8 @@ from happysim.step.local_step import DOWN, UP, NodeState
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
+ONLY_QUIESCENT = "a search with checkpoints does not compare replicas whose timers go on"
+
 
 class Divergence:
     """Recognizes the settled states in which `differs(world)`, if the `updates` stop there.
@@ -85,7 +87,10 @@ class Divergence:
                 "replicas agree if those stop (programs must end their writes and timers instead)"
             )
         else:
-            advice = "a fault or a client remained, or updates= leaves out a step that writes"
+            advice = (
+                "updates= leaves out a step that writes, or a fault or a client always remained, "
+                "or a handler that gossips reads its clock"
+            )
         text = f"{name} is vacuous: {lack}, so it could not fail; {advice}"
         return vacuous(text, f"{lack}, see updates=", name)
 
