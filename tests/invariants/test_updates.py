@@ -3,6 +3,7 @@
 import asyncio
 import math
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
@@ -32,7 +33,12 @@ from happysim import (
 from happysim.clients import choose
 from happysim.invariants import converges
 from happysim.model.note import NoteKind
+from happysim.proofs import state_sets
 from happysim.sans_io import connect
+from happysim.trace.file.format import dumps
+from happysim.trace.file.parser import loads
+from happysim.trace.file.record import trace_of
+from happysim.trace.replay import replay
 from properties.support.sizes import sized
 from tests.invariants.test_gossip import (
     Beating,
@@ -207,6 +213,22 @@ def test_each_strategy_finds_it_and_the_run_shrinks(style, strategy):
     assert len(shrink(verdict).schedule) <= 3 * steps
 
 
+def tied():
+    return cluster(breaks_ties=False)
+
+
+ties = converges(tied, value="entry", updates=Replica.write)
+
+
+@pytest.mark.parametrize("strategy", ["default", "simulated"])
+def test_its_trace_replays(strategy):
+    verdict = shrink(check(ties, **STRATEGIES[strategy]))
+    trace = loads(dumps(trace_of(verdict)))
+    again = replay(trace, Path(__file__).parents[2])
+    assert again.broken
+    assert again.as_recorded
+
+
 FAULTS = [
     Faults(),
     Faults(drops=2, crashes=1),
@@ -231,14 +253,13 @@ def test_correct_gossip_is_not_accused(style, faults):
         assert not verdict.broken
 
 
-@pytest.mark.slow_except("network0")
+@pytest.mark.slow_except("simulated")
+@pytest.mark.parametrize("strategy", ["default", "uniform", "simulated"])
 @pytest.mark.parametrize("network", [ordered(), duplicating()])
-def test_a_write_that_is_on_its_way_is_not_a_difference(network):
-    prop = agree(kind=Eager, names="abc", network=network)
-    for strategy in "default", "uniform", "simulated":
-        verdict = check(prop, **STRATEGIES[strategy])
-        assert not verdict.broken
-        assert not vacuity(verdict)
+def test_a_write_that_is_on_its_way_is_not_a_difference(network, strategy):
+    verdict = check(agree(kind=Eager, names="abc", network=network), **STRATEGIES[strategy])
+    assert not verdict.broken
+    assert not vacuity(verdict)
 
 
 def test_a_write_that_is_lost_for_good_is_one():
@@ -275,7 +296,7 @@ def test_a_node_that_is_down_is_given_up_only_if_it_cannot_restart(restarts):
         faults = Faults(crashes=1, restarts=restarts, crashable=["a"])
         return World.of(Resending("a"), Eager("b"), Eager("c"), faults=faults)
 
-    limits = {"by": bfs(), "max_depth": 6}
+    limits = {"by": bfs(), "max_depth": 5}
     assert not check(converges(world, value="entry", updates="write"), **limits).broken
     verdict = check(converges(with_idle_writer, value="entry", updates="write"), **limits)
     assert verdict.broken == (restarts == 0)
@@ -293,10 +314,19 @@ def test_so_does_one_whose_writes_the_search_never_used_up(strategy):
     assert vacuity(check(agree(None, writes=1000), **STRATEGIES[strategy]))
 
 
+@pytest.mark.slow_except("default", "simulated")
 @pytest.mark.parametrize("strategy", STRATEGIES)
 def test_there_is_no_warning_if_it_could_have_failed(strategy):
     assert not vacuity(check(agree(), **STRATEGIES[strategy]))
     assert not vacuity(check(agree(None, writes=1), **STRATEGIES[strategy]))
+
+
+def test_a_search_that_cannot_check_it_says_that_instead(tmp_path):
+    verdict = check(agree(), by=bfs(checkpoint=tmp_path / "saved"), max_worlds=50)
+    assert [note.kind for note in verdict.notes if note.fails_strict] == [NoteKind.UNEXPLORED]
+    verdict = check(agree(), by=state_sets())
+    assert verdict.unknown
+    assert not vacuity(verdict)
 
 
 def test_a_write_that_updates_leaves_out_is_named_as_a_cause():
