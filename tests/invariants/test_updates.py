@@ -296,7 +296,7 @@ def test_a_node_that_is_down_is_given_up_only_if_it_cannot_restart(restarts):
         faults = Faults(crashes=1, restarts=restarts, crashable=["a"])
         return World.of(Resending("a"), Eager("b"), Eager("c"), faults=faults)
 
-    limits = {"by": bfs(), "max_depth": 5}
+    limits = {"by": bfs(), "max_depth": 6}
     assert not check(converges(world, value="entry", updates="write"), **limits).broken
     verdict = check(converges(with_idle_writer, value="entry", updates="write"), **limits)
     assert verdict.broken == (restarts == 0)
