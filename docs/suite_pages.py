@@ -45,11 +45,11 @@ def server_lock() -> list[Suite]:
 # The suites that need arguments. Each of the others is built with its defaults.
 EXAMPLES: dict[str, Callable[[], list[Suite]]] = {
     "replicated_log": lambda: general(
-        "replicated_log", "request", "committed", "term", "leads", "log"
+        "replicated_log", "request", "committed", "term", "leads", "log", stable=True
     ),
     "consensus": lambda: general("consensus", "request", "decided"),
     "leader_election": lambda: general(
-        "leader_election", "leads", "term", "leader", exclusive=True
+        "leader_election", "leads", "term", "leader", exclusive=True, stable=True
     ),
     "linearizable_store": lambda: general("linearizable_store", "request"),
     "fenced_lock": lambda: general("fenced_lock", "request", "token", lease=10),

@@ -111,6 +111,8 @@ SHARED_DRAW, UNIQUE_DRAWS = "shared random value", "unique random values"
 TIMERS_LEFT = "timers left"
 # The `detail` of the assumption that a server's polls may oversleep.
 LATE_POLLS = "late polls"
+# The `detail` of a note that no crash was injected inside the first `on_start` of a node.
+FIRST_START = "first start"
 
 info = partial(Note, NoteKind.INFO)
 hint = partial(Note, NoteKind.HINT)

@@ -34,12 +34,18 @@ class SubmitRaised:
 class Submission:
     """How a program answers a `Submit`: by `submit`, whose exceptions `no_effect` are definite.
 
-    Unless it `has_results`, the response is None, because the clients do not read it.
+    Unless it `has_results`, the response is None, because the clients do not read it. The user
+    also expects the exceptions `unknown`.
     """
 
     submit: Member
     no_effect: type | tuple[type, ...]
     has_results: bool
+    unknown: type | tuple[type, ...] = ()
+
+    def expects(self, error: Exception) -> bool:
+        """Return whether the user has said what `error` means."""
+        return isinstance(error, (self.no_effect, self.unknown))
 
     def call(self, app: Any, operation: Any) -> Any:
         """Return the result of `submit` for `operation`. It also gets `app` if it requires two."""

@@ -17,6 +17,9 @@ class Fate(enum.Enum):
     HELD = "ended a task that was never awaited"
     JOB = "ended an executor's job whose result was never read"
     AWAITED = "was awaited"
+    # The `submit=` of a suite has raised it: by accident, or perhaps to refuse the request.
+    SUBMIT = "was raised by submit="
+    REFUSED = "was raised by submit=, perhaps on purpose"
 
 
 @dataclass(frozen=True)
@@ -32,6 +35,27 @@ class Uncaught:
         return f"{self.name}{self.place and f' ({self.place})'} {self.fate.value}"
 
 
+@dataclass(frozen=True)
+class Answered:
+    """The `submit=` of the program `server` has returned, or has refused a request."""
+
+    server: str
+
+
+@dataclass(frozen=True)
+class NotReady:
+    """The `submit=` of `server` has raised `uncaught` before its first answer since its start.
+
+    That is a bug only if the server never answers, because it may still have been starting.
+    """
+
+    server: str
+    uncaught: Uncaught
+
+
+Record = Uncaught | Answered | NotReady
+
+
 class _CurrentRun:
     """Collects such exceptions. A process makes one run at a time.
 
@@ -40,7 +64,7 @@ class _CurrentRun:
     """
 
     def __init__(self) -> None:
-        self.found: dict[Uncaught, None] = {}
+        self.found: dict[Record, None] = {}
         self.holding: WeakValueDictionary[str, Any] = WeakValueDictionary()
         self.so_far: dict[tuple[str, str], Uncaught] = {}
 
@@ -51,10 +75,11 @@ class _CurrentRun:
             self.so_far[key] = uncaught
 
     def fatal_so_far(self) -> list[Uncaught]:
-        """Return those of `so_far` that were not awaited. Another thread may be adding one."""
-        return [each for each in self.so_far.copy().values() if each.fate is not Fate.AWAITED]
+        """Return those of `so_far` that nothing has caught. Another thread may be adding one."""
+        caught = Fate.AWAITED, Fate.SUBMIT, Fate.REFUSED
+        return [each for each in self.so_far.copy().values() if each.fate not in caught]
 
-    def take(self) -> frozenset[Uncaught]:
+    def take(self) -> frozenset[Record]:
         """Return those since the last call. Call it before a run, and while its programs exist."""
         for loop in [*self.holding.values()]:
             loop.note_held()

@@ -91,6 +91,8 @@ class Loop(TimedLoop):
         self.aborted_by: HappysimError | None = None
         # An error that ends the program although its main task has not raised it.
         self.failure: BaseException | None = None
+        # Whether the `submit=` of a suite has answered a request.
+        self.has_answered = False
         # The last errors that asyncio or `threading` would have logged, with their tracebacks.
         self.logged: deque[Stack] = deque(maxlen=_LOGGED_MAX)
         # The failed assertions that may yet turn out to be caught; see `caught_assertions.py`.
@@ -248,6 +250,8 @@ class Loop(TimedLoop):
         """
         if not self.is_over and (own := own_error(error)) is not None:
             self.aborted_by = self.aborted_by or rejection(self.config.name, own)
+        elif not self.is_over and isinstance(error, ProgramError):
+            self.aborted_by = self.aborted_by or error
         elif is_assertion(error) or memory_error_in(error):
             self.failure = self.failure or error
         elif not self.is_over and not isinstance(error, asyncio.CancelledError):
@@ -262,13 +266,18 @@ class Loop(TimedLoop):
 
     def note_uncaught(self, error: BaseException, fate: Fate) -> Uncaught:
         """Record that `error` has ended a thread or a task in this run, and return the record."""
-        ownership, known = self.config.ownership, UNCAUGHT.found
+        found = self.describe_uncaught(error, fate)
+        UNCAUGHT.found.setdefault(found)
+        UNCAUGHT.see(found)
+        return found
+
+    def describe_uncaught(self, error: BaseException, fate: Fate) -> Uncaught:
+        """Return the record of `error`, with a traceback if a warning may need one."""
+        ownership = self.config.ownership
         found = Uncaught(type(error).__name__, place_of_error(error, ownership), fate)
-        if found not in known and fate is not Fate.AWAITED:
+        if found not in UNCAUGHT.found and fate not in (Fate.AWAITED, Fate.REFUSED):
             stack = error_stack(f"traceback in program {self.config.name}", error, ownership)
             found = replace(found, traceback=_ADDRESS.sub("0x0", "\n".join(stack_lines([stack]))))
-        known.setdefault(found)
-        UNCAUGHT.see(found)
         return found
 
     def note_newly_held(self, error: BaseException) -> None:

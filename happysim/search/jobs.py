@@ -9,10 +9,10 @@ from functools import partial
 
 from happysim.content.garbage_collection import rare_collection
 from happysim.errors import ScenarioError
-from happysim.model.note import NoteKind, as_notes
+from happysim.model.note import FIRST_START, NoteKind, as_notes, assumption
 from happysim.model.program_control import WrongMerge
 from happysim.model.uncaught import Uncaught
-from happysim.search.checked_search import Progress
+from happysim.search.checked_search import FilteredProgress, Progress
 from happysim.search.engines import ADVERSARY, engine_for, subject_of
 from happysim.search.exhaustive import OBJECTS_PER_COLLECTION
 from happysim.search.initial_states import initial_violations
@@ -20,6 +20,7 @@ from happysim.search.liveness.dispatch import Job, jobs_for, merged, sharing_tim
 from happysim.search.liveness.recovery_runs import with_undecided_recoveries
 from happysim.search.programs.adversarial import adversarial
 from happysim.search.programs.cut_off import WithoutCutOff, unless_cut_off
+from happysim.search.programs.exact_sleeps import may_oversleep, with_exact_sleeps
 from happysim.search.programs.sampling import with_samples
 from happysim.search.strategies.guided import as_asked
 from happysim.search.vacuity.required import with_more_work, with_work_required
@@ -32,6 +33,7 @@ from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.stop_reason import stop_in
+from happysim.spec.suite import is_of_suite
 from happysim.spec.verdict import Broken, Unknown, Verdict
 from happysim.worlds.confirmation import confirm
 from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp
@@ -63,13 +65,26 @@ def search(
     bounds: Bounds,
     properties: Sequence[Property],
     progress: Progress | None = None,
+) -> Report:
+    """Check `properties` over `scenario` with the strategy `bounds.by`, and return one report."""
+    if not may_oversleep(scenario):
+        return _search(scenario, bounds, properties, progress)
+    # A violation is not announced before it is confirmed.
+    quiet = FilteredProgress(progress, lambda _: True) if hasattr(progress, "found") else progress
+    report = _search(scenario, bounds, properties, quiet)
+    again = partial(_search, properties=properties, progress=quiet, may_go_on=False)
+    return with_exact_sleeps(report, again, bounds)
+
+
+def _search(
+    scenario: Scenario,
+    bounds: Bounds,
+    properties: Sequence[Property],
+    progress: Progress | None,
     *,
     may_go_on: bool = True,
 ) -> Report:
-    """Check `properties` over `scenario` with the strategy `bounds.by`, and return one report.
-
-    If it `may_go_on`, a suite's scenario that lacks evidence gets more work.
-    """
+    """See `search`. If it `may_go_on`, a suite's scenario that lacks evidence gets more work."""
     began, given, bounds = time.perf_counter(), bounds, as_asked(bounds)
     if engine_for(scenario, bounds.by) is ADVERSARY:
         bounds = adversarial(bounds)
@@ -80,7 +95,7 @@ def search(
             timed = under_timing(scenario, job, bounds.by)
             reports.append(run_job(scenario, timed, planned.witnesses.hidden_from(progress)))
         report = with_work_required(finish(planned, reports))
-    again = partial(search, scenario, properties=properties, progress=progress, may_go_on=False)
+    again = partial(_search, scenario, properties=properties, progress=progress, may_go_on=False)
     return with_more_work(report, again, given, began) if may_go_on else report
 
 
@@ -193,9 +208,19 @@ def finish(planned: JobPlan, reports: list[Report]) -> Report:
     if planned.warnings:
         report = replace(report, warnings=(*report.warnings, *planned.warnings))
     report = with_undecided_recoveries(planned.witnesses.applied(report))
+    if is_of_suite(scenario) and scenario.bounds.unknown_passes:
+        report = _with_first_starts_assumed(report)
     if decided:
         report = replace(report, verdicts={**decided, **report.verdicts})
     return report
+
+
+def _with_first_starts_assumed(report: Report) -> Report:
+    """Return `report` with an assumption in place of a gap that only its suite could close."""
+    assumed = assumption("no node crashes inside its first on_start")
+    notes = as_notes(report.held_fixed, NoteKind.ASSUMPTION)
+    held_fixed = [assumed if note.detail == FIRST_START else note for note in notes]
+    return replace(report, held_fixed=tuple(held_fixed))
 
 
 def _simulation_warnings(properties: Sequence[Property]) -> list[str]:

@@ -497,7 +497,9 @@ class RunSeries:
                 + advice(self.scenario, "; let the client sleep before it retries")
             )
         if self.policy.faults and self.made and not self.faults:
-            found.append(vacuous("no fault ever happened, although some were declared"))
+            # A suite plans its own faults, and its servers may offer no place for them.
+            note = info if is_of_suite(self.scenario) else vacuous
+            found.append(note("no fault ever happened, although some were declared"))
         elif budget := self._unused_budget():
             found.append(
                 vacuous(

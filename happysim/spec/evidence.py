@@ -15,8 +15,8 @@ from typing import Any, NamedTuple
 from happysim.content.plain_text import count_of
 from happysim.errors import HappysimError
 from happysim.model.choice import Kind
-from happysim.model.note import Note, NoteKind
-from happysim.model.uncaught import Fate, Uncaught
+from happysim.model.note import Note, NoteKind, hint
+from happysim.model.uncaught import Answered, Fate, NotReady, Record, Uncaught
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.suite import is_of_suite
@@ -39,7 +39,7 @@ _FAULTS = {
 STRIDE, _STEPS_PER_GROWTH = 16, 32
 
 # What happened in one run.
-Seen = frozenset[str | Uncaught]
+Seen = frozenset[str | Record]
 
 
 class Sometimes(NamedTuple):
@@ -47,11 +47,16 @@ class Sometimes(NamedTuple):
 
     It has happened in a run if `holds(world, node)` was true of so many different `nodes`. If that
     is 0, `holds(world)` is asked at the end of the run.
+
+    If it `is_incidental`, it need not happen, and is listed only if it has. The verdicts then get
+    its `hint`, if it has one.
     """
 
     name: str
     holds: Callable[..., Any]
     nodes: int = 1
+    is_incidental: bool = False
+    hint: str = ""
 
 
 @dataclass(frozen=True)
@@ -62,7 +67,8 @@ class Evidence:
         runs: The number of runs that were observed. It is 0 after a search of states.
         counts: By name, such as "commits" or "crashes", the runs in which it happened. These are
             lower bounds, because not every state of a run is looked at.
-        raised: For each exception that ended a thread or a task, the runs in which it did.
+        raised: For each exception that ended a thread, a task or a call of a suite's `submit=`,
+            the runs in which it did.
     """
 
     runs: int = 0
@@ -93,8 +99,10 @@ class Evidence:
         return sorted(filter(self._is_uncaught, self.raised), key=lambda each: -self.raised[each])
 
     def _is_uncaught(self, each: Uncaught) -> bool:
-        if each.fate in (Fate.THREAD, Fate.TASK):
+        if each.fate in (Fate.THREAD, Fate.TASK, Fate.SUBMIT):
             return True
+        if each.fate is Fate.REFUSED:
+            return False
         # Code that waits only for a quorum leaves a job unread if a fault has made it fail.
         is_rare = each.fate is Fate.JOB and 2 * self.raised[each] <= self.runs
         return not is_rare and replace(each, fate=Fate.AWAITED) not in self.raised
@@ -106,6 +114,20 @@ class Evidence:
             brief = f"{each} in {self.raised[each]:,} of {count_of(self.runs, 'run')}"
             notes.append(Note(NoteKind.UNHANDLED, f"{brief}\n{each.traceback}", brief, "", self))
         return notes
+
+    def hints(self, scenario: Scenario) -> list[Note]:
+        """Return the hints of what has happened in `scenario`, and name its refused requests."""
+        happened = (each for each in sometimes_of(scenario) or () if self.counts.get(each.name))
+        texts = [each.hint for each in happened if each.hint]
+        warned = {(each.name, each.place) for each in self.uncaught}
+        for each in self.raised:
+            if each.fate is Fate.REFUSED and (each.name, each.place) not in warned:
+                texts.append(
+                    f"submit= raised {each.name}{each.place and f' ({each.place})'}, so the "
+                    "outcome of that request is unknown; if that is expected, name the class in "
+                    "unknown= or no_effect= of a store or a lock, or else catch it"
+                )
+        return [hint(text) for text in sorted(texts)]
 
 
 def is_raised(note: Note) -> bool:
@@ -126,12 +148,22 @@ class RunsSeen:
     def evidence(self, scenario: Scenario) -> Evidence:
         """Return the totals: first those that `scenario` declares, and then the others by name."""
         totals: Counter[Any] = Counter()
+        ready = {each.server for seen in self._runs for each in seen if type(each) is Answered}
         for seen, runs in self._runs.items():
-            totals.update(dict.fromkeys(sorted(seen, key=repr), runs))
-        declared = [each.name for each in sometimes_of(scenario) or () if self._runs]
+            settled = (_settled(each, ready) for each in sorted(seen, key=repr))
+            totals.update(dict.fromkeys(settled, runs))
+        expected = (each for each in sometimes_of(scenario) or () if not each.is_incidental)
+        declared = [each.name for each in expected if self._runs]
         names = *declared, *sorted(each for each in totals if isinstance(each, str))
         raised = {each: runs for each, runs in totals.items() if isinstance(each, Uncaught)}
         return Evidence(self._runs.total(), {name: totals[name] for name in names}, raised)
+
+
+def _settled(seen: str | Record, ready: set[str]) -> str | Record:
+    """Return the exception of a `NotReady`, which is a bug unless its server is among `ready`."""
+    if not isinstance(seen, NotReady):
+        return seen
+    return replace(seen.uncaught, fate=Fate.REFUSED) if seen.server in ready else seen.uncaught
 
 
 @dataclass(frozen=True, eq=False)
@@ -208,6 +240,6 @@ class RunObserver:
         self._look(world)
         return faults_among(kinds).union(
             name
-            for name, holds, nodes in self._sometimes
+            for name, holds, nodes, *_ in self._sometimes
             if (len(self._found[holds]) >= nodes if nodes else is_true(holds, world))
         )

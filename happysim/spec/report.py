@@ -203,7 +203,8 @@ class Report:
     def notes(self) -> tuple[Note, ...]:
         """The assumptions and warnings of all verdicts."""
         raised = self.evidence.warnings() if self.evidence else ()
-        texts = filter(None, (*raised, self.assumption, *self.held_fixed, *self.warnings))
+        hints = self.evidence.hints(self.scenario) if self.evidence else ()
+        texts = filter(None, (*raised, self.assumption, *self.held_fixed, *self.warnings, *hints))
         return as_notes(texts, NoteKind.ASSUMPTION)
 
     def notes_on(self, prop: Property) -> tuple[Note, ...]:

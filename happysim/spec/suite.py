@@ -28,6 +28,8 @@ DEFAULT_SEEDS = 0, 1
 STARTUP = "happysim_startup"
 # The argument of a suite's scenario that silences clients; see `suites/idle_clients.py`.
 IDLE = "idle"
+# Likewise the one that keeps idle programs from oversleeping; see `Startup.poll_seconds`.
+EXACT_SLEEPS = "exact_sleeps"
 
 
 class Startup(NamedTuple):

@@ -23,6 +23,8 @@ class Witness(NamedTuple):
         only_if: If set, the warning is given only if some state satisfies this predicate. Like
             `holds`, it must be true where the invariant is violated.
         name: If set, a suite requires this evidence, and counts it under that name.
+        is_optional: True if another scenario of the suite may supply that evidence instead. Its
+            lack is then a hint, and the scenario gets no more work for it.
     """
 
     holds: Callable[[World], bool]
@@ -30,6 +32,7 @@ class Witness(NamedTuple):
     is_inferred: bool = False
     only_if: Callable[[World], bool] | None = None
     name: str = ""
+    is_optional: bool = False
 
 
 class Missing(NamedTuple):

@@ -106,6 +106,11 @@ class ScriptProcess:
             return [*dict.fromkeys(each.event for each in self._branches(state.answers))]
         return [] if step.asked is None else [_INVOKE]
 
+    def calls_sent(self, state: ScriptState) -> int:
+        """Return the number of calls that the script has sent in `state`."""
+        asked, number, _ = self._step(state.answers)
+        return number - (isinstance(asked, Request) and not state.waiting)
+
     def _branches(
         self, answers: tuple[Frozen, ...], taken: tuple[Frozen, ...] = ()
     ) -> Iterator[Branch]:

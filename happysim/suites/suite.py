@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field, replace
 from typing import Literal, get_args
 
 from happysim.errors import ScenarioError
+from happysim.spec.evidence import SOMETIMES, Sometimes
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario, bounded
@@ -47,6 +48,7 @@ class Case:
         duration: The longest lease or timeout of the nodes, in seconds. A stuck run outlasts it.
         seed: Added to the seed of any strategy, so that the runs differ from those of other cases.
         startup: Lets timed runs of programs wait until their cluster is up.
+        sometimes: What its runs are observed for, besides that which the whole suite counts.
     """
 
     name: str
@@ -64,6 +66,7 @@ class Case:
     seed: int = 0
     startup: Startup | None = None
     assuming: Callable[[World], bool] | None = None
+    sometimes: Sequence[Sometimes] = ()
 
     def __post_init__(self) -> None:
         for name in (self.name, *self.checks):
@@ -100,5 +103,6 @@ class Case:
         vars(scenario)[DURATION] = self.duration
         vars(scenario)[SEED] = self.seed
         vars(scenario)[STARTUP] = self.startup
+        vars(scenario)[SOMETIMES] = self.sometimes
         scenario.__wrapped__ = make  # type: ignore[attr-defined]
         return Scenario(scenario)

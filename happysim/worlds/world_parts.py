@@ -11,6 +11,7 @@ from typing import Any, Protocol
 from happysim.errors import SearchRestart
 from happysim.model.program_node import members_of
 from happysim.step.local_step import NodeState
+from happysim.step.script_process import ScriptProcess
 from happysim.worlds.past import Past, index_of, not_kept
 from happysim.worlds.tables.past_updater import PastUpdater
 from happysim.worlds.tables.rows import Cell
@@ -122,6 +123,13 @@ class WorldParts:
         members = [[*members_of(getattr(each, "kind", None))] for each in self.tables.processes]
         slot = next(slot for slot, names in enumerate(members) if name in names)
         return self._past_at(past, slot)[1 + members[slot].index(name)]
+
+    def has_called(self, client: str, number: int) -> bool:
+        """For the engine: see `NodesByName.has_called`."""
+        tables, slot = self.tables, self.tables.slot_of.get(client)
+        if slot is None or not isinstance(process := tables.processes[slot], ScriptProcess):
+            return False
+        return number <= process.calls_sent(tables.states[slot].values[self._read_state(slot)])
 
     def _past_at(self, past: Past[Any], slot: int) -> Any:
         tables = self.tables

@@ -52,6 +52,8 @@ def as_node(kind):
             self.start(HostIo(self, host))
             if kind.TIMERS:
                 host.set_timer("expire", kind.TIMERS["expire"])
+            if getattr(self, "leads", False):
+                host.set_timer("beat", kind.TIMERS["beat"])
 
         @on.timer("expire")
         def on_expire(self, host):
@@ -270,8 +272,10 @@ def suite(name, kind, style, **options):
     leaders = {"leads": read(lambda it: it.leads), "term": read(lambda it: it.term)}
     if name == "leader_election":
         roles = leaders
+        roles |= {"leader": read(lambda it: it.leader)} if hasattr(kind, "leader") else {}
     elif name == "replicated_log":
         roles |= {**leaders, "committed": read(lambda it: it.log[: it.commit])}
+        roles |= {"log": read(lambda it: it.log)} if options.pop("has_log", False) else {}
     elif name == "consensus":
         roles["decided"] = read(lambda it: it.decided)
     else:

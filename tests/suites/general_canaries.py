@@ -214,6 +214,81 @@ class SkipsOldEntries(Log):
         return self.log[length:][-12:]
 
 
+class CommitsAhead(Log):
+    """It commits a command that the client has not sent yet."""
+
+    def submit(self, io, command):
+        client, _, serial = command.partition("-")
+        Log.submit(self, io, f"{client}-{int(serial) + 50}")
+
+
+class CommitsTwice(Log):
+    def submit(self, io, command):
+        Log.submit(self, io, command)
+        Log.submit(self, io, command)
+
+
+class SkipsDuplicates(Log):
+    """It is correct, and commits each command at most once."""
+
+    def submit(self, io, command):
+        if command not in self.log:
+            Log.submit(self, io, command)
+
+
+class Resigns(Log):
+    """A leader steps down at its third timeout."""
+
+    age: int = 0
+
+    def is_isolated(self, io):
+        self.age = (self.age + 1) % 3
+        return not self.age or Log.is_isolated(self, io)
+
+
+class ResignsWithoutAll(Log):
+    """A leader steps down unless it hears every other server."""
+
+    def is_isolated(self, io):
+        return len(self.heard) < len(io.peers)
+
+
+class Founded(Log):
+    """It is correct, and n1 leads the first term without a vote."""
+
+    def start(self, io):
+        if not self.term:
+            self.term, self.vote = 1, "n1"
+            if io.name == "n1":
+                self.leads, self.log_term, self.lengths = True, 1, (0,) * len(io.peers)
+            self.save(io)
+
+
+class OnlyFounded(Founded):
+    """No server ever starts an election."""
+
+    def stand(self, io): ...
+
+
+class Follows(Log):
+    """It is correct, and names its leader."""
+
+    leader: str | None = None
+
+    def append(self, io, sender, term, *rest):
+        Log.append(self, io, sender, term, *rest)
+        if term == self.term:
+            self.follow(sender)
+
+    def follow(self, leader):
+        self.leader = leader
+
+
+class FollowsFirstLeader(Follows):
+    def follow(self, leader):
+        self.leader = self.leader or leader
+
+
 # -- consensus -----------------------------------------------------------------------------------
 
 
@@ -282,6 +357,13 @@ class ReusesBallot(Paxos):
 
 
 class DecidedByTwo(QuorumOfTwo, Paxos): ...
+
+
+class DecidesConstant(Paxos):
+    """It decides the value of c1, although that client may not have sent it yet."""
+
+    def submit(self, io, value):
+        self.decided = "c1-1"
 
 
 # -- stores and locks ----------------------------------------------------------------------------

@@ -30,11 +30,18 @@ OPTIONS = {
     "given_faults": {"faults": Faults(crashes=1)},
     "lost_replies": {"exactly_once": True},
     "permanent_cuts": {"progress_under_cuts": True},
+    "stable_after_faults": {"stable": True},
+    "stable_after_crashes": {"stable": True},
 }
+# The scenarios whose twin is another.
+OWN_TWINS = {"new_leader": servers.Follows}
+# No leader lasts in the style "timeouts", so these scenarios are left out there.
+NEED_LEADERS = "new_leader", "stable_after_faults", "stable_after_crashes"
 
 
 def styles_of(scenario):
-    return [name for name, (style, _, _) in STYLES.items() if style in BY_NAME[scenario].builds]
+    names = [name for name, (style, _, _) in STYLES.items() if style in BY_NAME[scenario].builds]
+    return [name for name in names if name != "timeouts" or scenario not in NEED_LEADERS]
 
 
 class Canary(NamedTuple):
@@ -53,6 +60,8 @@ class Canary(NamedTuple):
     def member(self, kind, style, **options):
         if style == "threads" and self.scenario.startswith("long_"):
             options["effort"] = "thorough"  # The quick one leaves them out.
+        if self.invariant == "leader_completeness":
+            options["has_log"] = True
         made = suite(self.suite, kind, style, **OPTIONS.get(self.scenario, {}), **options)
         return made[f"{self.invariant}[{self.scenario}]"]
 
@@ -82,6 +91,13 @@ CANARIES = [
     Canary("long_run", STORE, "linearizable", servers.DropsWritesWhenFull, ("nodes", "slow")),
     Canary("long_run", LOG, "logs_agree", servers.WrapsAround),
     Canary("long_outages", LOG, "logs_agree", servers.SkipsOldEntries),
+    Canary("3_nodes", CONSENSUS, "validity", servers.DecidesConstant),
+    Canary("random_faults", LOG, "validity", servers.CommitsAhead),
+    Canary("power_losses", LOG, "leader_completeness", servers.UnsyncedLog),
+    Canary("steady_state", LOG, "no_duplicates", servers.CommitsTwice),
+    Canary("new_leader", ELECTION, "followers_agree", servers.FollowsFirstLeader),
+    Canary("stable_after_faults", ELECTION, "leader_lasts", servers.Resigns),
+    Canary("stable_after_crashes", LOG, "leader_lasts", servers.ResignsWithoutAll),
 ]
 # A quick scenario has only 3 to 11 runs of threads, which are too few for the first four. The
 # others take long to confirm.
@@ -122,7 +138,7 @@ def test_every_scenario_has_a_canary_in_each_style(scenario):
 
 
 @pytest.mark.slow_except("LeadsAfterRestart")
-@cases(lambda canary: canary.kind.__name__)
+@cases(lambda canary: f"{canary.kind.__name__}-{canary.invariant}")
 def test_a_canary_is_caught(canary, style):
     member = canary.member(canary.kind, style)
     assert explore(member.scenario, member).verdicts[member].broken
@@ -131,7 +147,7 @@ def test_a_canary_is_caught(canary, style):
 @pytest.mark.slow_except("random_faults")
 @cases(lambda canary: canary.suite)
 def test_its_twin_passes_without_a_warning(canary, style):
-    member = canary.member(TWINS[canary.suite], style)
+    member = canary.member(OWN_TWINS.get(canary.scenario, TWINS[canary.suite]), style)
     limits = {} if style == "nodes" else less_work(member.scenario, 12)
     report = explore(member.scenario, member, **limits)
     assert not any(each.broken for each in report.verdicts.values())

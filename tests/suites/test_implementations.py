@@ -330,14 +330,15 @@ def test_the_options_select_the_scenarios() -> None:
     assert usual == [
         *("3_nodes_first_elections", "3_nodes_elections", "3_nodes", "3_nodes_crashes"),
         *("3_nodes_interrupted", "5_nodes_elections", "5_nodes_crashes", "leader_changes"),
-        *("transient_faults", "permanent_crashes", "random_faults", "long_run", "long_outages"),
+        *("transient_faults", "permanent_crashes", "random_faults"),
+        *("steady_state", "long_run", "long_outages"),
     ]
     assert scenarios(raft_log(progress_under_cuts=True)) == [
-        *usual[:-3],
+        *usual[:-4],
         "permanent_cuts",
-        *usual[-3:],
+        *usual[-4:],
     ]
-    timed = ["random_faults", "permanent_crashes", "leader_changes", *usual[-2:]]
+    timed = ["random_faults", "permanent_crashes", "leader_changes", *usual[-3:]]
     assert scenarios(raft_log(timed=True)) == timed
     assert "never_stuck" in raft_log(timed=True).invariants
     of_four = ["4_nodes_first_elections", "4_nodes", "4_nodes_crashes", "leader_changes"]
@@ -356,7 +357,9 @@ def test_a_suite_names_the_invariants_that_it_leaves_out() -> None:
         "single_leader_per_term": "leads=",
         "leader_completeness": "leads= and log=",
     }
-    assert log().invariants == ("logs_agree", "never_stuck", "replicas_catch_up")
+    assert log().invariants == (
+        *("logs_agree", "validity", "never_stuck", "replicas_catch_up", "no_duplicates"),
+    )
     assert raft_log().left_out == {}
 
 

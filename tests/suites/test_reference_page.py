@@ -30,7 +30,7 @@ def test_every_member_of_a_shipped_suite_has_its_invariant_and_scenario_named(ro
 
 
 def test_every_scenario_of_the_general_suites_is_named(rows):
-    general = rows["replicated_log"] | rows["fenced_lock"]
+    general = rows["replicated_log"] | rows["fenced_lock"] | rows["leader_election"]
     assert {row.name.format(size=3) for row in ROWS} <= general
 
 

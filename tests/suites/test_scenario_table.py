@@ -117,7 +117,7 @@ def test_the_command_names_what_is_left_out_in_one_line_and_in_json(tmp_path, mo
     monkeypatch.chdir(tmp_path)
     suite = "fixed(timed=True, term=lambda node: 1, nodes=2).single_leader_per_term"
     (tmp_path / "one_leader.py").write_text(f"from {__name__} import fixed\nsuite = {suite}\n")
-    assert main(["check", "one_leader.py", "--runs", "1", "--json"]) == 0
+    assert main(["check", "one_leader.py", "--runs", "1", "--json"]) == 3  # n2 is its founder.
     out, err = capsys.readouterr()
     assert json.loads(out)["results"][0]["details"]["left_out"]["2_nodes"] == "timed=False"
     assert "2_nodes, 2_nodes_crashes, " in err

@@ -31,6 +31,8 @@ class RequestBridge(Endpoint):
         respond: Callable[[Any], None],
     ) -> None:
         super().__init__(network, socket.AF_INET)
+        if isinstance(request, HttpRequest):
+            parser()  # If h11 is missing, raise now: the server could catch it in its own write.
         self.request, self.written = request, b""
         self.unanswered = [respond]
         self.is_connected = True

@@ -9,8 +9,22 @@ from functools import partial
 from typing import Any
 
 from happysim.errors import ProtocolError
+from happysim.model.uncaught import UNCAUGHT, Answered, Fate, NotReady
+from happysim.programs.errors import ProgramError
 from happysim.programs.internal_errors import own_error
 from happysim.programs.net import calls
+
+# The exceptions that no server raises on purpose. A subclass of the user's may be deliberate.
+_BUGS = (NameError, UnboundLocalError, ImportError, ModuleNotFoundError, RecursionError)
+# Likewise, but a server that is still starting may not have built what `submit` uses.
+_BUGS_IF_READY = (
+    AttributeError,
+    TypeError,
+    KeyError,
+    IndexError,
+    AssertionError,
+    ZeroDivisionError,
+)
 
 
 def submit(mail: Any, sender: str, operation: Any, respond: Any) -> None:
@@ -27,10 +41,28 @@ async def _handle(loop: Any, sender: str, operation: Any, respond: Any) -> None:
             result = asyncio.run(result)
         result = await result if inspect.isawaitable(result) else result
     except Exception as error:
-        if own_error(error):
+        if own_error(error) or isinstance(error, ProgramError):
             raise
         result, failure = None, error
+    _record(loop, failure)
     try:
         respond(submission.response(result, failure))
     except ProtocolError as wrong:
         loop.reject(f"answers {sender}", str(wrong))
+
+
+def _record(loop: Any, error: Exception | None) -> None:
+    """Record for the run's evidence that `submit` has raised `error`, or else has returned."""
+    server, submission = loop.config.name, loop.config.submission
+    is_answer = error is None or submission.expects(error)
+    if is_answer or type(error) not in (*_BUGS, *_BUGS_IF_READY):
+        loop.has_answered = True
+        UNCAUGHT.found.setdefault(Answered(server))
+    if is_answer:
+        return
+    if type(error) in _BUGS or (type(error) in _BUGS_IF_READY and loop.has_answered):
+        loop.note_uncaught(error, Fate.SUBMIT)
+    elif type(error) in _BUGS_IF_READY and any(type(each) is Answered for each in UNCAUGHT.found):
+        UNCAUGHT.found.setdefault(NotReady(server, loop.describe_uncaught(error, Fate.SUBMIT)))
+    else:
+        loop.note_uncaught(error, Fate.REFUSED)

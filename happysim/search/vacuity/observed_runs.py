@@ -32,7 +32,7 @@ class ObservedRuns:
         self._in_state = cache(self._true_of)
         self._at_end = [
             MemoizedProperty(name, partial(_name_if_true, name, holds))
-            for name, holds, nodes in self._sometimes
+            for name, holds, nodes, *_ in self._sometimes
             if not nodes
         ]
 

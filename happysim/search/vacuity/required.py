@@ -35,6 +35,11 @@ def missing_in(report: Report, prop: Property | None = None) -> list[Note]:
     return [each for each in missing if prop is None or each.concerns(prop.name)]
 
 
+def is_vacuous(report: Report) -> bool:
+    """Return whether `report` lacks evidence that is required of its own scenario."""
+    return any(note.kind is NoteKind.VACUOUS for note in missing_in(report))
+
+
 def with_work_required(report: Report) -> Report:
     """Return `report` with a warning on each goal, if its cluster did nothing in any observed run.
 
@@ -43,6 +48,7 @@ def with_work_required(report: Report) -> Report:
     names, evidence = getattr(report.scenario.function, WORK, ()), report.evidence
     if not (names and evidence and evidence.runs) or any(map(evidence.counts.get, names)):
         return report
+    names = [name for name in names if name in evidence.counts]  # The others are incidental.
     lack = f"there were no {' or '.join(names)} before the faults ended"
     warnings = [
         vacuous(
@@ -67,7 +73,7 @@ def with_more_work(
     has_runs = can.is_sampling or can.is_simulated
     for number in range(_MORE if has_runs else 1):
         is_broken = any(each.broken for each in report.verdicts.values())
-        if is_broken or report.stopped not in ("runs", "worlds") or not missing_in(report):
+        if is_broken or report.stopped not in ("runs", "worlds") or not is_vacuous(report):
             break
         if isinstance(most, DefaultWork):
             states: int | None = most if has_runs else _MORE * most

@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from happysim.model.note import Note, info, unexplored, vacuous
+from happysim.model.note import Note, hint, info, unexplored, vacuous
 from happysim.model.program_node import members_of
 from happysim.sandbox.watchdog import limit_reached
 from happysim.search.checked_search import FilteredProgress
@@ -83,16 +83,12 @@ class Witnesses:
         has_raised = any(p.sort is Sort.NO_RAISE and v.broken for p, v in verdicts.items())
         is_whole = (report.complete or is_sample) and not has_raised
         warnings = [
-            vacuous(
-                f"{prop.name} is vacuous: {lack}{scope if is_inferred else ''}",
-                lack,
-                prop.name,
-                Missing(name) if name else None,
-            )
-            for prop, (_, lack, is_inferred, _, name), (companion, *conditions) in self._checks
+            _lack_of(witness, prop, scope)
+            for prop, witness, (companion, *conditions) in self._checks
             if not (is_cut_short or report[companion].holds or report[prop].broken)
             if companion not in undecided
-            if (is_whole or not is_inferred) and all(report[each].holds for each in conditions)
+            if is_whole or not witness.is_inferred
+            if all(report[each].holds for each in conditions)
         ]
         warnings += [
             info(f"it was not determined whether {prop.name} is vacuous", "", prop.name)
@@ -110,7 +106,8 @@ class Witnesses:
         found = (*dict.fromkeys(warnings), *report.warnings)
         if (evidence := report.evidence) and is_of_suite(report.scenario):
             # Runs are counted by a few of their states, but a companion is checked in all.
-            names = (e.name for _, e, own in self._checks if e.name and report[own[0]].holds)
+            lacking = {e.name for _, e, own in self._checks if not report[own[0]].holds}
+            names = (e.name for _, e, _ in self._checks if e.name and e.name not in lacking)
             least = {name: 1 for name in names if not evidence.counts.get(name)}
             report = replace(report, evidence=evidence + Evidence(counts=least))
         return replace(report, verdicts=verdicts, warnings=found)
@@ -128,6 +125,16 @@ class Witnesses:
             is_open = not (report.complete or report[prop].broken)
             if is_open and prop.divergence.covers(report.scenario.tables):
                 yield unexplored(ONLY_QUIESCENT, "", prop.name)
+
+
+def _lack_of(witness: Witness, prop: Property, scope: str) -> Note:
+    """Return the note that no state has satisfied the `witness` of `prop`, within `scope`."""
+    missing = Missing(witness.name) if witness.name else None
+    if witness.is_optional:
+        text = f"other scenarios must test this invariant, because {witness.lack}"
+        return hint(text, witness.lack, prop.name, missing)
+    text = f"{prop.name} is vacuous: {witness.lack}{scope if witness.is_inferred else ''}"
+    return vacuous(text, witness.lack, prop.name, missing)
 
 
 def _declared(prop: Property, bounds: Bounds) -> Iterator[Witness]:

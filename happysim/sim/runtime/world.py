@@ -15,8 +15,10 @@ from happysim.errors import ScenarioError
 from happysim.model.latency import NS_PER_S
 from happysim.model.node import Node
 from happysim.model.program_node import ProgramNode
+from happysim.model.script import Request
 from happysim.sandbox.class_cache import cache_by_node_class
 from happysim.sim.runtime.changed_fields import ACCESSED, STATUS, TIMERS
+from happysim.sim.runtime.client import LiveClient
 from happysim.sim.runtime.cluster import Cluster
 from happysim.sim.runtime.node import LiveNode
 from happysim.spec.property import PropertyError
@@ -226,6 +228,17 @@ class LiveWorld(NodesByName):
             raise not_kept(past)
         _note(view, PAST)
         return self.past_values[view._happysim_slot][index]
+
+    def has_called(self, client: str, number: int) -> bool:
+        """For the engine: see `NodesByName.has_called`."""
+        live = self._cluster.processes.get(client)
+        if not isinstance(live, LiveClient):
+            return False
+        is_unsent = isinstance(live.script.request, Request) and not live.waiting
+        if number <= live.script.number - is_unsent:
+            return True  # That never changes, so it is not logged as a read.
+        self._note(HISTORY)
+        return False
 
     def _unknown(self, name: str) -> str:
         if name in self._cluster.processes:

@@ -19,6 +19,7 @@ from happysim.spec.witness import Witness
 from happysim.suites.implementations.clients import Attempt, Client, Failure, Interface
 from happysim.suites.suite import Check
 from happysim.worlds.client_history.history import History, Span
+from happysim.worlds.past import pasts_of
 from happysim.worlds.world import World
 
 _IF_FAILED = "If a response says that its write has failed, name it in no_effect= or unknown=."
@@ -34,6 +35,8 @@ def witnessed(witness: Witness, invariant: Any) -> Any:
 
     checked.__name__, checked.__doc__ = invariant.__name__, invariant.__doc__
     vars(checked)["happysim_witnesses"] = (witness,)
+    for past in pasts_of(invariant):
+        past.reader(checked)
     return checked
 
 

@@ -8,13 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 from happysim.errors import HandlerRaised, ScenarioError
 from happysim.model.connection import Problems
+from happysim.model.note import LATE_POLLS
 from happysim.model.service_messages import HttpResponse
 from happysim.model.submission import SubmitRaised
-from happysim.model.uncaught import UNCAUGHT
+from happysim.model.uncaught import UNCAUGHT, Uncaught
 from happysim.sim.simulation import Simulation
 from happysim.spec.evidence import Evidence
 from happysim.suites.implementations.first_steps import FirstSteps, Read, read_with_frames
@@ -22,6 +24,7 @@ from happysim.worlds.world import World
 
 # The exceptions of a `submit` that names or calls something in the wrong way.
 _OF_GLUE = ("AttributeError", "NameError", "TypeError")
+_OF_IMPORTS = ("ImportError", "ModuleNotFoundError")
 # The most steps in the first period, which are counted after each of so many slices.
 _STEPS_MAX, _SLICES = 15_000, 100
 
@@ -30,16 +33,23 @@ class FirstRun(FirstSteps):
     """A run of the world from `make`, after each of whose `periods` of seconds `reads` are tried.
 
     Each must work on some server in the end. An exception of a program is left to the search.
+    `make` takes the seconds up to which the polls of an idle server grow: `poll_seconds`, or 0.
     """
 
     # Programs are not searched, so `search.check.preflight` only calls this object.
     has_own_run, __call__ = True, FirstSteps.check
 
     def __init__(
-        self, suite: str, make: Callable[[], World], reads: Sequence[Read], periods: Sequence[float]
+        self,
+        suite: str,
+        make: Callable[[float], World],
+        reads: Sequence[Read],
+        periods: Sequence[float],
+        poll_seconds: float,
     ) -> None:
-        super().__init__(suite, make, "", reads)
+        super().__init__(suite, partial(make, poll_seconds), "", reads)
         self._periods = periods
+        self._make_exact = partial(make, 0) if poll_seconds else None
 
     def _try(self) -> None:
         UNCAUGHT.take()  # Those of earlier runs.
@@ -47,10 +57,25 @@ class FirstRun(FirstSteps):
         try:
             self._run(simulation)
         except ScenarioError as error:
-            raised = dict.fromkeys(sorted(UNCAUGHT.take(), key=str), 1)
+            found = (each for each in UNCAUGHT.take() if isinstance(each, Uncaught))
+            raised = dict.fromkeys(sorted(found, key=str), 1)
+            if self._works_with_exact_sleeps(simulation):
+                return
             for each in Evidence(1, raised=raised).uncaught:
                 raise ScenarioError(f"{error}\nlikely cause: {each}\n{each.traceback}") from None
             raise
+
+    def _works_with_exact_sleeps(self, failed: Simulation) -> bool:
+        """Return whether the run `failed` only because its servers have overslept."""
+        programs = failed.initial_world.tables.programs
+        notes = programs.approximations() if programs else ()
+        if self._make_exact is None or all(note.detail != LATE_POLLS for note in notes):
+            return False
+        try:
+            self._run(Simulation(self._make_exact()))
+        except ScenarioError:
+            return False
+        return True
 
     def _run(self, simulation: Simulation) -> None:
         problems = Problems()
@@ -89,6 +114,9 @@ class FirstRun(FirstSteps):
                 f"{self._suite}: each HttpRequest was refused or got no response, in a run without "
                 "faults; check its port=, and that the handler does not raise"
             )
+        for error in errors:
+            if error.partition(":")[0] in _OF_IMPORTS:
+                raise ScenarioError(f"{self._suite}: submit= raised {error}; install that package")
         of_glue = [each for each in errors if each.partition(":")[0] in _OF_GLUE]
         if of_glue and len(errors) == len(results):
             raise ScenarioError(

@@ -13,6 +13,7 @@ from happysim.invariants.subjects import Subjects
 from happysim.model.choice import Faults
 from happysim.model.connected import Connected
 from happysim.model.connection import Member
+from happysim.model.network import causal
 from happysim.model.node import Node
 from happysim.model.program_node import ProgramNode
 from happysim.model.submission import Submission, Submit
@@ -20,6 +21,7 @@ from happysim.model.timing import Timing
 from happysim.suites.implementations.clients import Client, Interface, Responses
 from happysim.suites.implementations.first_run import FirstRun
 from happysim.suites.implementations.first_steps import FirstSteps, Read
+from happysim.suites.implementations.founders import Founders
 from happysim.suites.implementations.options import Options, Style, environment_of, style_of
 from happysim.suites.implementations.servers import Factory, make_servers, submitting
 from happysim.suites.names import server_names
@@ -42,12 +44,18 @@ class Implementation:
         self.timeout, self.network = self.options.get("timeout", 1.0), self.env.network
         self._extend: Callable[[Node], Node] = lambda node: node
         self._submission: Submission | None = None
+        self._founders: Founders | None = None
         # A bad factory is reported here, and not by each member.
         self._first = make_servers(self.title, self.factory, server_names(self.env.size))
         self.has_programs = any(isinstance(each, ProgramNode) for each in self._first)
         self.style = style_of(self.name, self.options, self.has_programs)
         if self.style is Style.PROGRAMS:
             self.env = replace(self.env, timing=self.env.timing or Timing())
+
+    @property
+    def is_timely(self) -> bool:
+        """Whether the user has given a `timing`, so that a timeout may need a fault to fire."""
+        return self.options.get("timing") is not None
 
     @property
     def has_threads(self) -> bool:
@@ -62,6 +70,18 @@ class Implementation:
     def reader(self, **given: Accessor | None) -> Accessors:
         """Return a reader of the servers, for those of the `given` accessors that are not None."""
         return (Subjects if self.has_programs else Accessors)(self.title, Node, **given)
+
+    def founders(self, leads: Callable[[Any, Any], bool]) -> Founders:
+        """Return the `Founders` of servers for which `leads(world, node)` says if they lead."""
+        make = with_timing(self._alone, self.env.timing) if self.env.timing else self._alone
+        self._founders = Founders(leads, make, self.timeout)
+        return self._founders
+
+    def _alone(self, size: int) -> World:
+        polls = 0 if self.options.get("timing") else self.timeout / 10
+        network = lan(self.timeout / 100, None if self.network is causal() else self.network)
+        allows = self.options.get("allows", ())
+        return World.of(*self._servers(size, polls), network=network, allows=allows)
 
     def serve(
         self,
@@ -82,8 +102,10 @@ class Implementation:
             )
         is_store = self.name == "linearizable_store"
         if submit is not None and self.has_programs:
-            definite = no_effect if isinstance(no_effect, type | tuple) else ()
-            self._submission = Submission(submit, definite, is_store or self.name == "fenced_lock")
+            has_results = is_store or self.name == "fenced_lock"
+            self._submission = Submission(
+                submit, _classes(no_effect), has_results, _classes(unknown)
+            )
         elif submit is not None:
             reader = None if results is None else self.reader(results=results)
             self._extend = submitting(self.title, submit, reader)
@@ -100,9 +122,9 @@ class Implementation:
         """Return `Case.preflight`, which tries `reads`. Programs get `clients` for it."""
         if self.has_programs:
             polls = 0 if self.options.get("timing") else self.timeout / 10
-            healthy = partial(self.lan_world, clients, Faults(), polls)
+            healthy = partial(self.lan_world, clients, Faults())
             periods = [self.timeout * each for each in (3, 7, 20, 70)]
-            return FirstRun(self.title, healthy, reads, periods)
+            return FirstRun(self.title, healthy, reads, periods, polls)
         if not all(isinstance(each, Connected) for each in [*map(self._extend, self._first)]):
             return None
         # Not called now, because the glue may use names that are defined after the suite.
@@ -133,6 +155,8 @@ class Implementation:
 
         The polls of an idle program grow up to `poll_seconds`.
         """
+        if self._founders is not None:
+            self._founders.find(size)
         scripts = [self.interface.script(each, server_names(size), is_paced) for each in clients]
         servers, allows = self._servers(size, poll_seconds), self.options.get("allows", ())
         return World.of(*servers, *scripts, faults=faults, network=network, allows=allows)
@@ -143,3 +167,8 @@ class Implementation:
         """Return the world of a simulation, whose links are healthy unless a fault is injected."""
         network = lan(self.timeout / 100, self.network)
         return self.world(self.env.size, clients, True, network, faults, poll_seconds=poll_seconds)
+
+
+def _classes(responses: Responses) -> type | tuple[type, ...]:
+    """Return the classes in `responses`. A predicate is not asked about exceptions."""
+    return responses if isinstance(responses, type | tuple) else ()

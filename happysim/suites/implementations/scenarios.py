@@ -137,9 +137,17 @@ def _needs_depositions(subject: Subject) -> str:
 
 
 def _needs_effort(subject: Subject) -> str:
-    """With threads and Flask, one long run takes minutes."""
+    """With threads and Flask, one long run takes minutes. It stays if a keyword asks for it."""
     is_too_slow = subject.tested.has_threads and subject.env.effort == "quick"
-    return 'effort="thorough"' if is_too_slow else ""
+    return 'effort="thorough"' if is_too_slow and not subject.spec.only_in_long_runs else ""
+
+
+def _can_replace_leader(subject: Subject) -> bool:
+    return bool(simulations.depositions(subject)) and not _needs_stability(subject)
+
+
+def _needs_stability(subject: Subject) -> str:
+    return simulations.needs_of_leaders(subject) or _needs_healing(subject)
 
 
 ROWS = (
@@ -217,6 +225,24 @@ ROWS = (
         needs=_needs_depositions,
         is_borrowed=True,
     ),
+    Row(
+        "new_leader",
+        _for(_SIMULATED, simulations.new_leader),
+        lambda it: it.minority and "followers_agree" in it.goals and _can_replace_leader(it),
+    ),
+    Row("steady_state", _for(_SIMULATED, simulations.steady_state), lambda it: it.spec.steady),
+    Row(
+        "stable_after_faults",
+        _for(_SIMULATED, simulations.stable_after_faults),
+        lambda it: it.spec.lasting,
+        needs=_needs_stability,
+    ),
+    Row(
+        "stable_after_crashes",
+        _for(_SIMULATED, simulations.stable_after_crashes),
+        lambda it: it.spec.lasting and it.minority,
+        needs=lambda it: simulations.needs_of_leaders(it) or _needs_lasting_crashes(it),
+    ),
     Row("dead_holder", _for(_SIMULATED, simulations.dead_holder), lambda it: it.spec.deaths),
     Row(
         "lost_replies",
@@ -260,6 +286,7 @@ def suite_for(tested: Implementation, spec: Specification) -> Suite:
 def _build(subject: Subject) -> Iterator[Case]:
     """Yield the cases of the rows that apply to `subject`. Name the others as left out."""
     style, left_out, unchecked = subject.style, subject.left_out, dict(subject.goals)
+    checked: set[str] = set()
     if style is Style.NODES_WITH_TIMING and subject.tested.options.get("timed"):
         left_out["timed=True"] = _OTHER_STYLE[style]
     for row in (each for each in ROWS if each.when(subject)):
@@ -270,7 +297,16 @@ def _build(subject: Subject) -> Iterator[Case]:
         elif needs := row.needs(subject):
             left_out[row.group or name] = needs
         elif (case := row.builds[style](subject, name)).checks:
+            checked.update(case.checks)
             unchecked = {key: each for key, each in unchecked.items() if key not in case.checks}
             yield replace(case, seed=row.seed)
     needs = _OTHER_STYLE[style] if style is Style.CAUSAL_NODES else "faults= that can all end"
     left_out |= dict.fromkeys(unchecked, needs)
+    spec = subject.spec
+    for scenario, names in (
+        ("long runs", spec.only_in_long_runs),
+        ("steady_state", spec.steady),
+        ("stable_after_faults", spec.lasting),
+    ):
+        if scenario in left_out:
+            left_out |= {name: left_out[scenario] for name in names if name not in checked}

@@ -111,9 +111,10 @@ def _guided(
         clients = [replace(each, calls_max=_TIMED_CALLS, times_out=True) for each in clients]
     tested, polls = subject.tested, subject.poll_seconds
 
-    def make() -> World:
+    def make(exact_sleeps: bool = False) -> World:
         calling = [*map(_paced, clients)] if tested.has_programs and not OLD_PACE.get() else clients
-        return tested.world(size, calling, False, tested.network, faults, poll_seconds=polls)
+        seconds = 0 if exact_sleeps else polls
+        return tested.world(size, calling, False, tested.network, faults, poll_seconds=seconds)
 
     by = subject.env.guided(runs // (1 if clients else 3) // (1 if size <= 3 else 4))
     return Case(name, make, subject.safety, by, startup=subject.startup(clients))

@@ -3,28 +3,49 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import lru_cache, wraps
 from typing import Any, NamedTuple
 
 from happysim.errors import ScenarioError
 from happysim.invariants.accessors import Accessor, Accessors, shown
+from happysim.spec.evidence import Sometimes
 from happysim.spec.witness import Witness
 from happysim.suites.implementations.commit_counters import commit_counter
 from happysim.suites.protocols.stuck import Goal
 from happysim.worlds.past import Past
 from happysim.worlds.world import World
 
-_COMMAND = re.compile(r"c\d+-(\d+)")
+_COMMAND = re.compile(r"(c\d+)-(\d+)")
 # The commands of a client from this serial on are seldom sent before the faults stop.
 _LATE = 3
 # As many commits as it takes two clients to get there, if the commands do not show.
 LATE_UNSEEN = 2 * _LATE - 1
+# A log repeats every command if it repeats so many of its first.
+_ALL_REPEATED = 12
+# Leaders keep changing if a run without faults has so many elections.
+_ELECTIONS_MANY = 4
+# The index and the entry of each commit of a server, with the term that it was in then.
+_Dated = tuple[tuple[Any, Any, Any], ...]
+
+
+@lru_cache(maxsize=4096)
+def _parsed(text: str) -> tuple[str, int]:
+    """Return the client and the number of a command, such as c1 and 2 for "c1-2", or "" and 0."""
+    found = _COMMAND.fullmatch(text)
+    return (found[1], int(found[2])) if found else ("", 0)
 
 
 def _serial(value: Any) -> int:
-    """Return the number in a client's command, such as 2 for "c1-2", or 0 for any other value."""
-    found = _COMMAND.fullmatch(value) if isinstance(value, str) else None
-    return int(found[1]) if found else 0
+    """Return the number in a client's command, or 0 for any other value."""
+    return _parsed(value)[1] if isinstance(value, str) else 0
+
+
+def _was_sent(world: World, value: str) -> bool:
+    """Return whether a client has sent `value`, which is the request of its call of that number."""
+    client, number = _parsed(value)
+    return value == f"{client}-{number}" and number > 0 and world.has_called(client, number)
 
 
 def commands_in(read: Accessors, role: str, node: Any) -> dict[Any, Any]:
@@ -43,7 +64,7 @@ def commands_in(read: Accessors, role: str, node: Any) -> dict[Any, Any]:
         )
     found = dict(log.items() if isinstance(log, Mapping) else enumerate(log))
     for entry in found.values():
-        if entry is not None and not all(map(_serial, _batch(entry))):
+        if entry is not None and not (_serial(entry) or all(map(_serial, _batch(entry)))):
             raise ScenarioError(
                 f"{read.invariant}: {role}= gave the entry {shown(entry)} for {node.name}, which "
                 f"is not a command of a client; {advice}"
@@ -55,19 +76,104 @@ def _batch(entry: Any) -> Iterable[Any]:
     return entry if type(entry) in (tuple, list) else (entry,)
 
 
+def _committed(read: Accessors, world: World) -> Iterator[tuple[str, list[str]]]:
+    """Yield the name of each server that is up, and the commands that it has committed."""
+    for node in world.nodes():
+        if read.has("committed", node):
+            entries = filter(None, commands_in(read, "committed", node).values())
+            yield node.name, [command for entry in entries for command in _batch(entry)]
+
+
+def log_validity(read: Accessors) -> Goal:
+    """Return the invariant `validity` of a log, for the role `committed`."""
+
+    def validity(world: World) -> bool | str:
+        """Only a command that a client has sent is committed."""
+        checked: set[str] = set()
+        for name, commands in _committed(read, world):
+            for command in commands:
+                if command not in checked and not _was_sent(world, command):
+                    return f"{name} committed {shown(command)}, which no client has sent"
+            checked.update(commands)
+        return True
+
+    return validity
+
+
+def no_duplicates(read: Accessors) -> Goal:
+    """Return the invariant of a log that detects repeated commands, for the role `committed`."""
+
+    def no_duplicates(world: World) -> bool | str:
+        """No command is committed twice."""
+        for name, commands in _committed(read, world):
+            if len(set(commands)) < len(commands):
+                command, times = Counter(commands).most_common(1)[0]
+                return f"{name} committed {shown(command)} {times} times, and it was sent once"
+        return True
+
+    return no_duplicates
+
+
+def not_all_duplicates(read: Accessors) -> Goal:
+    """Return `no_duplicates` for a run without faults, of a log that may repeat some commands.
+
+    A correct log may: if the network duplicates a request, or a server forwards one again.
+    """
+
+    def no_duplicates(world: World) -> bool | str:
+        """Without faults, not every command is committed twice."""
+        for name, commands in _committed(read, world):
+            first = [*Counter(commands).values()][:_ALL_REPEATED]
+            if len(first) == _ALL_REPEATED and min(first) > 1:
+                return (
+                    f"{name} committed each of its first {_ALL_REPEATED} commands more than once, "
+                    "though each was sent once and there was no fault; if your state machine "
+                    "skips repeats, pass exactly_once=False"
+                )
+        return True
+
+    return no_duplicates
+
+
+def repeated_commands(read: Accessors) -> Sometimes:
+    """Return the evidence that a run without faults has committed a command twice."""
+    invariant = no_duplicates(read)
+    advice = (
+        "a command was committed twice in a run without faults; pass exactly_once=True if that is "
+        "a bug, and otherwise exactly_once=False"
+    )
+
+    def has_repeat(world: World) -> bool:
+        return invariant(world) is not True
+
+    return Sometimes("repeated commands", has_repeat, 0, is_incidental=True, hint=advice)
+
+
 def leader_completeness(read: Accessors) -> Goal:
     """Return Raft's Leader Completeness, for the roles `committed`, `log`, `term` and `leads`."""
 
+    def with_commits(known: _Dated, node: Any) -> _Dated:
+        if not (read.has("committed", node) and read.has("term", node)):
+            return known
+        indexes = {index for index, _, _ in known}
+        new = [e for e in commands_in(read, "committed", node).items() if e[0] not in indexes]
+        term = read.read("term", node) if new else None
+        return (*known, *((index, entry, term) for index, entry in new)) if new else known
+
+    # A server may crash, compact its log or move on to a later term before the next leader shows.
+    commits: Past[_Dated] = Past((), with_commits, name=read.invariant, programs=True)
+
+    @commits.reader
     def leader_completeness(world: World) -> bool | str:
         """A leader has every entry that was committed in its term or before."""
         for leader in map(world.__getitem__, leaders(read, world)):
             log, term = commands_in(read, "log", leader), read.read("term", leader)
             # A log that is given by index may have been compacted, even to nothing.
             is_whole = not isinstance(read.read("log", leader), Mapping)
-            live = [e for e in world.nodes() if read.has("committed", e) and read.has("term", e)]
-            for other in (each for each in live if read.read("term", each) <= term):
-                for index, entry in commands_in(read, "committed", other).items():
-                    is_due = is_whole or (log and index >= min(log))
+            first = min(log, default=None)
+            for other in world.nodes():
+                for index, entry, committed_in in commits.of(world, other):
+                    is_due = committed_in <= term and (is_whole or (log and index >= first))
                     if is_due and (index not in log or log[index] != entry):
                         lacked = "an entry that has no command" if entry is None else shown(entry)
                         return (
@@ -164,7 +270,8 @@ def consensus_rules(read: Accessors) -> tuple[Goal, Goal]:
     def validity(world: World) -> bool | str:
         """Only a proposed value is decided."""
         for name, value in decisions(world).items():
-            if not _serial(value):
+            # A client proposes its first value in every call.
+            if _serial(value) != 1 or not _was_sent(world, value):
                 return f"{name} decided {shown(value)}, which no client has proposed"
         return True
 
@@ -215,6 +322,46 @@ def single_leader(read: Accessors) -> Goal:
     return single_leader
 
 
+def leader_lasts(read: Accessors) -> Goal:
+    """Return a goal for the role `leads`, which must stay true. Then the leader stays the same."""
+
+    def leader_lasts(world: World) -> bool | str:
+        """Once faults stop and messages are timely, one server leads for good."""
+        leading = leaders(read, world)
+        if len(leading) == 1:
+            return True
+        return f"{' and '.join(leading)} all lead" if leading else "there is no leader"
+
+    return leader_lasts
+
+
+def counting_elections(read: Accessors, goal: Goal) -> tuple[Goal, Sometimes]:
+    """Return `goal` for a run without faults, and the evidence that its leaders keep changing."""
+
+    def with_election(known: tuple[bool, int], node: Any) -> tuple[bool, int]:
+        has_led, elections = known
+        leads = read.has("leads", node) and bool(read.read("leads", node))
+        return leads, elections + (leads and not has_led)
+
+    elected = Past((False, 0), with_election, name=read.invariant, programs=True)
+
+    def keeps_changing(world: World) -> bool:
+        return sum(elected.of(world, node)[1] for node in world.nodes()) >= _ELECTIONS_MANY
+
+    @elected.reader
+    @wraps(goal)
+    def counting(world: World) -> bool | str:
+        return goal(world)
+
+    advice = (
+        "the leader kept changing in a run without faults; pass stable=True to require one that "
+        "lasts, or stable=False if yours need not"
+    )
+    return counting, Sometimes(
+        "unstable leaders", keeps_changing, 0, is_incidental=True, hint=advice
+    )
+
+
 def election_goals(read: Accessors) -> tuple[Goal, Goal]:
     """Return `never_stuck` for the role `leads`, and `followers_agree` for `leader` too."""
 
@@ -226,7 +373,7 @@ def election_goals(read: Accessors) -> tuple[Goal, Goal]:
         """Once all faults have ended, one server leads, and the others follow it."""
         leading = leaders(read, world)
         if len(leading) != 1:
-            return f"{' and '.join(leading)} all lead" if leading else "there is no leader"
+            return leader_lasts(read)(world)
         for each in (e for e in world.nodes() if e.is_up and e.name not in leading):
             followed = read.read("leader", each) if read.has("leader", each) else None
             if followed is not None and followed not in [e.name for e in world.nodes()]:

@@ -20,6 +20,7 @@ from happysim.sim.faults.network import Degrade, Echo, Partition
 from happysim.sim.faults.node import Crash
 from happysim.sim.nemesis import Randomly, at, randomly
 from happysim.sim.overtime import DefaultCalm
+from happysim.spec.liveness.properties import eventually_always
 from happysim.spec.property_decorators import eventually
 from happysim.suites.implementations.clients import Client
 from happysim.suites.implementations.leader_faults import AtLeader
@@ -46,6 +47,8 @@ _LONG_CALM = 8
 _SHORT_FAULTY, _SHORT_CALM, _SHORT_RUNS, _SHORT_STEPS = 8, 32, 20, 2_000
 # The steps of a scenario whose faults last. Its runs vary more, and must wait for new leaders.
 _LASTING_STEPS = 4_000
+# The timeouts of a run without faults.
+_STEADY = 40
 # The timeouts from the first calls until a cluster has worked, unless it starts slowly.
 _START = 3
 
@@ -107,6 +110,13 @@ def recovery(subject: Subject, name: str) -> Case:
     return _short(subject, name, checks_of(eventually, **subject.goals), _churn(subject), "all")
 
 
+def new_leader(subject: Subject, name: str) -> Case:
+    """Return runs in which the leader is deposed once. Then all must follow one leader again."""
+    plans = [_at_leader(subject, 3, each, 4) for each in depositions(subject)[:1]]
+    checks = checks_of(eventually, followers_agree=subject.goals["followers_agree"])
+    return _short(subject, name, checks, plans, "all")
+
+
 def _churn(subject: Subject) -> list[Plan]:
     timeout, until = subject.timeout, _SHORT_FAULTY * subject.timeout
     one_way = randomly(Partition(one_way=True), every=until, lasting=2 * timeout)
@@ -133,10 +143,12 @@ def _short(
     if core:
         # Its clients make their first calls in the first half of the faults.
         return _in_step(subject, name, clients, checks, by, faulty / 2 + _START)
-    polls, startup = subject.poll_seconds, subject.startup(clients)
-    return Case(
-        name, lambda: subject.tested.lan_world(clients, faults, polls), checks, by, startup=startup
-    )
+
+    def make(exact_sleeps: bool = False) -> World:
+        polls = 0 if exact_sleeps else subject.poll_seconds
+        return subject.tested.lan_world(clients, faults, polls)
+
+    return Case(name, make, checks, by, startup=subject.startup(clients))
 
 
 def _in_step(
@@ -216,13 +228,48 @@ def _lasting(subject: Subject, name: str, plans: list[Plan], faulty: int = _SHOR
     return replace(case, by=replace(by, faults=tuple(plans), core=""))
 
 
+# -- runs that go on while all is well -----------------------------------------------------------
+
+
+def steady_state(subject: Subject, name: str) -> Case:
+    """Return one run without faults, in which there is no reason to repeat or to elect."""
+    clients, until = subject.spec.retrying(subject.size), _STEADY * subject.timeout
+    calm = DefaultCalm(_SHORT_CALM * subject.timeout)
+    by: Any = _environment(subject).simulated(1, until, [], calm)
+    checks = dict(subject.spec.steady)
+    if not can_heal(subject):
+        checks.pop("never_stuck", None)  # Its only member would hide that no recovery is checked.
+    case = _in_step(subject, name, clients, checks, by, _START)
+    return replace(case, sometimes=subject.spec.signs)
+
+
+def stable_after_faults(subject: Subject, name: str) -> Case:
+    """Return runs whose faults all end, after which the lasting goals must stay true."""
+    faults = enumerate(depositions(subject))
+    plans = [_at_leader(subject, 2 + 3 * n, each, 2, rank=n) for n, each in faults]
+    return _staying(subject, _short(subject, name, {}, [*plans, *_churn(subject)], "all"))
+
+
+def stable_after_crashes(subject: Subject, name: str) -> Case:
+    """Likewise for runs in which a minority stays down."""
+    return _staying(subject, permanent_crashes(subject, name))
+
+
+def _staying(subject: Subject, case: Case) -> Case:
+    """Return `case` with the lasting goals. Their runs never end early, so they get more steps."""
+    by: Any = case.by
+    steps = _LASTING_STEPS * (1 if subject.tested.has_programs else 4)
+    checks = checks_of(eventually_always, **subject.spec.lasting)
+    return replace(case, checks=checks, by=by.within_steps(subject.env.runs(steps)))
+
+
 # -- runs with many requests ---------------------------------------------------------------------
 
 
 def long_run(subject: Subject, name: str) -> Case:
     """Return one run with many requests, without faults."""
     assert subject.spec.load
-    return _long(subject, name, subject.spec.load(False), [], _needs_of_leaders(subject))
+    return _long(subject, name, subject.spec.load(False), [], needs_of_leaders(subject))
 
 
 def long_outages(subject: Subject, name: str) -> Case:
@@ -231,7 +278,7 @@ def long_outages(subject: Subject, name: str) -> Case:
     load, timeout = subject.spec.load(True), subject.timeout
     names = server_names(subject.size) if subject.env.faults is None else ()
     power_loss = [at(0.8 * load.faulty * timeout, Crash(each), timeout / 4) for each in names]
-    needs = _needs_of_leaders(subject) or _needs_of_outages(subject)
+    needs = needs_of_leaders(subject) or _needs_of_outages(subject)
     return _long(subject, name, load, [*_outages(subject, load.faulty), *power_loss], needs)
 
 
@@ -259,13 +306,13 @@ def late_retries(subject: Subject, name: str) -> Case:
         plans = [_at_leader(subject, start, Crash(), 0.25) for start in starts]
     if subject.minority and Partition() in depositions(subject):
         plans += [_at_leader(subject, 11 + 4 * n, Partition(), 3, rank=n) for n in (0, 1)]
-    needs = _needs_of_leaders(subject) or _needs_of_outages(subject)
+    needs = needs_of_leaders(subject) or _needs_of_outages(subject)
     case = _long(subject, name, load, plans, needs if load.goals else "")
     by: Any = case.by
     return replace(case, by=replace(by, steps_max=by.steps_max // 3))
 
 
-def _needs_of_leaders(subject: Subject) -> str:
+def needs_of_leaders(subject: Subject) -> str:
     """Return what the user must change for a leader to last until a server has caught up.
 
     No message resets an election timeout of `connect`.

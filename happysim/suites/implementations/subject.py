@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import KW_ONLY, dataclass, replace
+from dataclasses import KW_ONLY, dataclass, field, replace
 
 from happysim.model.choice import Faults
+from happysim.spec.evidence import Sometimes
 from happysim.spec.suite import Startup
 from happysim.suites.implementations.clients import Client
 from happysim.suites.implementations.first_steps import Read
@@ -37,6 +38,10 @@ class Specification:
         retries: Clients that lose replies and retry much later, if responses matter.
         lease: The seconds after which a hold expires, if the user has given them.
         leaders: Returns the servers that lead, if the user has given an accessor for that.
+        steady: The checks of a run without faults, which no other scenario could make.
+        signs: What that run is observed for, each with a hint.
+        lasting: The goals that must stay true once faults stop.
+        only_in_long_runs: The invariants and keywords that no other scenario checks.
         is_up: Whether the cluster has worked, as by a commit.
         has_leader: Likewise for a scenario without clients.
     """
@@ -56,6 +61,10 @@ class Specification:
     _: KW_ONLY
     is_up: Goal
     has_leader: Goal | None = None
+    steady: Mapping[str, Check] = field(default_factory=dict)
+    signs: Sequence[Sometimes] = ()
+    lasting: Mapping[str, Goal] = field(default_factory=dict)
+    only_in_long_runs: Sequence[str] = ()
 
 
 class Subject:

@@ -16,24 +16,28 @@ from happysim.model.connection import Member
 from happysim.model.latency import NS_PER_S
 from happysim.model.node import Node
 from happysim.spec.evidence import Sometimes
-from happysim.spec.property_decorators import always
-from happysim.suites.evidence import elections, having, requiring_work
+from happysim.spec.property import Property
+from happysim.spec.property_decorators import always, eventually
+from happysim.spec.scenario import Scenario
+from happysim.suites.evidence import having, requiring_work
 from happysim.suites.implementations import clients, long_runs, server_rules
 from happysim.suites.implementations.client_rules import LockRules, StoreRules, witnessed
 from happysim.suites.implementations.clients import Client, Responses, Workload
 from happysim.suites.implementations.first_steps import Read, if_misspelled
+from happysim.suites.implementations.founders import Founders
 from happysim.suites.implementations.implementation import Implementation
 from happysim.suites.implementations.long_runs import Load
 from happysim.suites.implementations.options import Options
 from happysim.suites.implementations.scenarios import suite_for
 from happysim.suites.implementations.servers import Factory
 from happysim.suites.implementations.subject import Specification
+from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.environment import check_count
 from happysim.suites.suite import Check, Suite
 from happysim.worlds.world import World
 
 
-def replicated_log(
+def replicated_log(  # noqa: PLR0913 - each is a keyword that a user sets alone
     factory: Factory,
     *,
     committed: Accessor,
@@ -42,13 +46,16 @@ def replicated_log(
     term: Accessor | None = None,
     leads: Accessor | None = None,
     log: Accessor | None = None,
+    exactly_once: bool | None = None,
+    stable: bool | None = None,
     **options: Unpack[Options],
 ) -> Suite:
     """Return the suite for any replicated log: Raft, Multi-Paxos or Viewstamped Replication.
 
     Clients submit commands, which are strings such as "c1-2", to every server. Their responses do
-    not matter. The members are `logs_agree`, `single_leader_per_term`, `leader_completeness`,
-    `never_stuck` and `replicas_catch_up`; `Suite.left_out` names those that lack an accessor.
+    not matter. The members are `logs_agree`, `validity`, `no_duplicates`,
+    `single_leader_per_term`, `leader_completeness`, `never_stuck`, `replicas_catch_up` and
+    `leader_lasts`; `Suite.left_out` names those that lack an accessor.
 
     Example::
 
@@ -86,6 +93,10 @@ def replicated_log(
         leads: The accessor for whether it is the leader.
         log: The accessor for all its commands, in the form of `committed`. Give it only if a new
             leader must have every committed entry from the start, as in Raft.
+        exactly_once: True if no command is ever committed twice, even if the network duplicates its
+            request. False if any may be. By default, `no_duplicates` rejects only a log that
+            repeats every command in a run without faults.
+        stable: As for `leader_election`. It needs `leads`.
         options: See above.
 
     Raises:
@@ -96,8 +107,12 @@ def replicated_log(
     tested = Implementation("replicated_log", factory, options)
     tested.serve(request, submit)
     read = tested.reader(committed=committed, term=term, leads=leads, log=log)
+    _check_flags(tested, exactly_once=exactly_once, stable=stable)
+    if stable and leads is None:
+        raise ScenarioError(f"{tested.title}: stable=True needs leads=, which says who leads")
     commands = partial(server_rules.commands_in, read, "committed")
     is_leader = having(read, "leads")
+    founders = tested.founders(is_leader) if leads else None
 
     def has_commit(world: World, node: Node) -> bool:
         return read.has("committed", node) and any(commands(node).values())
@@ -105,29 +120,38 @@ def replicated_log(
     lack = "no server ever led while an entry was committed"
     witness = server_rules.some_server("commits", lack, is_leader, has_commit)
     complete = _always(witnessed(witness, server_rules.leader_completeness(read)))
+    commits = server_rules.some_server("commits", "nothing was ever committed", has_commit)
     safety: dict[str, Check | str] = {
         "logs_agree": partial(logs_agree, committed=commands),
-        "single_leader_per_term": _single_leader(term, leads),
+        "validity": _always(witnessed(commits, server_rules.log_validity(read))),
+        "single_leader_per_term": _single_leader(tested, founders, term, leads),
         "leader_completeness": _needs(term=term, leads=leads, log=log) or complete,
     }
+    if exactly_once:
+        safety["no_duplicates"] = _always(witnessed(commits, server_rules.no_duplicates(read)))
     goals = server_rules.log_goals(read, committed)
     reads: list[Read] = [commands, *_reads(read, leads=leads, term=term, log=log)]
 
     def load(is_faulty: bool) -> Load:
         count = long_runs.COMMANDS[is_faulty]
         # A crash restarts the count of commits, and one commit may cover several bursts.
-        commits = server_rules.LATE_UNSEEN if is_faulty else count // 4
-        late = server_rules.log_goals(read, committed, count + 1, commits)
+        unseen = server_rules.LATE_UNSEEN if is_faulty else count // 4
+        late = server_rules.log_goals(read, committed, count + 1, unseen)
         return Load(long_runs.submitters(tested.env.size, is_faulty), is_up, safety, late, 12, 16)
 
     everyone = _at_every_server(clients.commands)
     is_up = partial(server_rules.has_commit, read)
     spec = Specification(safety, goals, *everyone, reads=reads, load=load, is_up=is_up)
-    spec = replace(spec, leaders=partial(server_rules.leaders, read)) if leads else spec
-    suite = suite_for(tested, replace(spec, has_leader=partial(server_rules.has_leader, read)))
-    return requiring_work(
-        suite, [*(elections(is_leader) if leads else ()), Sometimes("commits", has_commit)]
-    )
+    spec = replace(spec, has_leader=partial(server_rules.has_leader, read))
+    if exactly_once is None:
+        not_all = _always(witnessed(commits, server_rules.not_all_duplicates(read)))
+        signs = [server_rules.repeated_commands(read)]
+        spec = replace(spec, steady={"no_duplicates": not_all}, signs=signs)
+    if leads:
+        spec = replace(spec, leaders=partial(server_rules.leaders, read))
+        spec = _with_stability(tested, spec, read, stable)
+    evidence = [*(founders.evidence if founders else ()), Sometimes("commits", has_commit)]
+    return requiring_work(suite_for(tested, spec), evidence)
 
 
 def consensus(
@@ -180,11 +204,13 @@ def leader_election(
     term: Accessor | None = None,
     leader: Accessor | None = None,
     exclusive: bool = False,
+    stable: bool | None = None,
     **options: Unpack[Options],
 ) -> Suite:
     """Return the suite for any leader election. It has no clients.
 
-    The members are `single_leader_per_term`, `single_leader`, `never_stuck` and `followers_agree`.
+    The members are `single_leader_per_term`, `single_leader`, `never_stuck`, `followers_agree` and
+    `leader_lasts`.
 
     Args:
         factory: As for `replicated_log`.
@@ -193,6 +219,8 @@ def leader_election(
         leader: The accessor for the name of the server that it follows, or None.
         exclusive: True if two servers never lead at the same time, as with a lease. That adds
             `single_leader`, and usually needs `timing`.
+        stable: True if one server must lead for good once faults stop. That adds `leader_lasts`. By
+            default a hint says if leaders keep changing without faults, and with False none does.
         options: As for `replicated_log`.
 
     Raises:
@@ -202,16 +230,26 @@ def leader_election(
     read = tested.reader(leads=leads, term=term, leader=leader)
     never_stuck, agree = server_rules.election_goals(read)
     is_leader = having(read, "leads")
-    safety = {"single_leader_per_term": _single_leader(term, leads)}
-    if exclusive or options.get("timing"):
+    _check_flags(tested, stable=stable)
+    founders = tested.founders(is_leader)
+    safety = {"single_leader_per_term": _single_leader(tested, founders, term, leads)}
+    if exclusive:
         witness = server_rules.some_server("elections", "no leader was ever elected", is_leader)
-        only_one = _always(witnessed(witness, server_rules.single_leader(read)))
-        safety["single_leader"] = only_one if exclusive else "exclusive=True"
+
+        def only_one(scenario: Scenario) -> Property:
+            return always(scenario)(witnessed(witness, server_rules.single_leader(read)))
+
+        safety["single_leader"] = founders.requiring_election(only_one, tested.is_timely)
+    elif options.get("timing"):
+        safety["single_leader"] = "exclusive=True"
     goals = {"never_stuck": never_stuck, "followers_agree": _needs(leader=leader) or agree}
     reads = _reads(read, leads=leads, term=term, leader=leader)
     is_up, leaders = partial(server_rules.has_leader, read), partial(server_rules.leaders, read)
     spec = Specification(safety, goals, reads=reads, leaders=leaders, is_up=is_up)
-    return requiring_work(suite_for(tested, spec), elections(is_leader))
+    spec = _with_stability(tested, spec, read, stable)
+    if stable and leader:
+        spec = replace(spec, lasting={**spec.lasting, "followers_agree": agree})
+    return requiring_work(suite_for(tested, spec), founders.evidence)
 
 
 def linearizable_store(  # noqa: PLR0913 - each is a keyword that a user sets alone
@@ -276,6 +314,7 @@ def linearizable_store(  # noqa: PLR0913 - each is a keyword that a user sets al
         return load_of(long_runs.readers_and_writers(exactly_once, keys, is_faulty), 18)
 
     spec = Specification(safety, goals, *_racing(everyone, 3), load=load, is_up=rules.has_written)
+    spec = replace(spec, only_in_long_runs=[f"keys={keys}"] if keys > 1 else [])
     retries = load_of(long_runs.unanswered_writers(exactly_once), 20)
     suite = suite_for(tested, replace(spec, takes_duplicates=exactly_once, retries=retries))
     return requiring_work(suite, [Sometimes("successful calls", interface.has_success, 0)])
@@ -370,6 +409,7 @@ def fenced_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
     # Each lost grant may block the others for a whole lease.
     retries = retries._replace(goals={}) if expires else retries
     spec = replace(spec, takes_duplicates=False, retries=retries)
+    spec = replace(spec, only_in_long_runs=["mutual_exclusion"] if lease else [])
     dying = replace(rules, clients=long_runs.dying(token_of, (lease or 0) / tested.timeout))
     outlasts = {"never_stuck": dying.outlasts_holders}
     deaths = Load(dying.clients, interface.has_success, {}, outlasts, 5)
@@ -392,9 +432,34 @@ def _always(invariant: Any) -> Check:
     return lambda scenario: always(scenario)(invariant)
 
 
-def _single_leader(term: Accessor | None, leads: Accessor | None) -> Check | str:
+def _single_leader(
+    tested: Implementation, founders: Founders | None, term: Accessor | None, leads: Accessor | None
+) -> Check | str:
+    if founders is None or term is None:
+        return _needs(term=term, leads=leads)
     check = partial(single_leader_per_term, term=term, leads=leads, of=Node)
-    return _needs(term=term, leads=leads) or check
+    return founders.requiring_election(check, tested.is_timely)
+
+
+def _with_stability(
+    tested: Implementation, spec: Specification, read: Accessors, stable: bool | None
+) -> Specification:
+    """Return `spec` with `leader_lasts` if it is `stable`, or else a hint if it need not say."""
+    if stable:
+        return replace(spec, lasting={"leader_lasts": server_rules.leader_lasts(read)})
+    # No message resets one of several timeouts, so the leader of any such server keeps changing.
+    if stable is False or tested.has_several_timeouts:
+        return spec
+    goal: Any = spec.goals["never_stuck"]
+    counting, sign = server_rules.counting_elections(read, goal)
+    steady = {**spec.steady, **checks_of(eventually, never_stuck=counting)}
+    return replace(spec, steady=steady, signs=[*spec.signs, sign])
+
+
+def _check_flags(tested: Implementation, **given: object) -> None:
+    for name, value in given.items():
+        if not isinstance(value, bool | None):
+            raise ScenarioError(f"{tested.title}: {name}={value!r:.60}; give True or False")
 
 
 def _check_results(tested: Implementation, submit: object, results: object) -> None:

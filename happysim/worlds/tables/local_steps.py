@@ -21,7 +21,7 @@ from happysim.model.choice import BUDGET_OF, Choice, Faults, Kind
 from happysim.model.crash_point import RETURN
 from happysim.model.disk import DiskFault
 from happysim.model.network import Delivery
-from happysim.model.note import joined, unexplored
+from happysim.model.note import FIRST_START, joined, unexplored
 from happysim.model.program_control import RunsDiffer
 from happysim.model.program_node import ProgramNode
 from happysim.model.raised import Misused
@@ -137,7 +137,7 @@ class LocalSteps:
                 f"crashes inside the first on_start of {', '.join(names)} were not explored, "
                 f"because it runs before the initial state; {remedy}"
             )
-            found.append(unexplored(text))
+            found.append(unexplored(text, detail=FIRST_START))
         return (*found, *(self.pasts.notes() if self.pasts else ()))
 
     def _hides_crashes(self, slot: int) -> bool:

@@ -23,6 +23,13 @@ class NodesByName:
         """For the engine: return the frozen value of a `Past` for the node called `name`."""
         raise NotImplementedError
 
+    def has_called(self, client: str, number: int) -> bool:
+        """For the engine: return whether a script `client` has sent its call `number`, from 1.
+
+        Unlike the history, this adds nothing to the states of a search.
+        """
+        raise NotImplementedError
+
     def __getitem__(self, name: str) -> Any:
         raise NotImplementedError
 

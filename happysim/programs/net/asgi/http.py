@@ -22,7 +22,7 @@ def parser() -> Any:
     try:
         return importlib.import_module("h11")
     except ImportError:
-        raise ProgramError("serving an ASGI app requires h11: pip install h11") from None
+        raise ProgramError("parsing HTTP requires the package h11: pip install h11") from None
 
 
 def _tokens(headers: Any, name: bytes) -> list[bytes]:
