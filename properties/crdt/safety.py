@@ -117,7 +117,9 @@ def an_element_returns(kind: type[CRDTStore] = CRDTStore) -> World:
 
 # -- invariants ----------------------------------------------------------------------------------
 
-converges = invariants.converges(three_increments, value=crdt_invariants.states)
+converges = invariants.converges(
+    three_increments, value=crdt_invariants.states, updates=send_requests
+)
 monotonic = step_always(counting)(crdt_invariants.monotonic)
 unique_replica_ids = always(counting)(crdt_invariants.unique_replica_ids)
 gossip_continues = always(counting)(crdt_invariants.gossip_continues)

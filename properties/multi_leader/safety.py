@@ -227,7 +227,9 @@ def three_leaders(kind: type[MultiLeaderNode] = MultiLeaderNode) -> World:
 
 # -- invariants -----------------------------------------------------------------------------------
 
-converges = pytest.mark.slow(invariants.converges(two_writes_and_a_loss, value="records"))
+converges = pytest.mark.slow(
+    invariants.converges(two_writes_and_a_loss, value="records", updates=send_requests)
+)
 no_lost_updates = step_always(two_writes)(multi_leader_invariants.no_lost_updates)
 monotonic = step_always(two_writes)(multi_leader_invariants.monotonic)
 exactly_once = step_always(two_writes)(multi_leader_invariants.exactly_once)

@@ -8,10 +8,12 @@ from typing import Any, ClassVar, Self
 
 from happysim import Faults, Host, World, must_break
 from happysim.content.describe import digest
+from happysim.invariants import converges
 from happysim.protocols.crdt import CRDTStore, LWWRegister, MVRegister, ORSet, dots, version_vector
 from happysim.protocols.crdt.codec import Tagged
 from happysim.protocols.crdt.replica import Replica, State
 from happysim.protocols.crdt.store import Digests, Key
+from happysim.suites.protocols.crdt_store.invariants import states
 from properties.crdt import safety as crdt
 from properties.crdt.safety import ONE, store_world
 
@@ -154,13 +156,13 @@ merging_is_not_commutative = must_break(
     crdt.commutative.over(crdt.two_writes_to_one_register, kind=StoreOfTiedRegisters)
 )
 registers_never_converge = must_break(
-    crdt.converges.over(crdt.two_writes_to_one_register, kind=StoreOfTiedRegisters)
+    converges(crdt.two_writes_to_one_register, value=states, kind=StoreOfTiedRegisters)
 )
 a_restarted_store_loses_increments = must_break(
     crdt.exactly_once.over(crdt.a_store_restarts, kind=ForgetsItsCounts)
 )
 a_copied_increment_counts_twice = must_break(crdt.exactly_once.over(copies_count))
-a_lost_message_is_never_made_up_for = must_break(crdt.converges.over(gossip_is_sent_once))
+a_lost_message_is_never_made_up_for = must_break(converges(gossip_is_sent_once, value=states))
 gossip_stops_while_a_peer_is_behind = must_break(
     crdt.gossip_continues.over(crdt.a_message_is_lost, kind=GossipsOnce)
 )

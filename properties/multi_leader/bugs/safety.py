@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from happysim import Host, must_break, on
+from happysim.invariants import converges
 from happysim.protocols.multi_leader import (
     Context,
     Done,
@@ -164,10 +165,10 @@ class ComparesOnce(MultiLeaderNode):
 
 
 trees_that_differ_have_one_root = must_break(
-    multi_leader.converges.over(multi_leader.two_writes_and_a_loss, kind=ComparesKeysOnly)
+    converges(multi_leader.two_writes_and_a_loss, value="records", kind=ComparesKeysOnly)
 )
 one_lost_push_diverges_forever = must_break(
-    multi_leader.converges.over(multi_leader.two_writes_and_a_loss, kind=ComparesOnce)
+    converges(multi_leader.two_writes_and_a_loss, value="records", kind=ComparesOnce)
 )
 a_leader_does_not_know_that_another_differs = must_break(
     multi_leader.anti_entropy_continues.over(multi_leader.two_writes_and_a_loss, kind=ComparesOnce)
@@ -183,7 +184,5 @@ class ForgetsWhoLacksWhat(MultiLeaderNode):
 
 
 a_write_is_not_replicated_after_a_restart = must_break(
-    multi_leader.converges.over(
-        multi_leader.a_leader_keeps_news_to_itself, kind=ForgetsWhoLacksWhat
-    )
+    converges(multi_leader.a_leader_keeps_news_to_itself, value="records", kind=ForgetsWhoLacksWhat)
 )
