@@ -150,10 +150,11 @@ class TreeBuilder:
         if len(values) < 2:
             return False
         self._originals = copies_among(values, readers)
-        # The native library does not know of copies, so it must leave their classes to Python.
-        for original in self._originals.values():
-            self.plans[type(original)] = 0, None
-        return bool(self._originals)
+        if not self._originals:
+            return False
+        # The native library knows of no copies, but leaves each address in `_constants` to Python.
+        self._constants = self._constants | dict.fromkeys(self._originals)  # type: ignore[assignment]
+        return True
 
     def numbered(self) -> list[Any]:
         """Return the objects that have a number in the tree, in the order of their numbers."""
@@ -342,7 +343,7 @@ def _reader(kind: Any) -> Callable[[Any], tuple[Any, ...]]:
         return lambda value: (_reduce(value) or (None, value))[1:]
     if slots_of(kind) or not kind.__dictoffset__:
         return _attribute_parts
-    return lambda value: (*value.__dict__, *value.__dict__.values())
+    return lambda value: (*(held := value.__dict__), *held.values())
 
 
 def _attribute_parts(value: Any) -> tuple[Any, ...]:
