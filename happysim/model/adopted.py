@@ -96,7 +96,9 @@ def _recorded(call: Any) -> Any:
     """Return the `_Call` or `_Resumption` `call` with a snapshot of what it was given."""
     if type(call) is _Resumption:
         return call._replace(call=_recorded(call.call))
-    return call._replace(given=Snapshot.of(call.given)) if type(call.given) is tuple else call
+    if type(call.given) is tuple:
+        return call._replace(given=Snapshot.of(call.given, leaves=_LEAVES))
+    return call
 
 
 def repeat_calls(calls: list[Any], made: Any) -> None:
@@ -119,7 +121,8 @@ class _AdoptedState:
     _sharing: Sharing | None = None
 
     def __init__(self, snapshot: Snapshot, outside: Outside, is_value: bool = False) -> None:
-        # A value, such as a replica's state machine, never reads the clock of a host.
+        # A value, such as a replica's state machine, never reads the clock of a host. The
+        # arguments of its calls do not change afterwards.
         self.snapshot, self.outside, self._is_value = snapshot, outside, is_value
         self.calls: list[Any] = []
         if CHECKED.has_copies:  # Their finalizers must not run when the user's code drops a node.
@@ -183,7 +186,7 @@ class _AdoptedState:
         given: Any = None
         is_fixed = function is _method or function is getattr
         is_fixed = is_fixed and not keywords and FIELD_ATOMS.issuperset(map(type, arguments))
-        if target and (is_fixed or function is fired):
+        if target and (is_fixed or function is fired or self._is_value):
             given, self.arguments = (function, arguments, keywords), []
         else:
             parts: list[Any] = []

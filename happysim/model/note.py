@@ -58,6 +58,13 @@ class RunBeyondBound(tuple[str, ...]):
     __slots__ = ()
 
 
+class SampledBeyondBound:
+    """The `detail` of a note on `Holds` that its strategy also makes random runs beyond the bound.
+
+    A long check gives such a property jobs, as it does to an undecided one.
+    """
+
+
 class Note(str):
     """An element of `Verdict.notes`: a sentence, with its meaning in fields.
 

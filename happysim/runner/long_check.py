@@ -86,7 +86,7 @@ class Series:
     @property
     def is_open(self) -> bool:
         """Whether another job may decide something."""
-        return self._has_runs and not self.error and bool(self.report.undecided)
+        return self._has_runs and not self.error and bool(self.report.open_to_jobs)
 
     def has_failed_in(self, job: Job) -> bool:
         """Return whether `job` has found a violation that was not expected."""

@@ -111,6 +111,8 @@ def _sized(search: Search, scenario: Scenario, size: int) -> tuple[Any, int | No
     states = search.limit("max_worlds")
     if capabilities(policy).has_all_searches and not scenario.tables.has_programs:
         policy, states = Guided(workers=1), None  # Its search of states would find nothing new.
+    if sample := capabilities(policy).sample_beyond_bound:
+        policy = sample()
     if steps := getattr(policy, "steps_max", None):
         policy = replace(policy, steps_max=size * steps)
     names = {each.name for each in fields(policy)}
@@ -137,7 +139,7 @@ def _local_states(scenario: Scenario) -> Iterator[str]:
 
 def findings_of(more: Report, first: Report) -> dict[Property, Verdict]:
     """Return the verdicts of `more` that have a run, and decide what `first` has left undecided."""
-    undecided = first.undecided
+    undecided = first.open_to_jobs
     return {
         prop: each
         for prop, each in more.verdicts.items()

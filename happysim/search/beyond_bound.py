@@ -66,7 +66,8 @@ def with_sample_beyond_bound(
     if report.stopped == "interrupt":
         return report
     proved = [prop for prop in properties if _needs_sample(prop, report)]
-    if not proved or capabilities(bounds.by).has_schedule:
+    can = capabilities(bounds.by)
+    if not proved or can.has_schedule or can.sample_beyond_bound is not None:
         return report
     seconds_left = (bounds.seconds or 0) - seconds_used if bounds.has_time_limit else math.inf
     sample = _Sample(report, bounds, seconds_left)
@@ -211,22 +212,27 @@ class _Sample:
             return broken
 
     def _warning(self, broken: Broken) -> Note:
-        prop, steps = broken.of, RunBeyondBound(map(str, broken.schedule))
-        has_raised = prop.sort is Sort.NO_RAISE
-        failure = "a handler raises" if has_raised else f"{prop.name} is violated"
-        text = f"{failure} beyond the bound, in a run of {count_of(len(steps), 'step')}"
-        if broken.start:
-            text += f" from {broken.start!r}"
-        if steps:
-            text += f": {'; '.join(steps)}"
-        if broken.reason:
-            text += f" ({_first_line(broken.reason)})"
         options = "`within`" if self._bounds.max_depth is None else "`within` and `max_depth`"
         remedy = f"; widen {options} to see the bug, or rule the run out with assuming="
-        text += advice(prop.scenario, remedy)
-        if has_raised:
-            return Note(NoteKind.WARNING, text, "raises beyond the bound", detail=steps)
-        return Note(NoteKind.WARNING, text, "violated beyond the bound", prop.name, steps)
+        return warning_beyond_bound(broken, advice(broken.of.scenario, remedy))
+
+
+def warning_beyond_bound(broken: Broken, remedy: str) -> Note:
+    """Return the warning for the run of `broken`, which the user's bound excludes, and `remedy`."""
+    prop, steps = broken.of, RunBeyondBound(map(str, broken.schedule))
+    has_raised = prop.sort is Sort.NO_RAISE
+    failure = "a handler raises" if has_raised else f"{prop.name} is violated"
+    text = f"{failure} beyond the bound, in a run of {count_of(len(steps), 'step')}"
+    if broken.start:
+        text += f" from {broken.start!r}"
+    if steps:
+        text += f": {'; '.join(steps)}"
+    if broken.reason:
+        text += f" ({_first_line(broken.reason)})"
+    text += remedy
+    if has_raised:
+        return Note(NoteKind.WARNING, text, "raises beyond the bound", detail=steps)
+    return Note(NoteKind.WARNING, text, "violated beyond the bound", prop.name, steps)
 
 
 def _work_for(report: Report, properties: Sequence[Property]) -> int:

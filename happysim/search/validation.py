@@ -43,8 +43,9 @@ def flaw_of(verdict: Broken, scenario: Scenario | None = None) -> str | None:
 
     `scenario` is the one that was searched, whose steps are cached.
     """
-    if scenario is None or verdict.of.scenario.loose:
-        scenario = verdict.of.scenario
+    own = verdict.of.scenario
+    if scenario is None or own.loose or (own.arguments and not scenario.arguments):
+        scenario = own
     # A live run may notice an error in the user's code some steps after it has happened.
     found = _flaw(verdict, scenario, must_violate=verdict.reason not in (scenario.errors or ()))
     return f"the scenario forbids it. {found}" if isinstance(found, ForbiddenStep) else found

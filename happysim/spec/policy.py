@@ -9,7 +9,7 @@ proofs in `smt/`.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, field, fields
 from typing import Any, Protocol, TypeVar
 
 from happysim.spec.property import Property
@@ -109,6 +109,10 @@ class Capabilities:
         liveness_search: How `monitor` and `eventually` properties are checked. If it is set,
             `explore` is not given these properties.
         judges_runs: If False, and there is no `liveness_search`, these properties are rejected.
+        checks_vacuity: It warns of vacuous passes itself, so it is given no hidden properties that
+            look for witnesses.
+        sample_beyond_bound: If it is set, the policy makes its own runs beyond `within`. It is a
+            method that returns a policy for only those runs, which the jobs of a long check use.
         is_simulated: Its runs are simulations, in virtual time. The attributes below count only if
             they are. A policy may also declare this as `is_timed`.
         faults: The faults that it injects in each run, each made by `at` or `randomly`.
@@ -130,6 +134,8 @@ class Capabilities:
     has_schedule: bool = False
     liveness_search: LivenessSearch | None = None
     judges_runs: bool = True
+    checks_vacuity: bool = field(default=False, kw_only=True)
+    sample_beyond_bound: Callable[[], Policy] | None = field(default=None, kw_only=True)
     is_simulated: bool = False
     faults: Sequence[Any] = ()
     drawn_faults: Sequence[Any] | None = None

@@ -6,7 +6,16 @@ import sys
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
-from happysim.model.note import SHARED_DRAW, TIMERS_LEFT, UNIQUE_DRAWS, Note, NoteKind, as_notes
+from happysim.model.note import (
+    SHARED_DRAW,
+    TIMERS_LEFT,
+    UNIQUE_DRAWS,
+    Note,
+    NoteKind,
+    RunBeyondBound,
+    SampledBeyondBound,
+    as_notes,
+)
 from happysim.sandbox.watchdog import Hang
 from happysim.spec.assumptions import assumption
 from happysim.spec.coverage import Coverage
@@ -173,6 +182,24 @@ class Report:
         if any(prop.sort is Sort.NO_RAISE and e.broken for prop, e in self.verdicts.items()):
             return []
         return [p for p, e in self.verdicts.items() if p.sort is not Sort.NO_RAISE and e.unknown]
+
+    @property
+    def open_to_jobs(self) -> list[Property]:
+        """For the engine: the properties that the jobs of a long check may still find violated.
+
+        They are the `undecided` ones, and those that hold within a bound that their strategy's
+        runs go beyond, until one of those runs has failed.
+        """
+        has_failed = any(isinstance(note.detail, RunBeyondBound) for note in self.notes)
+        sampled = [
+            prop
+            for prop, verdict in self.verdicts.items()
+            if any(isinstance(note.detail, SampledBeyondBound) for note in verdict.notes)
+            if prop.sort is not Sort.NO_RAISE
+        ]
+        if has_failed or any(verdict.broken for verdict in self.verdicts.values()):
+            return self.undecided
+        return [*self.undecided, *sampled]
 
     @property
     def has_hung(self) -> bool:

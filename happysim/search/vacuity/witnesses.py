@@ -37,7 +37,8 @@ class Witnesses:
         can, by = capabilities(bounds.by), bounds.by
         self._is_constrained = bounds.within is not None
         # A replay follows one run, and a solver looks for witnesses only after its proofs.
-        owners = properties if can.uses_tables or can.is_simulated else ()
+        needs_companions = (can.uses_tables or can.is_simulated) and not can.checks_vacuity
+        owners = properties if needs_companions else ()
         self._checks = [
             (prop, witness, [_companion(prop, e) for e in (witness.holds, witness.only_if) if e])
             for prop in owners

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass
-from functools import cache, partial
+from dataclasses import dataclass, replace
+from functools import cache, lru_cache, partial
+from string import ascii_lowercase
 from typing import Any, NamedTuple, TypeVar
 
 from happysim.content.snapshots.interning import snapshot_cache
@@ -39,6 +40,7 @@ class Definition:
     """The validated arguments of `state_crdt` or `op_crdt`.
 
     `receive` is the user's `merge` function in the first case, and `apply` in the second.
+    `repeats` is the most deliveries in one execution that bring no update, but change a replica.
     """
 
     kind: Callable[[Any], Any]
@@ -50,12 +52,20 @@ class Definition:
     operations: int
     is_state_based: bool
     apply_locally: bool = False
+    delivery: str = "at_least_once"
+    repeats: int = 1
+    are_replicas_given: bool = False
+    are_operations_given: bool = False
 
     @property
     def title(self) -> str:
         """The text that names this CRDT in errors, such as "state_crdt(MySet)"."""
         name = getattr(self.kind, "__name__", "...")
         return f"{'state_crdt' if self.is_state_based else 'op_crdt'}({name})"
+
+    def with_replicas(self, count: int) -> Definition:
+        """Return this definition with `count` replicas. Further ones get the next letters."""
+        return replace(self, ids=(*self.ids, *ascii_lowercase[len(self.ids) : count]))
 
 
 @dataclass(frozen=True)
@@ -282,6 +292,17 @@ def text_of(value: Any) -> str:
     return repr(Snapshot.of(value))
 
 
+_text_of_atom = lru_cache(maxsize=1024, typed=True)(text_of)
+
+
+def options_in_order(options: Iterable[Any]) -> list[Any]:
+    """Return the `options` of a call of `choose`. A set is sorted, whatever the hash seed."""
+    if not isinstance(options, set | frozenset):
+        return list(options)
+    are_atoms = EXACT_ATOMS.issuperset(map(type, options))
+    return sorted(options, key=_text_of_atom if are_atoms else text_of)
+
+
 class _Undecided(BaseException):
     """Aborts a user's update at a call of `choose` for which no option is selected yet.
 
@@ -302,8 +323,7 @@ def _update(replica: Any, function: Callable[..., Any], picks: Iterable[int] | N
     left = list(picks)
 
     def choose(options: Iterable[Any]) -> Any:
-        is_set = isinstance(options, set | frozenset)
-        listed = sorted(options, key=text_of) if is_set else list(options)
+        listed = options_in_order(options)
         if not left:
             are_plain = EXACT_ATOMS.issuperset(map(type, listed))
             raise _Undecided(listed if are_plain else list(range(len(listed))))
@@ -317,13 +337,18 @@ def _receive(replica: Any, function: Callable[[Any, Any], Any], payload: Snapsho
 
 
 def returns_replica(called: Called) -> bool:
-    """Return whether a user's function has returned a replica other than the one it was given.
-
-    Its class is a subclass or a base of that one's, or has the same base from the same module.
-    """
-    mine, theirs = class_of(called.after.snapshot.tree), type(called.result)
+    """Return whether a user's function has returned a replica other than the one it was given."""
     if called.is_itself or called.result is None:
         return False
+    return is_replica_class(class_of(called.after.snapshot.tree), type(called.result))
+
+
+@lru_cache(maxsize=256)
+def is_replica_class(mine: type, theirs: type) -> bool:
+    """Return whether `theirs` is a class of replicas, like `mine`.
+
+    It is if it is a subclass or a base of that, or has the same base from the same module.
+    """
     bases = [each for each in mine.__mro__[:-1] if each.__module__ == mine.__module__]
     return issubclass(mine, theirs) or issubclass(theirs, (mine, *bases))
 

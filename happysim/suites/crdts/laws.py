@@ -1,23 +1,46 @@
 """The laws of CRDTs, as properties of the replicas in `replicas.py`.
 
 The merge laws are checked on the states that replicas hold at the same time. States from different
-executions would not do: they may use one identifier for two different updates.
+executions would not do: they may use one identifier for two different updates. The equations
+themselves are in `equations.py`.
 """
 
 from __future__ import annotations
 
+import enum
 from collections.abc import Callable, Iterable
 from functools import wraps
-from itertools import combinations, permutations, product
+from itertools import combinations
 from typing import ParamSpec
 
 from happysim.errors import HappysimError
 from happysim.model.adopted import Saved
+from happysim.spec.property import Property
+from happysim.suites.crdts import equations
 from happysim.suites.crdts.data_type import DataType
 from happysim.suites.crdts.replicas import Operation, Replica
 from happysim.worlds.world import World
 
 _P = ParamSpec("_P")
+
+
+class Law(enum.Enum):
+    """What a CRDT suite checks. Each value but the last is the name of a function below."""
+
+    COMMUTATIVE = "commutative"
+    ASSOCIATIVE = "associative"
+    IDEMPOTENT = "idempotent"
+    INFLATIONARY = "inflationary"
+    OPERATIONS_COMMUTE = "concurrent_operations_commute"
+    CONSISTENCY = "strong_eventual_consistency"
+    CONVERGES = "converges"
+    NO_EXCEPTION = "no_handler_raises"
+
+
+def law_of(prop: Property) -> Law | None:
+    """Return the law that `prop` states, or None if it is not a member of a CRDT suite."""
+    function = getattr(prop.function, "__wrapped__", prop.function)
+    return Law(function.__name__) if getattr(function, "__module__", "") == __name__ else None
 
 
 def _law(function: Callable[_P, bool | str]) -> Callable[_P, bool | str]:
@@ -43,41 +66,19 @@ def _states(world: World) -> tuple[DataType, dict[str, Saved]]:
 @_law
 def commutative(world: World) -> bool | str:
     """merge(a, b) equals merge(b, a)."""
-    crdt, states = _states(world)
-    for (a, x), (b, y) in combinations(states.items(), 2):
-        if differ := crdt.difference(crdt.merged(x, y), crdt.merged(y, x)):
-            return f"merge({a}, {b}) gives {differ[0]}, but merge({b}, {a}) gives {differ[1]}"
-    return True
+    return equations.commutativity(*_states(world)) or True
 
 
 @_law
 def associative(world: World) -> bool | str:
     """merge(merge(a, b), c) equals merge(a, merge(b, c))."""
-    crdt, states = _states(world)
-    merged = crdt.merged
-    items = states.items()
-    triples = permutations(items, 3) if len(items) > 2 else product(items, repeat=3)
-    for (a, x), (b, y), (c, z) in triples:
-        if differ := crdt.difference(merged(merged(x, y), z), merged(x, merged(y, z))):
-            return (
-                f"merge(merge({a}, {b}), {c}) gives {differ[0]}, but "
-                f"merge({a}, merge({b}, {c})) gives {differ[1]}"
-            )
-    return True
+    return equations.associativity(*_states(world)) or True
 
 
 @_law
 def idempotent(world: World) -> bool | str:
     """merge(a, a) equals a, and merging a state for a second time changes nothing."""
-    crdt, states = _states(world)
-    for a, x in states.items():
-        if differ := crdt.difference(x, crdt.merged(x, x)):
-            return f"{a} has {differ[0]}, but merge({a}, {a}) gives {differ[1]}"
-    for (a, x), (b, y) in permutations(states.items(), 2):
-        once = crdt.merged(x, y)
-        if differ := crdt.difference(once, crdt.merged(once, y)):
-            return f"merge({a}, {b}) gives {differ[0]}, but merging {b} again gives {differ[1]}"
-    return True
+    return equations.idempotence(*_states(world)) or True
 
 
 @_law
@@ -85,12 +86,8 @@ def inflationary(before: World, after: World) -> bool | str:
     """An update moves a replica up in the lattice: merging its earlier state does not undo it."""
     for was, now in zip(before.nodes(Replica), after.nodes(Replica), strict=True):
         if now.updates > was.updates:
-            crdt, updated = now.data_type, Saved.of(now.crdt)
-            if differ := crdt.difference(updated, crdt.merged(updated, Saved.of(was.crdt))):
-                return (
-                    f"{now.name} has {differ[0]} after an update, but merging its own earlier "
-                    f"state gives {differ[1]}"
-                )
+            earlier, updated = Saved.of(was.crdt), Saved.of(now.crdt)
+            return equations.inflation(now.data_type, now.name, earlier, updated) or True
     return True
 
 
@@ -102,17 +99,11 @@ def concurrent_operations_commute(world: World) -> bool | str:
     for replica in replicas:
         if made - len(replica.seen) < 2:
             continue
-        seen, crdt = set(replica.seen), replica.data_type
+        seen, state = set(replica.seen), Saved.of(replica.crdt)
         waiting: list[Operation] = [each.message for each in world.in_flight_to(replica.name)]
-        ready = [each for each in waiting if each.id not in seen and seen.issuperset(each.after)]
-        for one, other in combinations(ready, 2):
-            state, x, y = Saved.of(replica.crdt), one.operation, other.operation
-            orders = [crdt.applied(crdt.applied(state, p), q) for p, q in ((x, y), (y, x))]
-            if differ := crdt.difference(*orders):
-                return (
-                    f"at {replica.name}, applying {x} and then {y} gives {differ[0]}, but the "
-                    f"other order gives {differ[1]}"
-                )
+        ready = [e.operation for e in waiting if e.id not in seen and seen.issuperset(e.after)]
+        if reason := equations.commutation(replica.data_type, replica.name, state, ready):
+            return reason
     return True
 
 

@@ -8,7 +8,7 @@ causally ordered updates increase.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import Any, ClassVar
+from typing import Any, ClassVar, TypeVar
 
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.model.adopted import Saved
@@ -16,9 +16,11 @@ from happysim.model.host import Host
 from happysim.model.message import message
 from happysim.model.network import Delivery, causal, duplicating, ordered, unordered
 from happysim.model.node import Node, action, on
-from happysim.suites.crdts.data_type import DataType, Updated
+from happysim.model.site import Site
+from happysim.suites.crdts.data_type import DataType, Pick, Updated
 from happysim.worlds.world import World
 
+_T = TypeVar("_T")
 DELIVERIES: dict[str, Callable[[], Delivery]] = {
     "causal": causal,
     "fifo": ordered,
@@ -60,7 +62,6 @@ class Replica(Node):
     repeats: int = 0
 
     data_type: ClassVar[DataType]
-    delivery: ClassVar[str]
 
     @action(when=lambda self: len(self.seen) < self.data_type.definition.operations)
     def update(self, host: Host) -> None:
@@ -114,7 +115,8 @@ class OperationReplica(Replica):
     def announce(self, host: Host, made: Updated, before: tuple[str, ...]) -> None:
         assert made.operation is not None
         own = tuple(f"{self.name}#{number}" for number in range(1, self.updates + 1))
-        after = {"causal": before, "fifo": own[:-1]}.get(self.delivery, ())
+        delivery = self.data_type.definition.delivery
+        after = {"causal": before, "fifo": own[:-1]}.get(delivery, ())
         host.broadcast(Operation(own[-1], made.operation, after))
 
     @on(Operation)
@@ -123,16 +125,38 @@ class OperationReplica(Replica):
         self.receive(operation.operation, [operation.id])
 
 
-def replicas_world(data_type: DataType, delivery: str) -> World:
-    """Return the initial state: new replicas, on a network with the `delivery` guarantee.
+class ReplicaHost(Host):
+    """Stands in for the host of the replica `name`, if a user's function is called without a node.
 
-    `delivery` is a key of `DELIVERIES`, such as "causal".
+    The function's random draws go to `pick`, or depend on `name` if they are large. A call finds
+    the host among the arguments of its callers. What it has assumed is added to `assumed`.
     """
-    base = StateReplica if data_type.definition.is_state_based else OperationReplica
-    attributes = {"data_type": data_type, "delivery": delivery, "__module__": __name__}
-    kind = type(base.__name__, (base,), attributes)
-    nodes = [kind(str(each), data_type.new(each).adopted()) for each in data_type.definition.ids]
-    return World.of(*nodes, network=DELIVERIES[delivery]())
+
+    __slots__ = ("pick",)
+    pick: Pick
+
+    def __init__(self, name: str, assumed: set[str]) -> None:
+        site = Site(name, (), {})
+        site.assumed = assumed
+        super().__init__(site, name, ())
+
+    def choose(self, options: Iterable[_T]) -> _T:
+        chosen: _T = self.pick(list(options))
+        return chosen
+
+
+def replicas_world(data_type: DataType) -> World:
+    """Return the initial state: new replicas, on a network with their guarantee of delivery."""
+    definition = data_type.definition
+    base = StateReplica if definition.is_state_based else OperationReplica
+    kind = type(base.__name__, (base,), {"data_type": data_type, "__module__": __name__})
+    nodes = [kind(str(each), data_type.new(each).adopted()) for each in definition.ids]
+    return World.of(*nodes, network=DELIVERIES[definition.delivery]())
+
+
+def data_type_of(world: World) -> DataType:
+    """Return the CRDT of the replicas in `world`."""
+    return world.nodes(Replica)[0].data_type
 
 
 def few_operations(world: World) -> bool:
@@ -141,9 +165,10 @@ def few_operations(world: World) -> bool:
     Without the second bound, a `merge` that is not idempotent would give infinitely many states.
     """
     replicas = world.nodes(Replica)
-    if sum(each.updates for each in replicas) > replicas[0].data_type.definition.operations:
+    definition = replicas[0].data_type.definition
+    if sum(each.updates for each in replicas) > definition.operations:
         return False
-    return sum(each.repeats for each in replicas) <= 1
+    return sum(each.repeats for each in replicas) <= definition.repeats
 
 
 def can_update(index: int, world: World) -> bool:

@@ -9,14 +9,14 @@ from typing import Any, Literal
 
 from happysim.errors import ScenarioError
 from happysim.model.adopted import Saved
-from happysim.search.strategies.bfs import bfs
 from happysim.spec.property_decorators import always, step_always
 from happysim.spec.witness import Witness
 from happysim.suites.crdts import arguments, laws
 from happysim.suites.crdts.arguments import Accessor, Updates
-from happysim.suites.crdts.data_type import Definition
+from happysim.suites.crdts.data_type import DataType, Definition
 from happysim.suites.crdts.probe import probed
 from happysim.suites.crdts.replicas import DELIVERIES, can_update, few_operations, replicas_world
+from happysim.suites.crdts.strategy import CrdtSearch
 from happysim.suites.suite import Case, Check, Suite
 from happysim.worlds.world import World
 
@@ -24,17 +24,32 @@ _Law = Callable[..., bool | str]
 _CONSISTENCY = laws.strong_eventual_consistency, laws.converges
 
 
+class _Default(int):
+    """The default of an argument, which the sample may exceed."""
+
+
+_THREE = _Default(3)
+
+
 class CrdtSuite(Suite):
     """The `Suite` of `state_crdt` or `op_crdt`, which can also generate reachable replicas."""
 
-    def __init__(self, definition: Definition, delivery: str, checked: Sequence[_Law]) -> None:
-        def replicas() -> World:
-            return replicas_world(probed(definition), delivery)
+    def __init__(self, definition: Definition, checked: Sequence[_Law]) -> None:
+        # Only a counterexample from the sample, and so its trace, has these arguments.
+        def make(
+            replicas: int = len(definition.ids),
+            operations: int = definition.operations,
+            repeats: int = definition.repeats,
+        ) -> World:
+            sized = replace(
+                definition.with_replicas(replicas), operations=operations, repeats=repeats
+            )
+            return replicas_world(DataType(sized, probed(definition).conventions))
 
         name = f"{len(definition.ids)}_replicas_{definition.operations}_operations"
         self._definition = definition
         checks = {law.__name__: _check(law, definition) for law in checked}
-        self._case = Case(name, replicas, checks, bfs(), within=few_operations)
+        self._case = Case(name, make, checks, CrdtSearch(), within=few_operations)
         super().__init__(definition.title, [self._case])
 
     def states(self, count: int | None = None) -> Any:
@@ -70,13 +85,14 @@ def state_crdt(
     merge: Accessor = "merge",
     value: Accessor = "value",
     state: Accessor | None = None,
-    replicas: int | Sequence[str | int] = 3,
-    operations: int = 3,
+    replicas: int | Sequence[str | int] = _THREE,
+    operations: int = _THREE,
 ) -> CrdtSuite:
     """Return the suite for a state-based CRDT (a CvRDT).
 
-    The search is exhaustive. Any replica can make any update, and can merge any present or earlier
-    state of another, any number of times. The members are `commutative`, `associative`,
+    Any replica can make any update, and can merge any present or earlier state of another, any
+    number of times. The search is exhaustive for `replicas` and `operations`. Random executions
+    follow, with up to 60 updates and 5 replicas. The members are `commutative`, `associative`,
     `idempotent`, `inflationary`, `strong_eventual_consistency` and `converges`.
 
     Example::
@@ -96,8 +112,10 @@ def state_crdt(
         value: Returns what a reader sees. Replicas are compared by this, with `==`.
         state: Returns the replicated state, without the replica's name. If given, it is compared
             too, which finds differences that no reader sees yet.
-        replicas: The number of replicas, which are named "a", "b" and so on, or their names.
-        operations: The most updates in one execution, over all replicas.
+        replicas: The number of replicas, which are named "a", "b" and so on, or their names. If
+            you give it, no execution has more.
+        operations: The most updates in one execution of the exhaustive search, over all replicas.
+            If you give it, a violation that needs more is only a warning.
 
     Raises:
         ScenarioError: If an argument is invalid. Errors that appear only when the functions are
@@ -105,7 +123,7 @@ def state_crdt(
     """
     definition = _definition(kind, updates, ("merge", merge), value, state, replicas, operations)
     of_merge = laws.commutative, laws.associative, laws.idempotent, laws.inflationary
-    return CrdtSuite(definition, "at_least_once", [*of_merge, *_CONSISTENCY])
+    return CrdtSuite(definition, [*of_merge, *_CONSISTENCY])
 
 
 def op_crdt(  # noqa: PLR0913 - each is a keyword that a user sets alone
@@ -116,16 +134,17 @@ def op_crdt(  # noqa: PLR0913 - each is a keyword that a user sets alone
     value: Accessor = "value",
     state: Accessor | None = None,
     delivery: Literal["causal", "fifo", "any", "at_least_once"] = "causal",
-    replicas: int | Sequence[str | int] = 3,
-    operations: int = 3,
+    replicas: int | Sequence[str | int] = _THREE,
+    operations: int = _THREE,
     apply_locally: bool = False,
 ) -> CrdtSuite:
     """Return the suite for an operation-based CRDT (a CmRDT).
 
-    The search is exhaustive. Any replica can make any update, and the others apply its operation in
-    every order that `delivery` allows. The members are `concurrent_operations_commute`,
-    `strong_eventual_consistency` and `converges`. With two replicas and causal or FIFO delivery the
-    first is left out, because no replica ever has two operations to choose from.
+    Any replica can make any update, and the others apply its operation in every order that
+    `delivery` allows. The search is that of `state_crdt`. The members are
+    `concurrent_operations_commute`, `strong_eventual_consistency` and `converges`. With two
+    replicas and causal or FIFO delivery the first is left out, because no replica ever has two
+    operations to choose from.
 
     Example::
 
@@ -158,7 +177,7 @@ def op_crdt(  # noqa: PLR0913 - each is a keyword that a user sets alone
     checked = list(_CONSISTENCY)
     if len(definition.ids) > 2 or delivery not in ("causal", "fifo"):
         checked.insert(0, laws.concurrent_operations_commute)
-    return CrdtSuite(replace(definition, apply_locally=apply_locally), delivery, checked)
+    return CrdtSuite(replace(definition, apply_locally=apply_locally, delivery=delivery), checked)
 
 
 def _definition(
@@ -179,8 +198,10 @@ def _definition(
         arguments.receiver(where, *receive),
         arguments.reader(where, "value", value),
         None if state is None else arguments.reader(where, "state", state),
-        arguments.operation_count(where, operations),
+        arguments.operation_count(where, 3 if operations is _THREE else operations),
         is_state_based,
+        are_replicas_given=replicas is not _THREE,
+        are_operations_given=operations is not _THREE,
     )
 
 

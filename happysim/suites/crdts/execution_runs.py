@@ -1,0 +1,419 @@
+"""Runs an execution on a user's CRDT, until two replicas with the same updates differ.
+
+`ExactRun` works on saved replicas, as the nodes of `replicas.py` do, and it alone decides that a
+law is violated. `LiveRun` changes plain objects in place, as a loop written by hand would, which is
+about ten times as fast. It is used if the two behave alike on a few executions; see `sample.py`.
+"""
+
+from __future__ import annotations
+
+import dis
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+
+from happysim.content.snapshots.snapshot import Snapshot
+from happysim.errors import FreezeError, HappysimError
+from happysim.model.adopted import Saved
+from happysim.model.adopted_outside import AdoptedSandbox, Outside
+from happysim.model.latency import NS_PER_S
+from happysim.sandbox.intercept import sandboxed
+from happysim.suites.crdts import equations
+from happysim.suites.crdts.data_type import (
+    Conventions,
+    DataType,
+    Definition,
+    is_replica_class,
+    options_in_order,
+)
+from happysim.suites.crdts.executions import Choices, Step
+from happysim.suites.crdts.laws import Law
+from happysim.suites.crdts.replicas import ReplicaHost
+
+# Returned for an update that does not apply, and kept for a state that cannot be copied.
+_NOTHING: Any = object()
+
+
+@dataclass
+class Subject:
+    """A CRDT, and what all its runs share.
+
+    Attributes:
+        new: The new replicas.
+        assumed: The assumptions of the calls so far, such as a fixed value for each UUID.
+        rejections: By the index of an update function, the first exception with which it has
+            rejected a call, apart from its known preconditions.
+    """
+
+    definition: Definition
+    conventions: Conventions
+    new: Sequence[Saved]
+    assumed: set[str] = field(default_factory=set)
+    rejections: dict[int, str] = field(default_factory=dict)
+
+    def __post_init__(self) -> None:
+        self.choices = Choices()
+        self.hosts = [ReplicaHost(str(each), self.assumed) for each in self.definition.ids]
+        for host in self.hosts:
+            host.pick = self.choices.pick
+
+
+class _Message(NamedTuple):
+    """A state or an operation, the updates that it brings, and those that must be seen first."""
+
+    payload: Any
+    updates: int
+    after: int = 0
+
+
+class Run:
+    """One execution of `steps`. Iterate over it to take them, or call `to_end`.
+
+    A step that is not possible is skipped, so any part of an execution is one too.
+
+    Attributes:
+        taken: The steps that were possible so far.
+        seen: For each replica, the updates that it has seen, as a set of bits.
+        failure: `CONSISTENCY` or `NO_EXCEPTION` if the last step has violated that law.
+        has_repeats: Whether a delivery has brought no new update.
+    """
+
+    def __init__(self, subject: Subject, steps: Sequence[Step]) -> None:
+        self.subject, self.steps = subject, steps
+        self.taken: list[Step] = []
+        self.seen = [0] * len(subject.new)
+        self.failure: Law | None = None
+        self.has_repeats = False
+        self._definition = subject.definition
+        self._messages: dict[Step, _Message] = {}
+        self._own = [0] * len(subject.new)
+        self._next_bit = 1
+
+    def __iter__(self) -> Iterator[Step]:
+        """Take the steps, and yield each that was possible. It goes on after replicas differ."""
+        choices, is_state_based = self.subject.choices, self._definition.is_state_based
+        for step in self.steps:
+            choices.draw = step.draw
+            try:
+                is_taken = self._deliver(step, step.source) if step.source else self._update(step)
+                if is_state_based and self.seen[step.replica]:
+                    self._messages[step] = _Message(self._state(step), self.seen[step.replica])
+            except FreezeError:  # The state is too deep to be saved, so the run ends here.
+                return
+            except HappysimError:
+                raise
+            except Exception:
+                self.failure = Law.NO_EXCEPTION
+                self.taken.append(step)
+                yield step
+                return
+            if is_taken:
+                self.taken.append(step)
+                self.failure = Law.CONSISTENCY if self._has_diverged(step.replica) else None
+                yield step
+
+    def to_end(self) -> Law | None:
+        """Take steps until one fails, and return the violated law, if any."""
+        for _ in self:
+            if self.failure:
+                break
+        return self.failure
+
+    def violates(self, law: Law, replicas: int) -> bool:
+        """Return whether the last step has violated `law`, in a world of so many `replicas`."""
+        if law is Law.CONVERGES:
+            return self.failure is Law.CONSISTENCY and len({*self.seen[:replicas]}) == 1
+        return self.failure is law
+
+    def _update(self, step: Step) -> bool:
+        replica, subject = step.replica, self.subject
+        seen, own = self.seen[replica], self._own[replica]
+        try:
+            operation = self._updated(replica, step.update, seen.bit_count() + 1)
+        except HappysimError:
+            raise
+        except Exception as error:
+            if (step.update, type(error)) in subject.conventions.preconditions:
+                return False
+            if not _is_deliberate(error):
+                raise
+            subject.rejections.setdefault(step.update, f"{type(error).__name__}: {error}")
+            return False
+        if operation is _NOTHING:
+            return False
+        bit = self._next_bit
+        self.seen[replica], self._own[replica], self._next_bit = seen | bit, own | bit, 2 * bit
+        if not self._definition.is_state_based:
+            after = {"causal": seen, "fifo": own}.get(self._definition.delivery, 0)
+            self._messages[step] = _Message(operation, bit, after)
+        return True
+
+    def _deliver(self, step: Step, source: Step) -> bool:
+        replica, message = step.replica, self._messages.get(source)
+        seen = self.seen[replica]
+        if message is None or message.payload is _NOTHING:
+            return False
+        if source.replica == replica or message.after & ~seen:
+            return False
+        if not message.updates & ~seen:
+            if self._definition.delivery != "at_least_once":
+                return False
+            self.has_repeats = True
+        seen = self.seen[replica] = seen | message.updates
+        self._received(replica, message.payload, seen.bit_count())
+        return True
+
+    def _has_diverged(self, replica: int) -> bool:
+        """Return whether `replica` differs from another one that has seen the same updates."""
+        seen = self.seen
+        if seen.count(seen[replica]) == 1:
+            return False
+        others = (at for at, each in enumerate(seen) if each == seen[replica] and at != replica)
+        try:
+            return any(self._differ(replica, other) for other in others)
+        except HappysimError:
+            raise
+        except Exception:  # The law reports it.
+            return True
+
+    def _updated(self, replica: int, index: int, seconds: int) -> Any:
+        """Call an update function. Return its operation, if any, or `_NOTHING` to skip the step."""
+        raise NotImplementedError
+
+    def _received(self, replica: int, payload: Any, seconds: int) -> None:
+        """Let `replica` merge a state, or apply an operation."""
+        raise NotImplementedError
+
+    def _state(self, step: Step) -> Any:
+        """Return the payload of the state after `step`."""
+        raise NotImplementedError
+
+    def _differ(self, one: int, other: int) -> bool:
+        """Return whether two replicas differ."""
+        raise NotImplementedError
+
+    def values(self) -> list[Any]:
+        """Return a copy of the value of each replica."""
+        raise NotImplementedError
+
+
+def _is_deliberate(error: Exception) -> bool:
+    """Return whether a `raise` or `assert` statement has raised `error`."""
+    last = error.__traceback__
+    while last is not None and last.tb_next is not None:
+        last = last.tb_next
+    if last is None:
+        return False
+    return dis.opname[last.tb_frame.f_code.co_code[last.tb_lasti]] == "RAISE_VARARGS"
+
+
+class ExactRun(Run):
+    """A run on saved replicas, which can also check the laws of `merge` and of operations.
+
+    Attributes:
+        replicas: The current state of each.
+        effective: The indexes of the update functions that have changed a replica.
+    """
+
+    def __init__(self, subject: Subject, steps: Sequence[Step]) -> None:
+        super().__init__(subject, steps)
+        self.replicas, self.effective = [*subject.new], set[int]()
+        self._data_type = DataType(subject.definition, subject.conventions)
+        self._earlier = subject.new[0]
+        # For each replica: the updates that it had seen when it last sent its state, and that.
+        self._sent: dict[int, tuple[int, Snapshot]] = {}
+
+    def _updated(self, replica: int, index: int, seconds: int) -> Any:
+        data_type, before = self._data_type, self.replicas[replica]
+        host = self.subject.hosts[replica]
+        updated = _call_at(host, data_type.update, before, index, seconds, host.pick)
+        if updated is None:
+            return _NOTHING
+        if index not in self.effective and data_type.has_changed(before, updated.replica):
+            self.effective.add(index)
+        self._earlier, self.replicas[replica] = before, updated.replica
+        return updated.operation
+
+    def _received(self, replica: int, payload: Any, seconds: int) -> None:
+        host, before = self.subject.hosts[replica], self.replicas[replica]
+        self.replicas[replica] = _call_at(host, self._data_type.receive, before, payload, seconds)
+
+    def _state(self, step: Step) -> Any:
+        replica, seen = step.replica, self.seen[step.replica]
+        if replica not in self._sent or self._sent[replica][0] != seen:
+            self._sent[replica] = seen, self._data_type.payload(self.replicas[replica])
+        return self._sent[replica][1]
+
+    def _differ(self, one: int, other: int) -> bool:
+        return self._data_type.difference(self.replicas[one], self.replicas[other]) is not None
+
+    def values(self) -> list[Any]:
+        return [replica.read(self._definition.value) for replica in self.replicas]
+
+    def violates(self, law: Law, replicas: int) -> bool:
+        if law in (Law.CONSISTENCY, Law.CONVERGES, Law.NO_EXCEPTION):
+            return super().violates(law, replicas)
+        try:
+            return self.failure is not Law.NO_EXCEPTION and bool(self._reason(law, replicas))
+        except HappysimError:
+            raise
+        except Exception:  # The law reports it.
+            return True
+
+    def _reason(self, law: Law, replicas: int) -> str | None:
+        crdt, step = self._data_type, self.taken[-1]
+        if law is Law.INFLATIONARY:
+            updated = self.replicas[step.replica]
+            return None if step.source else equations.inflation(crdt, "", self._earlier, updated)
+        if law is Law.OPERATIONS_COMMUTE:
+            states = enumerate(self.replicas[:replicas])
+            reasons = (equations.commutation(crdt, "", e, self._ready(at)) for at, e in states)
+            return next(filter(None, reasons), None)
+        equation = {
+            Law.COMMUTATIVE: equations.commutativity,
+            Law.ASSOCIATIVE: equations.associativity,
+            Law.IDEMPOTENT: equations.idempotence,
+        }[law]
+        # The replicas of the latest steps, because the number of triples grows quickly.
+        order = dict.fromkeys([*(each.replica for each in self.taken[::-1]), *range(replicas)])
+        return equation(crdt, {str(at): self.replicas[at] for at in sorted([*order][:3])})
+
+    def _ready(self, replica: int) -> list[Snapshot]:
+        """Return the latest few operations that can arrive next at `replica`."""
+        unseen = ~self.seen[replica]
+        ready = [e for e in self._messages.values() if e.updates & unseen and not e.after & unseen]
+        return [message.payload for message in ready[-4:]]
+
+
+def _call_at(host: ReplicaHost, function: Callable[..., Any], *arguments: Any) -> Any:
+    """Call `function` such that the user's code in it finds `host` on the stack."""
+    return function(*arguments)
+
+
+class _NoOption(BaseException):
+    """Aborts an update that calls `choose` without any option."""
+
+
+class _Sandbox(AdoptedSandbox):
+    """The clock and randomness of one plain replica, for all its calls."""
+
+    def __init__(self, outside: Outside, host: ReplicaHost) -> None:
+        super().__init__(outside, readings=())
+        self._host = host
+
+    def call(self, seconds: int, function: Callable[..., Any], *arguments: Any) -> Any:
+        """Return `function(*arguments)`, while the clock shows `seconds`."""
+        self.now_ns, self._readings = seconds * NS_PER_S, 0
+        return sandboxed(self, function, *arguments)
+
+    def block(self, wait: str) -> None:
+        """Do nothing. Separate calls would look like one loop, and exact runs detect real ones."""
+
+
+class LiveRun(Run):
+    """A run on plain objects, which it changes in place.
+
+    Unless it `copies`, a replica is given the sender's own object if that has not changed since.
+    A stale state that cannot be copied is not delivered.
+    """
+
+    def __init__(self, subject: Subject, steps: Sequence[Step], copies: bool) -> None:
+        super().__init__(subject, steps)
+        count = max(step.replica for step in steps) + 1
+        new = subject.new[:count]
+        self._objects = [replica.copy() for replica in new]
+        self._sandboxes = [*map(_Sandbox, (replica.outside for replica in new), subject.hosts)]
+        self.seen = [0] * count
+        self._copies = copies
+        # The steps whose states are needed.
+        self._saved: Collection[Step | None] = ()
+        if self._definition.is_state_based:
+            self._saved = {step.source for step in steps} if copies else stale_sources(steps)
+
+    def violates(self, law: Law, replicas: int) -> bool:
+        has_idle_replicas = law is Law.CONVERGES and len(self.seen) < replicas
+        return not has_idle_replicas and super().violates(law, replicas)
+
+    def _choose(self, options: Iterable[Any]) -> Any:
+        if listed := options_in_order(options):
+            return self.subject.choices.pick(listed)
+        raise _NoOption
+
+    def _updated(self, replica: int, index: int, seconds: int) -> Any:
+        definition, update = self._definition, self._definition.updates[index]
+        crdt, call = self._objects[replica], self._sandboxes[replica].call
+        try:
+            if update.takes_choose:
+                result = call(seconds, update.function, crdt, self._choose)
+            else:
+                result = call(seconds, update.function, crdt)
+        except _NoOption:
+            return _NOTHING
+        if definition.is_state_based:
+            if result is not None and not self.subject.conventions.update_deltas:
+                self._replace(replica, result)
+            return None
+        if result is None:
+            return _NOTHING
+        operation = _Copies(Snapshot.of(result)) if self._copies else result
+        if definition.apply_locally:
+            self._received(replica, operation, seconds)
+        return operation
+
+    def _received(self, replica: int, payload: Any, seconds: int) -> None:
+        if type(payload) is _Copies:
+            payload = payload.snapshot.copy()
+        elif self._definition.is_state_based:
+            payload = self._payload(payload)
+        crdt, call = self._objects[replica], self._sandboxes[replica].call
+        result = call(seconds, self._definition.receive, crdt, payload)
+        if result is not None and not self.subject.conventions.receive_deltas:
+            self._replace(replica, result)
+
+    def _replace(self, replica: int, result: Any) -> None:
+        """Take the `result` of a call for the new state of `replica`, if it is a replica."""
+        if is_replica_class(type(self._objects[replica]), type(result)):
+            self._objects[replica] = result
+
+    def _state(self, step: Step) -> Any:
+        if step not in self._saved:
+            return step.replica
+        is_whole = not self.subject.conventions.merges_states
+        snapshot = Snapshot.of(self._payload(step.replica), is_own=is_whole)
+        return _NOTHING if snapshot.uncopied else _Copies(snapshot)
+
+    def _payload(self, replica: int) -> Any:
+        if self.subject.conventions.merges_states:
+            return self._read(replica, self._definition.state)
+        return self._objects[replica]
+
+    def _read(self, replica: int, reader: Any) -> Any:
+        return self._sandboxes[replica].call(0, reader, self._objects[replica])
+
+    def _differ(self, one: int, other: int) -> bool:
+        value, state, read = self._definition.value, self._definition.state, self._read
+        if not read(one, value) == read(other, value):  # noqa: SIM201 - users define only ==
+            return True
+        return state is not None and not read(one, state) == read(other, state)  # noqa: SIM201
+
+    def values(self) -> list[Any]:
+        values = [self._read(at, self._definition.value) for at in range(len(self._objects))]
+        snapshot = Snapshot.of(values)
+        return values if snapshot.uncopied else list(snapshot.copy())
+
+
+class _Copies(NamedTuple):
+    """A payload of which each receiver gets a copy."""
+
+    snapshot: Snapshot
+
+
+def stale_sources(steps: Iterable[Step]) -> set[Step | None]:
+    """Return the `steps` whose states are delivered after a later step of their replica."""
+    latest: dict[int, Step] = {}
+    stale: set[Step | None] = set()
+    for step in steps:
+        if step.source is not None and latest.get(step.source.replica) is not step.source:
+            stale.add(step.source)
+        latest[step.replica] = step
+    return stale

@@ -1,0 +1,331 @@
+"""The strategy of the CRDT suites: an exhaustive search of short executions, and random long ones.
+
+1. A small breadth-first search finds shallow bugs, and code that is not deterministic.
+2. `closure.py` proves the laws. The breadth-first search decides those that it suspects.
+3. `sample.py` makes long executions. If the proof is slow, they come after its first seconds.
+"""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field, fields, replace
+from typing import Any, ClassVar
+
+from happysim.content.plain_text import count_of
+from happysim.kernel.contract import Exploration
+from happysim.model.note import Note, NoteKind, SampledBeyondBound, hint, info, vacuous
+from happysim.sandbox.watchdog import interruptible
+from happysim.search.beyond_bound import warning_beyond_bound
+from happysim.search.checked_search import Announcements, CheckedSearch
+from happysim.search.strategies.bfs import Bfs
+from happysim.spec.budget import BudgetSample
+from happysim.spec.evidence import count_run
+from happysim.spec.property import Property, Sort
+from happysim.spec.report import Report
+from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.stop_reason import Stop, after_runs
+from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
+from happysim.spec.witness import witnesses_of
+from happysim.suites.crdts.closure import Closure
+from happysim.suites.crdts.counterexamples import counterexample
+from happysim.suites.crdts.executions import UPDATES_MAX
+from happysim.suites.crdts.laws import Law, law_of
+from happysim.suites.crdts.replicas import data_type_of, few_operations
+from happysim.suites.crdts.sample import RUNS, Sample
+from happysim.suites.crdts.sampler import in_sandbox
+
+# The states of the first search, and the most of a search for a suspected violation.
+_FIRST_STATES, _STATES_MAX = 200, 200_000
+# In nominal microseconds: the work of the proof before the sample, and its limit.
+_FIRST_WORK, _WORK_MAX = 5_000_000, 30_000_000
+_SECONDS_PER_TICK = 0.1
+
+
+@dataclass(frozen=True, repr=False)
+class CrdtSearch(Bfs):
+    """See the module. The options of `bfs` apply to its breadth-first search.
+
+    Attributes:
+        runs: The number of random executions, or None for a default that suits the class.
+        only_samples: Whether it leaves out the exhaustive search, as the jobs of a long check do.
+    """
+
+    seed: int = 1
+    runs: int | None = None
+    workers: int | None = field(default=None, compare=False)
+    only_samples: bool = False
+
+    # See `Capabilities`.
+    checks_vacuity: ClassVar[bool] = True
+
+    def __repr__(self) -> str:
+        return f"the search of a CRDT suite, with the seed {self.seed}"
+
+    def sample_beyond_bound(self) -> CrdtSearch:
+        """See `Capabilities`."""
+        return replace(self, only_samples=True, runs=self.runs or RUNS // 4)
+
+    @property
+    def plain(self) -> Bfs:
+        """The breadth-first search with the user's options."""
+        return Bfs(**{option.name: getattr(self, option.name) for option in fields(Bfs)})
+
+    def explore(
+        self,
+        scenario: Scenario,
+        properties: Sequence[Property],
+        bounds: Bounds,
+        progress: Callable[[Any], None] | None = None,
+    ) -> Report:
+        """See `Policy`."""
+        if not any(map(law_of, properties)):
+            return self.plain.explore(scenario, properties, bounds, progress)
+        return _Search(self, CheckedSearch(scenario, properties, bounds), progress).report()
+
+
+class _Stopped(Exception):
+    """A limit has ended the search. Its argument is the value of `Report.stopped`."""
+
+
+class _Search:
+    """One search by `policy`, in the context `search`."""
+
+    def __init__(
+        self, policy: CrdtSearch, search: CheckedSearch, progress: Callable[[Any], None] | None
+    ) -> None:
+        self._policy, self._search, self._progress = policy, search, progress
+        self._bounds = search.bounds
+        self._data_type = data_type_of(search.starts[""])
+        *self._properties, self._no_raise = search.properties
+        self._laws = {prop: law for prop in self._properties if (law := law_of(prop))}
+        self._laws[self._no_raise] = Law.NO_EXCEPTION
+        self._verdicts: dict[Property, Verdict] = {}
+        self._warnings: list[str] = []
+        self._assumed: set[str] = set()
+        # The latest report of a breadth-first search, and the other two parts once they have begun.
+        self._searched: Report | None = None
+        self._closure: Closure | None = None
+        self._sample: Sample | None = None
+        self._announcements, self._next_tick = Announcements(progress), 0.0
+
+    def report(self) -> Report:
+        """Search, and return the report."""
+        stopped = None
+        try:
+            self._run()
+        except _Stopped as stop:
+            (stopped,) = stop.args
+        except KeyboardInterrupt:
+            stopped = "interrupt"
+        verdicts = {prop: self._verdict(prop, stopped) for prop in self._search.properties}
+        counts = self._counts()
+        counts.stopped = stopped or counts.stopped
+        if counts.stopped is None and any(each.unknown for each in verdicts.values()):
+            counts.stopped = "done" if self._has_violation else "runs"
+        warnings = [*self._warnings, *sorted(self._assumed), *self._sample_warnings()]
+        if stopped is None and not self._policy.only_samples:
+            warnings += self._vacuity_warnings()
+        report = self._search.report(counts, verdicts, warnings)
+        runs = 0
+        for happened, count in self._sample.runs.items() if self._sample else ():
+            runs += count
+            for _ in range(count):
+                count_run(self._bounds, happened)
+        unique = dict.fromkeys(report.warnings)
+        return replace(report, runs=runs, warnings=tuple(unique))
+
+    def _run(self) -> None:
+        if self._policy.only_samples:
+            self._make_runs()
+        elif self._needs_plain_search:
+            self._search_states(self._policy.plain, self._properties, self._bounds.max_worlds)
+            self._make_runs()
+        else:
+            self._search_states(Bfs(), self._properties, _FIRST_STATES)
+            self._prove(_FIRST_WORK)
+            self._make_runs()
+            if not self._has_violation:
+                self._prove(math.inf if self._bounds.has_time_limit else _WORK_MAX)
+
+    @property
+    def _needs_plain_search(self) -> bool:
+        """Whether an option or a property concerns global states, which the closure lacks."""
+        if self._has_own_bound or self._bounds.max_worlds or self._bounds.coverage:
+            return True
+        has_others = any(prop not in self._laws for prop in self._properties)
+        return has_others or replace(self._policy.plain, executor=None) != Bfs()
+
+    @property
+    def _has_own_bound(self) -> bool:
+        return self._bounds.within is not few_operations or self._bounds.max_depth is not None
+
+    @property
+    def _has_violation(self) -> bool:
+        return any(verdict.broken for verdict in self._verdicts.values())
+
+    @property
+    def _has_raised(self) -> bool:
+        return self._no_raise in self._verdicts and self._verdicts[self._no_raise].broken
+
+    def _undecided(self) -> list[Property]:
+        known = self._verdicts
+        return [prop for prop in self._properties if prop not in known or known[prop].unknown]
+
+    # -- the exhaustive search ---------------------------------------------------------------------
+
+    def _search_states(self, policy: Bfs, properties: list[Property], most: int | None) -> None:
+        """Check `properties` breadth first, in at `most` so many states."""
+        bounds = replace(self._bounds, max_worlds=most, by=policy)
+        if bounds.seconds is not None:
+            left = max(1e-9, bounds.seconds - (time.perf_counter() - self._search.began))
+            bounds = replace(bounds, seconds=left)
+        report = policy.explore(self._search.scenario, properties, bounds, self._progress)
+        self._searched = report
+        is_users_limit = most == self._bounds.max_worlds
+        for prop, verdict in report.verdicts.items():
+            if is_users_limit or not verdict.unknown:
+                self._verdicts[self._no_raise if prop.sort is Sort.NO_RAISE else prop] = verdict
+        if is_users_limit:
+            self._warnings += [*report.warnings, *report.held_fixed]
+        if report.stopped not in (None, "done", "worlds"):
+            raise _Stopped(report.stopped)
+
+    def _prove(self, work_max: float) -> None:
+        """Go on with the closure until it has done `work_max`, and decide what it suspects."""
+        if self._has_raised or not self._undecided():
+            return
+        if self._closure is None:
+            laws = [self._laws[prop] for prop in self._undecided()]
+            self._closure = Closure(self._data_type, laws, self._assumed)
+        closure = self._closure
+        with interruptible():
+            while closure.laws and not closure.is_complete and closure.work < work_max:
+                in_sandbox(closure.step)
+                self._tick()
+        if closure.is_complete:
+            proved = [prop for prop in self._undecided() if self._laws[prop] in closure.laws]
+            for prop in *proved, self._no_raise:
+                self._verdicts[prop] = Holds(prop, bounds="the state constraint")
+        if suspects := [e for e in self._undecided() if self._laws[e] in closure.suspected]:
+            closure.suspected.clear()
+            most = None if self._bounds.has_time_limit else _STATES_MAX
+            self._search_states(self._policy.plain, suspects, most)
+
+    def _tick(self) -> None:
+        """Report progress, and raise `_Stopped` if the time is up."""
+        now = time.perf_counter()
+        if self._bounds.seconds is not None and now - self._search.began > self._bounds.seconds:
+            raise _Stopped("seconds")
+        if self._progress is not None and now >= self._next_tick:
+            self._next_tick = now + _SECONDS_PER_TICK
+            self._progress(self._counts())
+
+    def _counts(self) -> Exploration:
+        """Return the counts of the exhaustive search, or those of the sample if there is none."""
+        searched, closure = self._searched, self._closure
+        if searched is None:
+            return Exploration(worlds=1, steps=self._sample.steps if self._sample else 0, depth=1)
+        if closure is None:
+            stopped = searched.stopped if self._needs_plain_search else None
+            return Exploration(searched.worlds, searched.steps, searched.depth, stopped=stopped)
+        worlds, steps = searched.worlds + closure.states, searched.steps + closure.deliveries
+        return Exploration(worlds, steps, searched.depth)
+
+    # -- the sample --------------------------------------------------------------------------------
+
+    def _make_runs(self) -> None:
+        """Make the random executions, unless the CRDT is known to be broken."""
+        if self._has_violation:
+            return
+        policy = self._policy
+        with interruptible():
+            sample = self._sample = Sample(self._data_type, self._laws.values(), policy.seed)
+            sample.run(policy.runs, policy.workers, policy.executor, self._tick)
+        for prop, law in self._laws.items():
+            if law in sample.violations:
+                searched = replace(prop, scenario=self._search.scenario)
+                broken = counterexample(searched, sample.sampler.subject, sample.violations[law])
+                if broken is not None:
+                    self._record(prop, broken)
+
+    def _record(self, prop: Property, broken: Broken) -> None:
+        """Take the violation of `prop` as its verdict, or as a warning if the user rules it out."""
+        definition, arguments = self._data_type.definition, dict(broken.of.scenario.arguments)
+        operations = arguments.get("operations", definition.operations)
+        if self._has_own_bound:
+            remedy = "; remove the bound to see the bug"
+            self._warnings.append(warning_beyond_bound(broken, remedy))
+        elif definition.are_operations_given and operations > definition.operations:
+            remedy = f"; leave operations= out, or give operations={operations}, to see the bug"
+            self._warnings.append(warning_beyond_bound(broken, remedy))
+        else:
+            own = len(definition.ids)
+            if (replicas := arguments.get("replicas", own)) > own:
+                text = f"this run has {replicas} replicas; if the class is made for {own}, give"
+                broken = replace(broken, notes=(hint(f"{text} replicas={own}"),))
+            self._verdicts[prop] = broken
+            self._announcements.add([prop], self._verdicts.__getitem__)
+
+    def _sample_warnings(self) -> list[str]:
+        if self._sample is None:
+            return []
+        warnings: list[str] = sorted(self._sample.assumed)
+        for index, error in sorted(self._sample.rejections.items()):
+            label = self._data_type.definition.updates[index].label
+            text = f"{label} raised {error} in a long run, which skipped it"
+            remedy = "if that is a precondition, guard the update with a condition"
+            warnings.append(info(f"{text}; {remedy}"))
+        return warnings
+
+    def _vacuity_warnings(self) -> list[str]:
+        """Warn of each update function that has changed no replica, in any part of the search."""
+        if self._sample is None or self._has_violation:
+            return []
+        effective = self._sample.effective | (self._closure.effective if self._closure else set())
+        return [
+            vacuous(f"{prop.name} is vacuous: {witness.lack}", witness.lack, prop.name)
+            for prop in self._laws
+            if not prop.must_break
+            for index, witness in enumerate(witnesses_of(prop.function))
+            if index not in effective
+        ]
+
+    # -- verdicts ----------------------------------------------------------------------------------
+
+    def _verdict(self, prop: Property, stopped: str | None) -> Verdict:
+        """Return the verdict on `prop`. `stopped` names the limit that has ended the search."""
+        verdict, sample = self._verdicts.get(prop), self._sample
+        if verdict is None:
+            return self._unknown(prop, stopped)
+        if not verdict.holds or prop not in self._laws or self._has_violation:
+            return verdict
+        if sample is None or stopped is not None:
+            text = "the random runs beyond the bound were cut short"
+        else:
+            shape = sample.sampler.shape
+            updates = min(UPDATES_MAX, shape.steps_max // 3)
+            text = f"random runs had up to {updates} updates and {shape.replicas[1]} replicas"
+        return replace(verdict, notes=(*verdict.notes, info(text, detail=SampledBeyondBound())))
+
+    def _unknown(self, prop: Property, stopped: str | None) -> Unknown:
+        if self._has_raised:
+            return Unknown(prop, reason="a handler raised, so some states were not explored")
+        if self._sample is None and stopped is not None:
+            after = f" after {self._counts().worlds:,} states"
+            return Unknown(prop, reason=Stop(stopped, after=after).reason)
+        tried = []
+        if self._closure is not None and self._laws.get(prop) in self._closure.laws:
+            tried.append(f"any execution of {count_of(self._closure.updates_covered, 'update')}")
+        elif self._searched is not None:
+            tried.append(count_of(self._searched.worlds, "state"))
+        if self._sample is not None:
+            tried.append(count_of(self._sample.runs.total(), "random run"))
+        reason = after_runs(f"no violation in {', nor in '.join(tried)}", stopped)
+        if stopped is not None or prop.must_break or self._policy.only_samples:
+            return Unknown(prop, reason=reason)
+        work = self._closure.work if self._closure else 0
+        text = "the exhaustive search was too large to end; --seconds gives it more time"
+        passed = Note(NoteKind.INFO, text, detail=BudgetSample(work, (), True, False))
+        return Unknown(prop, reason=reason, notes=(passed,))
