@@ -35,23 +35,26 @@ def running_in(frame: FrameType | None, home: FrameType | None) -> CurrentHandle
         if each.f_globals.get("__name__") in _OF_PROGRAMS:
             own = [inside for inside in stack[:at] if _is_user_code(inside)]
             return CurrentHandler(each, f"a program ({place_of(own[0])})") if own else None
-    inner: FrameType | None = None
-    call: tuple[FrameType, str] | None = None
+    calls: list[FrameType] = []
     while frame is not None and frame is not home:
         code = frame.f_code
         if code.co_name == "explore" and owner_of_file(code.co_filename) is Owner.PROTOCOL:
-            break  # A strategy of a suite, which is running all the time.
-        if _is_user_code(frame):
-            inner = inner or frame
-            call = frame, _name_of(frame)
-        elif code.co_qualname == "Property.ask":
-            prop = frame.f_locals.get("self")
-            call = frame, f"property {getattr(prop, 'name', '')}"
+            # A strategy of a suite is running all the time, and so are its parts.
+            package = frame.f_globals.get("__package__")
+            while calls and calls[-1].f_globals.get("__package__") == package:
+                calls.pop()
+            break
+        if _is_user_code(frame) or code.co_qualname == "Property.ask":
+            calls.append(frame)
         frame = frame.f_back
-    if call is None:
+    if not calls:
         return None
+    inner = next(filter(_is_user_code, calls), None)
     where = "" if inner is None else f" ({place_of(inner)})"
-    return CurrentHandler(call[0], call[1] + where)
+    if _is_user_code(calls[-1]):
+        return CurrentHandler(calls[-1], _name_of(calls[-1]) + where)
+    prop = calls[-1].f_locals.get("self")
+    return CurrentHandler(calls[-1], f"property {getattr(prop, 'name', '')}{where}")
 
 
 def raiser_of(error: BaseException) -> str:

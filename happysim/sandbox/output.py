@@ -60,7 +60,9 @@ def mute_streams(known: Container[int]) -> None:
     """
     for attribute, name in _STREAMS.items():
         stream = getattr(sys, attribute)
-        if "happysim_mutes" in dict_of(stream) or not isinstance(stream, io.TextIOBase):
+        is_plain = issubclass(type(stream), io.TextIOWrapper)  # The usual case, and a quick one.
+        attributes = vars(stream) if is_plain else dict_of(stream)
+        if "happysim_mutes" in attributes or not isinstance(stream, io.TextIOBase):
             continue
         if type(stream) is io.StringIO and id(stream) in known:
             continue  # A fixture has redirected the stream, and the test will read it.

@@ -121,7 +121,7 @@ def receiver(where: str, argument: str, accessor: Accessor) -> Callable[[Any, An
 
 def _read(name: str, replica: Any) -> Any:
     found = getattr(replica, name)
-    return found() if inspect.isroutine(found) else found
+    return found() if callable(found) and inspect.isroutine(found) else found
 
 
 def _call_method(name: str, replica: Any, payload: Any) -> Any:

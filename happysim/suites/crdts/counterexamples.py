@@ -34,7 +34,7 @@ def counterexample(prop: Property, subject: Subject, steps: list[Step]) -> Broke
 
     The scenario of the verdict has the arguments that allow those steps.
     """
-    effects = in_sandbox(list, _effects(subject, steps))
+    effects = in_sandbox(lambda: [*_effects(subject, steps)])
     declared = data_type_of(prop.scenario.worlds[""]).definition
     needed = {
         "operations": (sum(each.step.source is None for each in effects), declared.operations),

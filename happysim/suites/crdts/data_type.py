@@ -343,7 +343,6 @@ def returns_replica(called: Called) -> bool:
     return is_replica_class(class_of(called.after.snapshot.tree), type(called.result))
 
 
-@lru_cache(maxsize=256)
 def is_replica_class(mine: type, theirs: type) -> bool:
     """Return whether `theirs` is a class of replicas, like `mine`.
 

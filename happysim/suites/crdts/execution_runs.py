@@ -109,7 +109,8 @@ class Run:
                 return
             if is_taken:
                 self.taken.append(step)
-                self.failure = Law.CONSISTENCY if self._has_diverged(step.replica) else None
+                has_diverged = step.source is not None and self._has_diverged(step.replica)
+                self.failure = Law.CONSISTENCY if has_diverged else None
                 yield step
 
     def to_end(self) -> Law | None:
@@ -121,9 +122,11 @@ class Run:
 
     def violates(self, law: Law, replicas: int) -> bool:
         """Return whether the last step has violated `law`, in a world of so many `replicas`."""
-        if law is Law.CONVERGES:
-            return self.failure is Law.CONSISTENCY and len({*self.seen[:replicas]}) == 1
-        return self.failure is law
+        if law is not Law.CONVERGES:
+            return self.failure is law
+        if not self.taken[-1].source or len({*self.seen[:replicas]}) > 1:
+            return False
+        return self.failure is Law.CONSISTENCY or any(map(self._has_diverged, range(replicas)))
 
     def _update(self, step: Step) -> bool:
         replica, subject = step.replica, self.subject
@@ -164,13 +167,15 @@ class Run:
         return True
 
     def _has_diverged(self, replica: int) -> bool:
-        """Return whether `replica` differs from another one that has seen the same updates."""
+        """Return whether `replica` differs from the first other one with the same updates."""
         seen = self.seen
         if seen.count(seen[replica]) == 1:
             return False
-        others = (at for at, each in enumerate(seen) if each == seen[replica] and at != replica)
+        other = seen.index(seen[replica])
+        if other == replica:
+            other = seen.index(seen[replica], replica + 1)
         try:
-            return any(self._differ(replica, other) for other in others)
+            return self._differ(replica, other)
         except HappysimError:
             raise
         except Exception:  # The law reports it.
@@ -192,8 +197,8 @@ class Run:
         """Return whether two replicas differ."""
         raise NotImplementedError
 
-    def values(self) -> list[Any]:
-        """Return a copy of the value of each replica."""
+    def values(self) -> dict[int, Any]:
+        """Return a copy of the value of each replica that has steps."""
         raise NotImplementedError
 
 
@@ -247,8 +252,9 @@ class ExactRun(Run):
     def _differ(self, one: int, other: int) -> bool:
         return self._data_type.difference(self.replicas[one], self.replicas[other]) is not None
 
-    def values(self) -> list[Any]:
-        return [replica.read(self._definition.value) for replica in self.replicas]
+    def values(self) -> dict[int, Any]:
+        active = sorted({step.replica for step in self.steps})
+        return {at: self.replicas[at].read(self._definition.value) for at in active}
 
     def violates(self, law: Law, replicas: int) -> bool:
         if law in (Law.CONSISTENCY, Law.CONVERGES, Law.NO_EXCEPTION):
@@ -319,20 +325,16 @@ class LiveRun(Run):
 
     def __init__(self, subject: Subject, steps: Sequence[Step], copies: bool) -> None:
         super().__init__(subject, steps)
-        count = max(step.replica for step in steps) + 1
-        new = subject.new[:count]
-        self._objects = [replica.copy() for replica in new]
-        self._sandboxes = [*map(_Sandbox, (replica.outside for replica in new), subject.hosts)]
-        self.seen = [0] * count
+        self._objects, self._sandboxes = dict[int, Any](), dict[int, _Sandbox]()
+        for replica in sorted({step.replica for step in steps}):
+            new = subject.new[replica]
+            self._objects[replica] = new.copy() if new.snapshot.uncopied else new.snapshot.copy()
+            self._sandboxes[replica] = _Sandbox(new.outside, subject.hosts[replica])
         self._copies = copies
         # The steps whose states are needed.
         self._saved: Collection[Step | None] = ()
         if self._definition.is_state_based:
             self._saved = {step.source for step in steps} if copies else stale_sources(steps)
-
-    def violates(self, law: Law, replicas: int) -> bool:
-        has_idle_replicas = law is Law.CONVERGES and len(self.seen) < replicas
-        return not has_idle_replicas and super().violates(law, replicas)
 
     def _choose(self, options: Iterable[Any]) -> Any:
         if listed := options_in_order(options):
@@ -372,7 +374,8 @@ class LiveRun(Run):
 
     def _replace(self, replica: int, result: Any) -> None:
         """Take the `result` of a call for the new state of `replica`, if it is a replica."""
-        if is_replica_class(type(self._objects[replica]), type(result)):
+        mine = type(self._objects[replica])
+        if type(result) is mine or is_replica_class(mine, type(result)):
             self._objects[replica] = result
 
     def _state(self, step: Step) -> Any:
@@ -396,10 +399,10 @@ class LiveRun(Run):
             return True
         return state is not None and not read(one, state) == read(other, state)  # noqa: SIM201
 
-    def values(self) -> list[Any]:
-        values = [self._read(at, self._definition.value) for at in range(len(self._objects))]
+    def values(self) -> dict[int, Any]:
+        values = {at: self._read(at, self._definition.value) for at in self._objects}
         snapshot = Snapshot.of(values)
-        return values if snapshot.uncopied else list(snapshot.copy())
+        return values if snapshot.uncopied else dict(snapshot.copy())
 
 
 class _Copies(NamedTuple):

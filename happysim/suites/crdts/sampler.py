@@ -217,8 +217,8 @@ class Sampler:
             return False
 
 
-def _are_equal(exact: list[Any], live: list[Any]) -> bool:
-    return exact[: len(live)] == live
+def _are_equal(exact: dict[int, Any], live: dict[int, Any]) -> bool:
+    return all(value == live[replica] for replica, value in exact.items())
 
 
 def in_sandbox(function: Callable[..., _T], *arguments: Any) -> _T:
