@@ -58,12 +58,8 @@ class Subject:
             host.pick = self.choices.pick
 
 
-class _Message(NamedTuple):
-    """A state or an operation, the updates that it brings, and those that must be seen first."""
-
-    payload: Any
-    updates: int
-    after: int = 0
+# A state or an operation, the updates that it brings, and those that must be seen before it.
+_Message = tuple[Any, int, int]
 
 
 class Run:
@@ -76,6 +72,7 @@ class Run:
         seen: For each replica, the updates that it has seen, as a set of bits.
         failure: `CONSISTENCY` or `NO_EXCEPTION` if the last step has violated that law.
         has_repeats: Whether a delivery has brought no new update.
+        has_stale_merges: Whether one has brought a state whose replica had seen more since.
     """
 
     def __init__(self, subject: Subject, steps: Sequence[Step]) -> None:
@@ -83,7 +80,7 @@ class Run:
         self.taken: list[Step] = []
         self.seen = [0] * len(subject.new)
         self.failure: Law | None = None
-        self.has_repeats = False
+        self.has_repeats = self.has_stale_merges = False
         self._definition = subject.definition
         self._messages: dict[Step, _Message] = {}
         self._own = [0] * len(subject.new)
@@ -97,7 +94,7 @@ class Run:
             try:
                 is_taken = self._deliver(step, step.source) if step.source else self._update(step)
                 if is_state_based and self.seen[step.replica]:
-                    self._messages[step] = _Message(self._state(step), self.seen[step.replica])
+                    self._messages[step] = self._state(step), self.seen[step.replica], 0
             except FreezeError:  # The state is too deep to be saved, so the run ends here.
                 return
             except HappysimError:
@@ -148,22 +145,25 @@ class Run:
         self.seen[replica], self._own[replica], self._next_bit = seen | bit, own | bit, 2 * bit
         if not self._definition.is_state_based:
             after = {"causal": seen, "fifo": own}.get(self._definition.delivery, 0)
-            self._messages[step] = _Message(operation, bit, after)
+            self._messages[step] = operation, bit, after
         return True
 
     def _deliver(self, step: Step, source: Step) -> bool:
-        replica, message = step.replica, self._messages.get(source)
+        replica, sender = step.replica, source.replica
+        if source not in self._messages or sender == replica:
+            return False
+        payload, updates, after = self._messages[source]
         seen = self.seen[replica]
-        if message is None or message.payload is _NOTHING:
+        if payload is _NOTHING or after & ~seen:
             return False
-        if source.replica == replica or message.after & ~seen:
-            return False
-        if not message.updates & ~seen:
+        if not updates & ~seen:
             if self._definition.delivery != "at_least_once":
                 return False
             self.has_repeats = True
-        seen = self.seen[replica] = seen | message.updates
-        self._received(replica, message.payload, seen.bit_count())
+        if self._definition.is_state_based and updates != self.seen[sender]:
+            self.has_stale_merges = True
+        seen = self.seen[replica] = seen | updates
+        self._received(replica, payload, seen.bit_count())
         return True
 
     def _has_diverged(self, replica: int) -> bool:
@@ -287,8 +287,10 @@ class ExactRun(Run):
     def _ready(self, replica: int) -> list[Snapshot]:
         """Return the latest few operations that can arrive next at `replica`."""
         unseen = ~self.seen[replica]
-        ready = [e for e in self._messages.values() if e.updates & unseen and not e.after & unseen]
-        return [message.payload for message in ready[-4:]]
+        messages = self._messages.values()
+        return [payload for payload, bit, after in messages if bit & unseen and not after & unseen][
+            -4:
+        ]
 
 
 def _call_at(host: ReplicaHost, function: Callable[..., Any], *arguments: Any) -> Any:
@@ -334,7 +336,7 @@ class LiveRun(Run):
         # The steps whose states are needed.
         self._saved: Collection[Step | None] = ()
         if self._definition.is_state_based:
-            self._saved = {step.source for step in steps} if copies else stale_sources(steps)
+            self._saved = {step.source for step in steps} if copies else _stale_sources(steps)
 
     def _choose(self, options: Iterable[Any]) -> Any:
         if listed := options_in_order(options):
@@ -411,7 +413,7 @@ class _Copies(NamedTuple):
     snapshot: Snapshot
 
 
-def stale_sources(steps: Iterable[Step]) -> set[Step | None]:
+def _stale_sources(steps: Iterable[Step]) -> set[Step | None]:
     """Return the `steps` whose states are delivered after a later step of their replica."""
     latest: dict[int, Step] = {}
     stale: set[Step | None] = set()

@@ -1,8 +1,9 @@
 """Random executions of a CRDT, as plans that depend only on a seed and on the kind of delivery.
 
 Each execution draws its own mix of updates and deliveries (swarm testing; Groce et al., ISSTA
-2012). Most are short, because those find the most bugs in a second. All end with the deliveries
-after which their replicas have seen the same updates.
+2012). Most are short, because those find the most bugs in a second. Most begin with an update or
+two that all replicas get, so that concurrent updates concern the same few items. All end with the
+deliveries after which their replicas have seen the same updates.
 """
 
 from __future__ import annotations
@@ -13,14 +14,19 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple, TypeVar
 
 _T = TypeVar("_T")
-# The least and the most updates of an execution. Each range is equally likely.
-_UPDATES = (4, 6), (4, 8), (5, 8), (6, 10), (6, 12), (8, 16), (12, 24), (24, 60)
-UPDATES_MAX = _UPDATES[-1][1]
+UPDATES_MAX = 60
+# An execution draws one of each of these. First, the least and the most of its updates.
+_UPDATES = (4, 8), (6, 10), (6, 10), *[(8, 14)] * 6, (12, 24), (12, 24), (24, UPDATES_MAX)
+# The updates that all replicas get at the start.
+_COMMON_UPDATES = 0, 1, 1, 1, 2
 # The deliveries for each update and each other replica.
-_DELIVERY_RATES = 0.15, 0.3, 0.5, 1.0
-# The shares of the deliveries that are stale or repeated, and of the updates that repeat the
-# choices of an earlier one, and so concern the same element.
-_STALE_SHARES, _SAME_CHOICE_SHARES = (0.0, 0.0, 0.15, 0.4), (0.0, 0.0, 0.3, 0.7)
+_DELIVERY_RATES = 0.1, 0.25, 0.4, 0.4, 0.8
+# The share of the steps that the previous step's replica takes, as a user makes edits in a row.
+_BURST_SHARES = 0.0, 0.5, 0.5
+# The share of the deliveries that are stale or repeated.
+_STALE_SHARES = 0.0, 0.0, 0.0, 0.15, 0.4
+# The share of the updates that repeat the choices of an earlier one, such as its key.
+_SAME_CHOICE_SHARES = 0.0, 0.0, 0.0, 0.6
 
 
 @dataclass(eq=False, slots=True)
@@ -96,33 +102,42 @@ class Draws:
 
 def random_execution(shape: Shape, draws: Draws) -> list[Step]:
     """Return the steps of a random execution of `shape`."""
-    least, most = shape.replicas
-    count = draws.choice(
-        [2, min(3, most), least, least, least + draws.below(most - least + 1), most]
-    )
-    active = draws.shuffled(range(max(count, least)))[:count]
-    functions = [*range(shape.functions)]
-    if draws.unit() < 0.5:  # Some functions become rare, and others frequent.
-        functions += [draws.choice(functions) for _ in range(2)] * shape.functions
-    fewest, highest = draws.choice(_UPDATES)
-    updates = min(fewest + draws.below(highest - fewest + 1), shape.steps_max // 3)
-    rate = draws.choice(_DELIVERY_RATES) * (count - 1)
-    delivery_share = rate / (1 + rate)
-    stale_share, same_share = draws.choice(_STALE_SHARES), draws.choice(_SAME_CHOICE_SHARES)
-
+    active = _active_replicas(shape, draws)
     plan = (
         _StatePlan(active, draws) if shape.is_state_based else _OperationPlan(active, draws, shape)
     )
-    unit, choices = draws.unit, list[float]()
+    functions = [*range(shape.functions)]
+    if shape.functions > 1 and draws.unit() < 0.5:  # Some functions become rare.
+        functions += [draws.choice(functions), draws.choice(functions)] * shape.functions
+    fewest, most = draws.choice(_UPDATES)
+    updates = min(fewest + draws.below(most - fewest + 1), shape.steps_max // 3)
+    common_updates = draws.choice(_COMMON_UPDATES)
+    rate = draws.choice(_DELIVERY_RATES) * (len(active) - 1)
+    delivery_share, burst_share = rate / (1 + rate), draws.choice(_BURST_SHARES)
+    stale_share, same_share = draws.choice(_STALE_SHARES), draws.choice(_SAME_CHOICE_SHARES)
+
+    unit, replica = draws.unit, active[0]
+    choices: list[float] = []
     while len(choices) < updates:
-        replica = active[int(unit() * count)]
-        if choices and unit() < delivery_share:
+        if unit() >= burst_share:
+            replica = draws.choice(active)
+        if len(choices) >= common_updates and unit() < delivery_share:
             plan.deliver(replica, is_stale=unit() < stale_share)
-        else:
-            choices.append(draws.choice(choices) if choices and unit() < same_share else unit())
-            plan.update(Step(replica, choices[-1], draws.choice(functions)))
-    plan.finish()
+            continue
+        choices.append(draws.choice(choices) if choices and unit() < same_share else unit())
+        plan.update(Step(replica, choices[-1], draws.choice(functions)))
+        if len(choices) == common_updates:
+            plan.deliver_all()
+    plan.deliver_all()
     return plan.steps[: shape.steps_max]
+
+
+def _active_replicas(shape: Shape, draws: Draws) -> list[int]:
+    """Draw the replicas that take steps. Most often they are three."""
+    least, most = shape.replicas
+    three = min(3, most)
+    count = draws.choice([2, three, three, three, least, least, min(4, most), most])
+    return draws.shuffled(range(max(count, least)))[:count]
 
 
 def with_all_delivered(steps: Sequence[Step], replicas: int, shape: Shape) -> list[Step]:
@@ -135,7 +150,7 @@ def with_all_delivered(steps: Sequence[Step], replicas: int, shape: Shape) -> li
     plan = _StatePlan([*range(replicas)], Draws(0))
     for step in steps:
         plan.add(step)
-    plan.finish()
+    plan.deliver_all()
     return plan.steps
 
 
@@ -163,13 +178,17 @@ class _StatePlan:
             source = draws.choice(states) if is_stale else states[-1]
             self.add(Step(replica, draws.unit(), source=source))
 
-    def finish(self) -> None:
-        """Pass the states along a chain of all replicas, and then its result to the others."""
-        *others, last = chain = self._draws.shuffled(self._active)
-        pairs = [*zip(chain[1:], others, strict=True), *((replica, last) for replica in others)]
-        for replica, sender in pairs:
-            if states := self._steps_at[sender]:
-                self.add(Step(replica, self._draws.unit(), source=states[-1]))
+    def deliver_all(self) -> None:
+        """Let one replica merge the states of all others, and then those merge the result."""
+        steps_at, unit = self._steps_at, self._draws.unit
+        order = self._draws.shuffled(self._active)
+        senders = [replica for replica in order if steps_at[replica]]
+        first = senders[0]
+        for sender in senders[1:]:
+            self.add(Step(first, unit(), source=steps_at[sender][-1]))
+        for replica in order:
+            if replica != first:
+                self.add(Step(replica, unit(), source=steps_at[first][-1]))
 
 
 class _OperationPlan:
@@ -211,7 +230,7 @@ class _OperationPlan:
             return
         self.steps.append(Step(replica, draws.unit(), source=source))
 
-    def finish(self) -> None:
+    def deliver_all(self) -> None:
         for replica, missing in self._missing.items():
             while missing:
                 self.deliver(replica, is_stale=False)

@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 from happysim.errors import HappysimError
 from happysim.sandbox.rejecting_sandbox import RejectingSandbox
 from happysim.suites.crdts.data_type import DataType
-from happysim.suites.crdts.execution_runs import ExactRun, LiveRun, Run, Subject, stale_sources
+from happysim.suites.crdts.execution_runs import ExactRun, LiveRun, Run, Subject
 from happysim.suites.crdts.executions import Draws, Shape, Step, random_execution
 from happysim.suites.crdts.laws import Law
 from happysim.suites.crdts.shrinking import only, updates_in
@@ -24,7 +24,7 @@ _TRIALS, _TRIAL_STEPS = 12, 40
 # The most steps of an exact run if a replica has to be rebuilt from its calls for each of them.
 _REBUILT_STEPS_MAX = 18
 # One in so many runs is exact, and checks the equations too.
-_RUNS_PER_EXACT_RUN = 50
+_RUNS_PER_EXACT_RUN = 125
 # A state of more characters than this after a few updates grows with each merge.
 _STATE_TEXT_MAX, _MERGES_TRIED = 20_000, 40
 _MANY_UPDATES = 24
@@ -133,14 +133,14 @@ class Sampler:
     def failures(self, run: Run) -> list[Law]:
         """Take the steps of the exact `run` until laws fail, and return those.
 
-        The equations are checked only at two steps in the middle, where replicas differ the most.
+        The equations are checked only at the last update, where replicas differ the most.
         """
-        size, count = self.world_size([*run.steps]), len(run.steps)
-        checked = run.steps[count // 2], run.steps[2 * count // 3]
+        size = self.world_size([*run.steps])
+        last_update = next(step for step in reversed(run.steps) if step.source is None)
         for step in run:
             if run.failure is not None:
                 return [run.failure]
-            if step in checked and (laws := [e for e in self.laws if run.violates(e, size)]):
+            if step is last_update and (laws := [e for e in self.laws if run.violates(e, size)]):
                 return laws
         return []
 
@@ -151,9 +151,7 @@ class Sampler:
             happened.append(f"{_MANY_UPDATES} updates or more")
         if any(run.seen[least:]):
             happened.append(f"more than {least} replicas")
-        if self.shape.is_state_based and not stale_sources(run.steps).isdisjoint(
-            e.source for e in taken
-        ):
+        if run.has_stale_merges:
             happened.append("stale merges")
         if run.has_repeats:
             happened.append("repeated merges" if self.shape.is_state_based else "duplicates")
