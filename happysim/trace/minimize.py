@@ -48,6 +48,8 @@ def shrink_and_prove(
         if not found or len(found[0].schedule) > SHORT_ENOUGH:
             found.append(shrink_in_time(verdict, **limits | {"seconds": deadline.seconds_left}))
         return min(found, key=lambda each: len(each.schedule))
+    if quick and verdict.minimal:  # Its strategy has shrunk it.
+        return verdict
     if initial_world(verdict.of.scenario, verdict.start).tables.has_programs:
         shrunk = shrink(verdict, prove_worlds=_WORLDS_OF_PROGRAMS, **limits)
         # Without a fault, a run may fail only because its daemons are stopped.

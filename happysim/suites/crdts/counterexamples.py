@@ -10,6 +10,7 @@ from happysim.errors import HandlerRaised
 from happysim.model.adopted import Saved
 from happysim.model.choice import Choice, Kind
 from happysim.search.schedule import follow
+from happysim.search.shrinking.shrink import shrink
 from happysim.spec.property import Property
 from happysim.spec.verdict import Broken
 from happysim.suites.crdts.execution_runs import ExactRun, Subject
@@ -56,7 +57,7 @@ def counterexample(prop: Property, subject: Subject, steps: list[Step]) -> Broke
     run = follow(start, schedule, prop)
     if run.wrong is None:
         return None
-    return Broken(prop, run.wrong, run.schedule, within=few_operations)
+    return shrink(Broken(prop, run.wrong, run.schedule, within=few_operations), prove_worlds=0)
 
 
 def _effects(subject: Subject, steps: list[Step]) -> Iterator[_Effect]:

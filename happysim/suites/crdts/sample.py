@@ -22,7 +22,7 @@ _BATCH, _JOB = 50, 2000
 # Workers start only for a sample of more runs than this.
 _RUNS_ALONE = 4 * RUNS
 # The trials without a gain after which shrinking ends, on plain objects and on saved replicas.
-_PATIENCE, _EXACT_PATIENCE = 1500, 150
+_PATIENCE, _EXACT_PATIENCE = 700, 70
 # The sample ends after so many failures that violate none of its laws, but another one.
 _OTHER_FAILURES_MAX = 5
 # The laws that any run checks at each step. The others need an exact one.
@@ -114,7 +114,7 @@ class Sample:
             laws = sampler.failures(ExactRun(sampler.subject, steps))
         else:
             laws = [*filter(None, [sampler.run(steps).to_end()])]
-        shrunk = self._shrunk(steps, laws[0]) if laws else None
+        shrunk = self._shrunk(steps, laws[0], is_thorough=True) if laws else None
         if shrunk is None:
             return
         used = replicas_in(shrunk)
@@ -123,29 +123,30 @@ class Sample:
         # One bug usually breaks several laws, along the same steps or a few more.
         longer = with_all_delivered(shrunk, sampler.world_size(shrunk), sampler.shape)
         for law in self._laws:
-            violation = shrunk if law is laws[0] else self._shrunk(longer, law)
+            violation = shrunk if law is laws[0] else self._shrunk(longer, law, is_thorough=False)
             if violation is not None:
                 self.violations[law] = violation
         self._other_failures += not self.violations
 
-    def _shrunk(self, steps: list[Step], law: Law) -> list[Step] | None:
-        """Return a small execution, derived from `steps`, whose exact run violates `law`."""
+    def _shrunk(self, steps: list[Step], law: Law, is_thorough: bool) -> list[Step] | None:
+        """Return a small execution, derived from `steps`, whose exact run violates `law`.
+
+        Unless it `is_thorough`, it only deletes steps.
+        """
         sampler = self.sampler
         is_state_based = sampler.shape.is_state_based
         exact = partial(self._failing, partial(ExactRun, sampler.subject), law)
         if law in _OF_EVERY_RUN and sampler.mode is not Mode.EXACT:
             live = partial(self._failing, sampler.run, law)
             if (failing := live(steps)) is not None:
-                small = Shrinker(failing, live, is_state_based).shrunk(_PATIENCE)
-                if (confirmed := exact(small)) is not None:
+                shrinker = Shrinker(failing, live, is_state_based)
+                if confirmed := exact(shrinker.shrunk(_PATIENCE if is_thorough else 0)):
                     return confirmed
         failing = exact(steps) if sampler.suits_exact_run(steps) else None
         if failing is None:
             return None
-        if law in _OF_EVERY_RUN:
-            return Shrinker(failing, exact, is_state_based).shrunk(_EXACT_PATIENCE)
-        at_end = partial(exact, only_at_end=True)
-        return Shrinker(failing, at_end, is_state_based).shrunk(0)
+        test = exact if law in _OF_EVERY_RUN else partial(exact, only_at_end=True)
+        return Shrinker(failing, test, is_state_based).shrunk(_EXACT_PATIENCE if is_thorough else 0)
 
     def _failing(
         self,
