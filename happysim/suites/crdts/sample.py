@@ -21,8 +21,8 @@ RUNS, _EXACT_RUNS = 4000, 500
 _BATCH, _JOB = 50, 2000
 # Workers start only for a sample of more runs than this.
 _RUNS_ALONE = 4 * RUNS
-# The trials without a gain after which shrinking ends, on plain objects and on saved replicas.
-_PATIENCE, _EXACT_PATIENCE = 700, 70
+# The patience of the `Shrinker`, on plain objects and on saved replicas.
+_PATIENCE, _EXACT_PATIENCE = 200, 20
 # The sample ends after so many failures that violate none of its laws, but another one.
 _OTHER_FAILURES_MAX = 5
 # The laws that any run checks at each step. The others need an exact one.
@@ -110,12 +110,14 @@ class Sample:
     def _examine(self, steps: list[Step]) -> None:
         """Shrink the `steps` of a suspect run, and record the laws that exact runs violate."""
         sampler = self.sampler
+        laws = [*filter(None, [sampler.run(steps).to_end()])]
         if sampler.suits_exact_run(steps):
-            laws = sampler.failures(ExactRun(sampler.subject, steps))
+            confirmed = sampler.failures(ExactRun(sampler.subject, steps))
+            laws = [*laws, *confirmed] if confirmed else []
+        for first_law in laws:
+            if shrunk := self._shrunk(steps, first_law, is_thorough=True):
+                break
         else:
-            laws = [*filter(None, [sampler.run(steps).to_end()])]
-        shrunk = self._shrunk(steps, laws[0], is_thorough=True) if laws else None
-        if shrunk is None:
             return
         used = replicas_in(shrunk)
         if len(used) <= sampler.shape.replicas[0] <= used[-1]:
@@ -123,7 +125,7 @@ class Sample:
         # One bug usually breaks several laws, along the same steps or a few more.
         longer = with_all_delivered(shrunk, sampler.world_size(shrunk), sampler.shape)
         for law in self._laws:
-            violation = shrunk if law is laws[0] else self._shrunk(longer, law, is_thorough=False)
+            violation = shrunk if law is first_law else self._shrunk(longer, law, is_thorough=False)
             if violation is not None:
                 self.violations[law] = violation
         self._other_failures += not self.violations

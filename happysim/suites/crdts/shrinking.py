@@ -67,13 +67,19 @@ class Shrinker:
         self._draws = Draws(0)
 
     def shrunk(self, patience: int) -> list[Step]:
-        """Return the smallest execution found. Give up after `patience` trials without a gain."""
+        """Return the smallest execution found.
+
+        It gives up after `patience` trials without a gain for each update of that.
+        """
         self._delete()
         trials = 0
-        while trials < patience and len(self.best) > 1:
-            size, candidate = _size(self.best), self.best
-            for _ in range(1 + self._draws.below(3)):
-                candidate = self._mutated(candidate) or candidate
+        while trials < patience * updates_in(self.best):
+            size = _size(self.best)
+            # A change that keeps the failure may prepare a deletion, or make up for one.
+            candidate = self._changed(self.best)
+            if candidate and self._draws.unit() < 0.5:
+                deleted = {self._draws.choice(candidate): None}
+                candidate = edited(candidate, deleted, self._is_state_based)
             trials += 1
             if self._try(candidate) and _size(self.best) < size:
                 self._delete()
@@ -113,22 +119,23 @@ class Shrinker:
         changes = {e: replace(e, replica=names[e.replica]) for e in steps if e.replica in names}
         return edited(steps, changes, self._is_state_based)
 
-    def _mutated(self, steps: list[Step]) -> list[Step]:
+    def _changed(self, steps: list[Step]) -> list[Step]:
         """Return `steps` with one random change."""
         draws = self._draws
         at, kind = draws.below(len(steps)), draws.unit()
-        step, replica = steps[at], draws.choice(steps).replica
-        form: Step | None = None
+        step, other = steps[at], draws.choice(steps)
         if kind < 0.05:
-            return self._renamed(steps, {step.replica: replica})
-        if kind < 0.2:
-            others = [*steps[:at], *steps[at + 1 :]]
-            others.insert(draws.below(len(steps)), step)
-            return edited(others, {}, self._is_state_based)
+            return self._renamed(steps, {step.replica: other.replica})
+        if kind < 0.1:
+            return self._renamed(steps, {step.replica: other.replica, other.replica: step.replica})
         if kind < 0.3:
-            form = replace(step, replica=replica)
-        elif kind < 0.65 and step.source is None:
-            form = replace(step, draw=draws.unit(), update=draws.choice(steps).update)
-        elif kind < 0.65:
-            form = replace(step, source=steps[draws.below(at)] if at else step.source)
+            moved = [*steps[:at], *steps[at + 1 :]]
+            moved.insert(draws.below(len(steps)), step)
+            return edited(moved, {}, self._is_state_based)
+        if kind < 0.5:
+            form = replace(step, replica=other.replica)
+        elif step.source is None:
+            form = replace(step, draw=draws.unit(), update=other.update)
+        else:
+            form = replace(step, source=steps[draws.below(at)])
         return edited(steps, {step: form}, self._is_state_based)
