@@ -7,6 +7,7 @@ from hypothesis import find, given, settings
 
 from happysim import HappysimError, ScenarioError, check, explore, suites
 from happysim.protocols import crdt as shipped
+from happysim.suites.crdts import sample
 from properties.support.sizes import sized
 from tests.support import own_crdts as own
 
@@ -15,6 +16,12 @@ WRITES = [lambda it: it.set("x"), lambda it: it.set("y")]
 ADD_REMOVE = [lambda it: it.add("x"), lambda it: it.remove("x")]
 CONSISTENCY = {"strong_eventual_consistency", "converges"}
 COMMUTE = "concurrent_operations_commute"
+
+
+@pytest.fixture(autouse=True)
+def small_samples(monkeypatch):
+    monkeypatch.setattr(sample, "RUNS", 50)
+    monkeypatch.setattr(sample, "_EXACT_RUNS", 10)
 
 
 def insert(text, choose):

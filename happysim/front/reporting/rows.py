@@ -109,7 +109,8 @@ def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -
     if result.status is ResultStatus.UNDECIDED and (remedy := _how_to_pass(result, report)):
         details.append(remedy)
     if (budgeted := budget_sample_of(verdict)) and outcome is Outcome.SAMPLED:
-        row = replace(row, may_be_finite=budgeted.may_be_finite)
+        # A suite has limits of its own, which the budget does not lift.
+        row = replace(row, may_be_finite=budgeted.may_be_finite and not prop.is_in_suite)
     if result.status is not ResultStatus.PASSED and place:
         details.append(f"property: {place}")
     notes = [each for each in report.notes_on(prop) if not is_raised(each)]

@@ -25,8 +25,9 @@ _TRIALS, _TRIAL_STEPS = 12, 40
 _REBUILT_STEPS_MAX = 18
 # One in so many runs is exact, and checks the equations too.
 _RUNS_PER_EXACT_RUN = 125
-# A state of more characters than this after a few updates grows with each merge.
-_STATE_TEXT_MAX, _MERGES_TRIED = 20_000, 40
+# Two replicas take so many turns to show whether their states grow exponentially, to more than so
+# many characters.
+_TURNS_TRIED, _STATE_TEXT_MAX = 24, 10_000
 _MANY_UPDATES = 24
 
 
@@ -179,20 +180,19 @@ class Sampler:
 
         A merge that appends to a list doubles the size of two replicas that merge each other.
         """
-        functions = [*range(self.shape.functions)] * 2
-        steps = [Step(at % 2, at / len(functions), index) for at, index in enumerate(functions)]
-        updates = len(steps)
-        if self.shape.is_state_based:
-            for _ in range(_MERGES_TRIED):
-                steps.append(Step(1 - steps[-1].replica, 0.0, source=steps[-1]))
-        run = ExactRun(self.subject, steps)
+        draws, steps = Draws(0), list[Step]()
+        for turn in range(_TURNS_TRIED):
+            steps.append(Step(turn % 2, draws.unit(), turn // 2 % self.shape.functions))
+            steps.append(Step(1 - turn % 2, 0.0, source=steps[-1]))
+        run, sizes = ExactRun(self.subject, steps), list[int]()
         for step in run:
             snapshot = run.replicas[step.replica].snapshot
             if snapshot.uncopied:
                 return True, self.shape.steps_max
-            merges = steps.index(step) - updates
-            if merges > 2 and len(repr(snapshot.tree)) > _STATE_TEXT_MAX * updates // 2:
-                return False, _REBUILT_STEPS_MAX + merges
+            if step.source is not None:
+                sizes.append(len(repr(snapshot.tree)))
+                if len(sizes) > 4 and sizes[-1] > max(_STATE_TEXT_MAX, 4 * sizes[-5]):
+                    return False, 2 * len(sizes)
         return False, self.shape.steps_max
 
     def _is_exact_on(self, steps: list[Step]) -> bool:

@@ -15,7 +15,7 @@ from happysim.suites.crdts.executions import Draws, Step
 
 # Returns the part of some steps that fails, or None if they pass.
 Test = Callable[[list[Step]], list[Step] | None]
-_RENAMINGS_MAX = 120
+_RENAMINGS_MAX, _UPDATES_COUNTED = 120, 8
 
 
 def edited(
@@ -69,11 +69,11 @@ class Shrinker:
     def shrunk(self, patience: int) -> list[Step]:
         """Return the smallest execution found.
 
-        It gives up after `patience` trials without a gain for each update of that.
+        It gives up after `patience` trials without a gain for each of its first few updates.
         """
         self._delete()
         trials = 0
-        while trials < patience * updates_in(self.best):
+        while trials < patience * min(updates_in(self.best), _UPDATES_COUNTED):
             size = _size(self.best)
             # A change that keeps the failure may prepare a deletion, or make up for one.
             candidate = self._changed(self.best)

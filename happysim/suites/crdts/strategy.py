@@ -1,8 +1,9 @@
 """The strategy of the CRDT suites: an exhaustive search of short executions, and random long ones.
 
 1. A small breadth-first search finds shallow bugs, and code that is not deterministic.
-2. `closure.py` proves the laws. The breadth-first search decides those that it suspects.
+2. `closure.py` proves the laws, or suspects some of them.
 3. `sample.py` makes long executions. If the proof is slow, they come after its first seconds.
+4. The breadth-first search decides the suspected laws that the sample has not found violated.
 """
 
 from __future__ import annotations
@@ -36,8 +37,8 @@ from happysim.suites.crdts.replicas import data_type_of, few_operations
 from happysim.suites.crdts.sample import RUNS, Sample
 from happysim.suites.crdts.sampler import in_sandbox
 
-# The states of the first search, and the most of a search for a suspected violation.
-_FIRST_STATES, _STATES_MAX = 200, 200_000
+# The states of the first search, and of those for suspected laws before and after the sample.
+_FIRST_STATES, _QUICK_STATES, _STATES_MAX = 200, 2000, 200_000
 # In nominal microseconds: the work of the proof before the sample, and its limit.
 _FIRST_WORK, _WORK_MAX = 5_000_000, 30_000_000
 _SECONDS_PER_TICK = 0.1
@@ -57,7 +58,8 @@ class CrdtSearch(Bfs):
     workers: int | None = field(default=None, compare=False)
     only_samples: bool = False
 
-    # See `Capabilities`.
+    # See `Capabilities`. It ends by itself, so a pause would only make it start again.
+    can_pause: ClassVar[bool] = False
     checks_vacuity: ClassVar[bool] = True
 
     def __repr__(self) -> str:
@@ -103,6 +105,7 @@ class _Search:
         self._laws[self._no_raise] = Law.NO_EXCEPTION
         self._verdicts: dict[Property, Verdict] = {}
         self._warnings: list[str] = []
+        self._beyond_bound: dict[Property, Note] = {}
         self._assumed: set[str] = set()
         # The latest report of a breadth-first search, and the other two parts once they have begun.
         self._searched: Report | None = None
@@ -125,6 +128,7 @@ class _Search:
         if counts.stopped is None and any(each.unknown for each in verdicts.values()):
             counts.stopped = "done" if self._has_violation else "runs"
         warnings = [*self._warnings, *sorted(self._assumed), *self._sample_warnings()]
+        warnings += [note for prop, note in self._beyond_bound.items() if not verdicts[prop].broken]
         if stopped is None and not self._policy.only_samples:
             warnings += self._vacuity_warnings()
         report = self._search.report(counts, verdicts, warnings)
@@ -141,13 +145,19 @@ class _Search:
             self._make_runs()
         elif self._needs_plain_search:
             self._search_states(self._policy.plain, self._properties, self._bounds.max_worlds)
-            self._make_runs()
+            if not self._has_violation:
+                self._make_runs()
         else:
+            is_timed = self._bounds.has_time_limit
             self._search_states(Bfs(), self._properties, _FIRST_STATES)
             self._prove(_FIRST_WORK)
-            self._make_runs()
+            self._search_states(Bfs(), self._suspects(), _QUICK_STATES)
+            if self._suspects() or not self._has_violation:
+                self._make_runs()
             if not self._has_violation:
-                self._prove(math.inf if self._bounds.has_time_limit else _WORK_MAX)
+                self._prove(math.inf if is_timed else _WORK_MAX)
+            most = None if is_timed else _STATES_MAX
+            self._search_states(self._policy.plain, self._suspects(), most)
 
     @property
     def _needs_plain_search(self) -> bool:
@@ -173,10 +183,18 @@ class _Search:
         known = self._verdicts
         return [prop for prop in self._properties if prop not in known or known[prop].unknown]
 
+    def _suspects(self) -> list[Property]:
+        """Return the undecided properties that the closure suspects."""
+        if self._closure is None or self._has_raised:
+            return []
+        return [prop for prop in self._undecided() if self._laws[prop] in self._closure.suspected]
+
     # -- the exhaustive search ---------------------------------------------------------------------
 
     def _search_states(self, policy: Bfs, properties: list[Property], most: int | None) -> None:
         """Check `properties` breadth first, in at `most` so many states."""
+        if not properties:
+            return
         bounds = replace(self._bounds, max_worlds=most, by=policy)
         if bounds.seconds is not None:
             left = max(1e-9, bounds.seconds - (time.perf_counter() - self._search.began))
@@ -193,7 +211,7 @@ class _Search:
             raise _Stopped(report.stopped)
 
     def _prove(self, work_max: float) -> None:
-        """Go on with the closure until it has done `work_max`, and decide what it suspects."""
+        """Go on with the closure until it has done `work_max`."""
         if self._has_raised or not self._undecided():
             return
         if self._closure is None:
@@ -208,10 +226,6 @@ class _Search:
             proved = [prop for prop in self._undecided() if self._laws[prop] in closure.laws]
             for prop in *proved, self._no_raise:
                 self._verdicts[prop] = Holds(prop, bounds="the state constraint")
-        if suspects := [e for e in self._undecided() if self._laws[e] in closure.suspected]:
-            closure.suspected.clear()
-            most = None if self._bounds.has_time_limit else _STATES_MAX
-            self._search_states(self._policy.plain, suspects, most)
 
     def _tick(self) -> None:
         """Report progress, and raise `_Stopped` if the time is up."""
@@ -236,19 +250,19 @@ class _Search:
     # -- the sample --------------------------------------------------------------------------------
 
     def _make_runs(self) -> None:
-        """Make the random executions, unless the CRDT is known to be broken."""
-        if self._has_violation:
-            return
+        """Make the random executions, for the laws that are not known to be violated."""
         policy = self._policy
+        broken = [prop for prop, verdict in self._verdicts.items() if verdict.broken]
+        laws = {prop: law for prop, law in self._laws.items() if prop not in broken}
         with interruptible():
-            sample = self._sample = Sample(self._data_type, self._laws.values(), policy.seed)
+            sample = self._sample = Sample(self._data_type, laws.values(), policy.seed)
             sample.run(policy.runs, policy.workers, policy.executor, self._tick)
-        for prop, law in self._laws.items():
+        for prop, law in laws.items():
             if law in sample.violations:
                 searched = replace(prop, scenario=self._search.scenario)
-                broken = counterexample(searched, sample.sampler.subject, sample.violations[law])
-                if broken is not None:
-                    self._record(prop, broken)
+                found = counterexample(searched, sample.sampler.subject, sample.violations[law])
+                if found is not None:
+                    self._record(prop, found)
 
     def _record(self, prop: Property, broken: Broken) -> None:
         """Take the violation of `prop` as its verdict, or as a warning if the user rules it out."""
@@ -256,10 +270,10 @@ class _Search:
         operations = arguments.get("operations", definition.operations)
         if self._has_own_bound:
             remedy = "; remove the bound to see the bug"
-            self._warnings.append(warning_beyond_bound(broken, remedy))
+            self._beyond_bound[prop] = warning_beyond_bound(broken, remedy)
         elif definition.are_operations_given and operations > definition.operations:
             remedy = f"; leave operations= out, or give operations={operations}, to see the bug"
-            self._warnings.append(warning_beyond_bound(broken, remedy))
+            self._beyond_bound[prop] = warning_beyond_bound(broken, remedy)
         else:
             own = len(definition.ids)
             if (replicas := arguments.get("replicas", own)) > own:
@@ -281,7 +295,7 @@ class _Search:
 
     def _vacuity_warnings(self) -> list[str]:
         """Warn of each update function that has changed no replica, in any part of the search."""
-        if self._sample is None or self._has_violation:
+        if self._sample is None or self._has_violation or self._beyond_bound:
             return []
         effective = self._sample.effective | (self._closure.effective if self._closure else set())
         return [
