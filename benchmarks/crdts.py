@@ -15,7 +15,7 @@ A NAME is one of benchmarks/crdt_models, or FILE::VARIABLE for another suite.
 from __future__ import annotations
 
 import argparse
-import random
+import random  # noqa: TID251 - the plain loop
 import runpy
 import sys
 import time

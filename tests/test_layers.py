@@ -47,6 +47,7 @@ ARROWS = {
     "invariants": {"invariants", "spec", *WORLDS},
     "suites": {
         "suites",
+        "kernel",
         "invariants",
         "programs",
         "protocols",
@@ -163,6 +164,7 @@ OFFERED = {
     ),
     ("happysim.spec.property", "happysim.spec.linearizable"),
     ("happysim.spec.determinism.scenario_sandbox", "happysim.programs.servers.scenario_guard"),
+    ("happysim.suites.crdts.sample", "happysim.cluster.job_pool"),
     ("happysim.suites.crdts.suite", "happysim.front.hypothesis_strategies"),
     ("happysim.search.beyond_bound", "happysim.search.shrinking.shrink"),
     ("happysim.search.check", "happysim.runner.python_check"),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-import uuid
+import uuid  # noqa: TID251 - the suites emulate it
 
 
 class DotSet:
@@ -96,7 +96,7 @@ class LwwMap:
         self.entries[choose("xy")] = self.stamp(), choose([self.name, None])
 
     def stamp(self):
-        return time.time(), self.name
+        return time.time(), self.name  # noqa: TID251 - likewise
 
     def merge(self, other):
         for key, entry in other.entries.items():

@@ -185,7 +185,11 @@ def test_a_clean_sample_leaves_holds_with_its_evidence():
     report = search(counter(own.GCounter, replicas=2))
     assert all(each.holds for each in report.verdicts.values())
     assert report.evidence.runs == 250
-    assert report.evidence.counts.keys() == {"stale merges", "repeated merges", "24 updates or more"}
+    assert report.evidence.counts.keys() == {
+        "stale merges",
+        "repeated merges",
+        "24 updates or more",
+    }
 
 
 class Window(own.OpCounter):

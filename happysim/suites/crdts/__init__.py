@@ -9,6 +9,6 @@ types*, SSS 2011.
 - `laws.py` has the properties, `equations.py` their algebra, and `suite.py` the two entry points.
 - `strategy.py` is the search. It proves the laws for short executions with `closure.py`, and looks
   for violations in long ones with `sample.py`.
-- The sample plans `executions.py`, runs them with `execution_runs.py` in the way that `sampler.py`
-  has found to fit, and passes a failure through `shrinking.py` and `counterexamples.py`.
+- The sample plans `executions.py`, runs them with `execution_runs.py` or `live_run.py`, as
+  `sampler.py` decides, and passes a failure through `shrinking.py` and `counterexamples.py`.
 """

@@ -1,37 +1,31 @@
 """Runs an execution on a user's CRDT, until two replicas with the same updates differ.
 
 `ExactRun` works on saved replicas, as the nodes of `replicas.py` do, and it alone decides that a
-law is violated. `LiveRun` changes plain objects in place, as a loop written by hand would, which is
-about ten times as fast. It is used if the two behave alike on a few executions; see `sample.py`.
+law is violated. `live_run.py` has a faster kind of run.
 """
 
 from __future__ import annotations
 
 import dis
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple
+from typing import Any
 
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import FreezeError, HappysimError
 from happysim.model.adopted import Saved
-from happysim.model.adopted_outside import AdoptedSandbox, Outside
-from happysim.model.latency import NS_PER_S
-from happysim.sandbox.intercept import sandboxed
 from happysim.suites.crdts import equations
 from happysim.suites.crdts.data_type import (
     Conventions,
     DataType,
     Definition,
-    is_replica_class,
-    options_in_order,
 )
 from happysim.suites.crdts.executions import Choices, Step
 from happysim.suites.crdts.laws import Law
 from happysim.suites.crdts.replicas import ReplicaHost
 
 # Returned for an update that does not apply, and kept for a state that cannot be copied.
-_NOTHING: Any = object()
+NOTHING: Any = object()
 
 
 @dataclass
@@ -139,7 +133,7 @@ class Run:
                 raise
             subject.rejections.setdefault(step.update, f"{type(error).__name__}: {error}")
             return False
-        if operation is _NOTHING:
+        if operation is NOTHING:
             return False
         bit = self._next_bit
         self.seen[replica], self._own[replica], self._next_bit = seen | bit, own | bit, 2 * bit
@@ -154,7 +148,7 @@ class Run:
             return False
         payload, updates, after = self._messages[source]
         seen = self.seen[replica]
-        if payload is _NOTHING or after & ~seen:
+        if payload is NOTHING or after & ~seen:
             return False
         if not updates & ~seen:
             if self._definition.delivery != "at_least_once":
@@ -182,7 +176,7 @@ class Run:
             return True
 
     def _updated(self, replica: int, index: int, seconds: int) -> Any:
-        """Call an update function. Return its operation, if any, or `_NOTHING` to skip the step."""
+        """Call an update function. Return its operation, if any, or `NOTHING` to skip the step."""
         raise NotImplementedError
 
     def _received(self, replica: int, payload: Any, seconds: int) -> None:
@@ -233,7 +227,7 @@ class ExactRun(Run):
         host = self.subject.hosts[replica]
         updated = _call_at(host, data_type.update, before, index, seconds, host.pick)
         if updated is None:
-            return _NOTHING
+            return NOTHING
         if index not in self.effective and data_type.has_changed(before, updated.replica):
             self.effective.add(index)
         self._earlier, self.replicas[replica] = before, updated.replica
@@ -296,129 +290,3 @@ class ExactRun(Run):
 def _call_at(host: ReplicaHost, function: Callable[..., Any], *arguments: Any) -> Any:
     """Call `function` such that the user's code in it finds `host` on the stack."""
     return function(*arguments)
-
-
-class _NoOption(BaseException):
-    """Aborts an update that calls `choose` without any option."""
-
-
-class _Sandbox(AdoptedSandbox):
-    """The clock and randomness of one plain replica, for all its calls."""
-
-    def __init__(self, outside: Outside, host: ReplicaHost) -> None:
-        super().__init__(outside, readings=())
-        self._host = host
-
-    def call(self, seconds: int, function: Callable[..., Any], *arguments: Any) -> Any:
-        """Return `function(*arguments)`, while the clock shows `seconds`."""
-        self.now_ns, self._readings = seconds * NS_PER_S, 0
-        return sandboxed(self, function, *arguments)
-
-    def block(self, wait: str) -> None:
-        """Do nothing. Separate calls would look like one loop, and exact runs detect real ones."""
-
-
-class LiveRun(Run):
-    """A run on plain objects, which it changes in place.
-
-    Unless it `copies`, a replica is given the sender's own object if that has not changed since.
-    A stale state that cannot be copied is not delivered.
-    """
-
-    def __init__(self, subject: Subject, steps: Sequence[Step], copies: bool) -> None:
-        super().__init__(subject, steps)
-        self._objects, self._sandboxes = dict[int, Any](), dict[int, _Sandbox]()
-        for replica in sorted({step.replica for step in steps}):
-            new = subject.new[replica]
-            self._objects[replica] = new.copy() if new.snapshot.uncopied else new.snapshot.copy()
-            self._sandboxes[replica] = _Sandbox(new.outside, subject.hosts[replica])
-        self._copies = copies
-        # The steps whose states are needed.
-        self._saved: Collection[Step | None] = ()
-        if self._definition.is_state_based:
-            self._saved = {step.source for step in steps} if copies else _stale_sources(steps)
-
-    def _choose(self, options: Iterable[Any]) -> Any:
-        if listed := options_in_order(options):
-            return self.subject.choices.pick(listed)
-        raise _NoOption
-
-    def _updated(self, replica: int, index: int, seconds: int) -> Any:
-        definition, update = self._definition, self._definition.updates[index]
-        crdt, call = self._objects[replica], self._sandboxes[replica].call
-        try:
-            if update.takes_choose:
-                result = call(seconds, update.function, crdt, self._choose)
-            else:
-                result = call(seconds, update.function, crdt)
-        except _NoOption:
-            return _NOTHING
-        if definition.is_state_based:
-            if result is not None and not self.subject.conventions.update_deltas:
-                self._replace(replica, result)
-            return None
-        if result is None:
-            return _NOTHING
-        operation = _Copies(Snapshot.of(result)) if self._copies else result
-        if definition.apply_locally:
-            self._received(replica, operation, seconds)
-        return operation
-
-    def _received(self, replica: int, payload: Any, seconds: int) -> None:
-        if type(payload) is _Copies:
-            payload = payload.snapshot.copy()
-        elif self._definition.is_state_based:
-            payload = self._payload(payload)
-        crdt, call = self._objects[replica], self._sandboxes[replica].call
-        result = call(seconds, self._definition.receive, crdt, payload)
-        if result is not None and not self.subject.conventions.receive_deltas:
-            self._replace(replica, result)
-
-    def _replace(self, replica: int, result: Any) -> None:
-        """Take the `result` of a call for the new state of `replica`, if it is a replica."""
-        mine = type(self._objects[replica])
-        if type(result) is mine or is_replica_class(mine, type(result)):
-            self._objects[replica] = result
-
-    def _state(self, step: Step) -> Any:
-        if step not in self._saved:
-            return step.replica
-        is_whole = not self.subject.conventions.merges_states
-        snapshot = Snapshot.of(self._payload(step.replica), is_own=is_whole)
-        return _NOTHING if snapshot.uncopied else _Copies(snapshot)
-
-    def _payload(self, replica: int) -> Any:
-        if self.subject.conventions.merges_states:
-            return self._read(replica, self._definition.state)
-        return self._objects[replica]
-
-    def _read(self, replica: int, reader: Any) -> Any:
-        return self._sandboxes[replica].call(0, reader, self._objects[replica])
-
-    def _differ(self, one: int, other: int) -> bool:
-        value, state, read = self._definition.value, self._definition.state, self._read
-        if not read(one, value) == read(other, value):  # noqa: SIM201 - users define only ==
-            return True
-        return state is not None and not read(one, state) == read(other, state)  # noqa: SIM201
-
-    def values(self) -> dict[int, Any]:
-        values = {at: self._read(at, self._definition.value) for at in self._objects}
-        snapshot = Snapshot.of(values)
-        return values if snapshot.uncopied else dict(snapshot.copy())
-
-
-class _Copies(NamedTuple):
-    """A payload of which each receiver gets a copy."""
-
-    snapshot: Snapshot
-
-
-def _stale_sources(steps: Iterable[Step]) -> set[Step | None]:
-    """Return the `steps` whose states are delivered after a later step of their replica."""
-    latest: dict[int, Step] = {}
-    stale: set[Step | None] = set()
-    for step in steps:
-        if step.source is not None and latest.get(step.source.replica) is not step.source:
-            stale.add(step.source)
-        latest[step.replica] = step
-    return stale

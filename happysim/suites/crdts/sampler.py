@@ -11,9 +11,10 @@ from typing import Any, TypeVar
 from happysim.errors import HappysimError
 from happysim.sandbox.rejecting_sandbox import RejectingSandbox
 from happysim.suites.crdts.data_type import DataType
-from happysim.suites.crdts.execution_runs import ExactRun, LiveRun, Run, Subject
+from happysim.suites.crdts.execution_runs import ExactRun, Run, Subject
 from happysim.suites.crdts.executions import Draws, Shape, Step, random_execution
 from happysim.suites.crdts.laws import Law
+from happysim.suites.crdts.live_run import LiveRun
 from happysim.suites.crdts.shrinking import only, updates_in
 
 _T = TypeVar("_T")
