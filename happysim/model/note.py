@@ -120,6 +120,8 @@ TIMERS_LEFT = "timers left"
 LATE_POLLS = "late polls"
 # The `detail` of a note that no crash was injected inside the first `on_start` of a node.
 FIRST_START = "first start"
+# The `detail` of a warning that a fault budget was never used.
+UNUSED_BUDGET = "unused budget"
 
 info = partial(Note, NoteKind.INFO)
 hint = partial(Note, NoteKind.HINT)

@@ -11,7 +11,7 @@ from typing import Any, ClassVar
 
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import BUDGETS, budget_text
-from happysim.model.note import Note, vacuous
+from happysim.model.note import UNUSED_BUDGET, Note, vacuous
 from happysim.search.property_checker import Finding, PropertyChecker
 from happysim.spec.assumptions import ignored_of_links
 from happysim.spec.determinism.hidden_state import check_hidden_state, record_hidden_state
@@ -28,7 +28,7 @@ Progress = Callable[[Exploration], None]
 
 def never_injected(budget: str, size: float) -> Note:
     """Return the warning that no run has used the fault budget of that name and `size`."""
-    return vacuous(f"{budget_text(budget, size)} was never injected")
+    return vacuous(f"{budget_text(budget, size)} was never injected", detail=UNUSED_BUDGET)
 
 
 @dataclass(eq=False)

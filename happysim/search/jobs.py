@@ -9,7 +9,7 @@ from functools import partial
 
 from happysim.content.garbage_collection import rare_collection
 from happysim.errors import ScenarioError
-from happysim.model.note import FIRST_START, NoteKind, as_notes, assumption
+from happysim.model.note import FIRST_START, UNUSED_BUDGET, NoteKind, as_notes, assumption, info
 from happysim.model.program_control import WrongMerge
 from happysim.model.uncaught import Uncaught
 from happysim.search.checked_search import FilteredProgress, Progress
@@ -209,18 +209,23 @@ def finish(planned: JobPlan, reports: list[Report]) -> Report:
         report = replace(report, warnings=(*report.warnings, *planned.warnings))
     report = with_undecided_recoveries(planned.witnesses.applied(report))
     if is_of_suite(scenario) and scenario.bounds.unknown_passes:
-        report = _with_first_starts_assumed(report)
+        report = _without_warnings_on_faults(report)
     if decided:
         report = replace(report, verdicts={**decided, **report.verdicts})
     return report
 
 
-def _with_first_starts_assumed(report: Report) -> Report:
-    """Return `report` with an assumption in place of a gap that only its suite could close."""
+def _without_warnings_on_faults(report: Report) -> Report:
+    """Return the `report` of a suite's sample with plain notes on the faults that it left out.
+
+    The suite has chosen those, and its user could do nothing about a warning.
+    """
     assumed = assumption("no node crashes inside its first on_start")
     notes = as_notes(report.held_fixed, NoteKind.ASSUMPTION)
     held_fixed = [assumed if note.detail == FIRST_START else note for note in notes]
-    return replace(report, held_fixed=tuple(held_fixed))
+    notes = as_notes(report.warnings, NoteKind.WARNING)
+    warnings = [info(note.text) if note.detail == UNUSED_BUDGET else note for note in notes]
+    return replace(report, held_fixed=tuple(held_fixed), warnings=tuple(warnings))
 
 
 def _simulation_warnings(properties: Sequence[Property]) -> list[str]:

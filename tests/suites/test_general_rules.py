@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from happysim import Faults, HappysimError, HttpRequest, check, explore, program, suites
+from happysim import Faults, HappysimError, HttpRequest, Node, check, explore, on, program, suites
 from happysim.errors import ScenarioError
 from happysim.model.network import causal
 from happysim.notes import NoteKind
@@ -279,3 +279,21 @@ def test_strict_mode_accepts_that_a_suite_crashes_no_constructor():
     verdict = check(made["never_stuck[transient_faults]"], max_worlds=50)
     assert not fails_strict(verdict)
     assert "first on_start" in texts(verdict, NoteKind.ASSUMPTION)
+
+
+class Lone(Node):
+    leads: bool = False
+
+    def on_start(self, host):
+        host.set_timer("lead", 1)
+
+    @on.timer("lead")
+    def lead(self, host):
+        self.leads = True
+
+
+def test_strict_mode_accepts_that_one_server_has_no_links_for_the_suite_to_cut():
+    made = suites.leader_election(Lone, leads="leads", nodes=1)
+    verdict = check(made["never_stuck[transient_faults]"])
+    assert not fails_strict(verdict)
+    assert "Faults(cuts=2) was never injected" in texts(verdict, NoteKind.INFO)
