@@ -281,6 +281,11 @@ def test_strict_mode_accepts_that_a_suite_crashes_no_constructor():
     assert "first on_start" in texts(verdict, NoteKind.ASSUMPTION)
 
 
+def test_strict_mode_accepts_a_founder_that_leads_from_the_start():
+    member = suite(ELECTION, servers.Founded, "nodes")["never_stuck[transient_faults]"]
+    assert not fails_strict(check(member, max_worlds=200))
+
+
 class Lone(Node):
     leads: bool = False
 

@@ -32,7 +32,7 @@ from happysim.spec.liveness.stall import Suspicion
 from happysim.spec.property import Property, PropertyError
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
-from happysim.spec.suite import advice
+from happysim.spec.suite import advice, is_of_suite
 from happysim.spec.verdict import Broken, Unknown, Verdict
 from happysim.worlds.confirmation import confirm
 
@@ -218,6 +218,9 @@ class TemporalSearch(CheckedSearch):
             if space.stays or any(
                 space.unmet_reason(state) is not None for _, state in self.initial_states
             ):
+                return []
+            # A goal is due again after each fault, and recovery is all that a suite asks of it.
+            if is_of_suite(prop.scenario) and not space.ends_when_good:
                 return []
             remedy = advice(prop.scenario, "; use leads_to to check that it recurs")
             lack = "true from the start"
