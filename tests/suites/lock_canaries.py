@@ -137,6 +137,13 @@ class NeverRenews(Lease):
         return True
 
 
+class LapsesEarly(Lease):
+    """Its key lives for only half of the lease."""
+
+    async def take(self):
+        return await self.ask("SET", "lock", self.name, "NX", "PX", 500 * LEASE)
+
+
 class FreesAnyLock(Lease):
     async def free(self):
         await self.ask("DEL", "lock")

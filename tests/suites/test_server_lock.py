@@ -115,7 +115,7 @@ def test_each_scenario_has_its_own_seed_and_the_users_changes_them_all(monkeypat
 
     monkeypatch.setattr(Uniform, "explore", lambda policy: policy.seed)
     lock = on_redis.CORRECT["set_nx"]
-    assert len(seeds(lock()) | seeds(lock(seed=2))) == 2 * 7
+    assert len(seeds(lock()) | seeds(lock(seed=2))) == 2 * 8
     assert seeds(lock(), seed=2) == seeds(lock(seed=2))
 
 
@@ -147,7 +147,8 @@ def test_a_misspelled_accessor_is_an_error_and_not_a_violation() -> None:
 @pytest.mark.parametrize(
     ("changes", "message"),
     [
-        ({"server": "db"}, "pass redis_server"),
+        ({"server": "db"}, "'db' is not a server; pass redis_server"),
+        ({"server": redis_server("c1")}, "rename the server"),
         ({"release": None}, "acquire= and release=, or worker= and holds="),
         ({"worker": on_redis.Leader}, "acquire= and release=, or worker= and holds="),
         ({"expiry": 0}, "expiry=0; give seconds above 0"),

@@ -38,6 +38,7 @@ CANARIES = [
     Canary("never_stuck", "contention", locks.WakesOnlyOnce, LOCKS),
     Canary("mutual_exclusion", "overlapping_requests", locks.StaggersItsRace, ALL),
     Canary("never_stuck", "overlapping_requests", locks.TidiesWakeUp, LOCKS, locks.Waking),
+    Canary("mutual_exclusion", "long_hold", locks.LapsesEarly, LOCKS),
     Canary("mutual_exclusion", "late_release", locks.FreesAnyLock, LOCKS),
     Canary("mutual_exclusion", "release_at_expiry", locks.FreesInTwoSteps, LOCKS),
     Canary("mutual_exclusion", "dead_holder_latecomers", locks.BreaksStaleLock, LOCKS),

@@ -2,35 +2,58 @@
 
 import asyncio
 import inspect
+import threading
 import time
-from collections.abc import Callable, Sequence
-from contextlib import nullcontext, suppress
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, nullcontext, suppress
 from functools import partial
 from types import SimpleNamespace
-from typing import Any
+from typing import Any, NamedTuple
 
 from happysim.errors import ScenarioError
+from happysim.programs.net import calls
 
 # One use of the lock: the seconds that a contender waits before it acquires, works as the holder,
 # and then goes on without relying on the lock, before it releases.
 Turn = tuple[float, float, float]
+# How often a worker starts again while its server is not up. Each wait is twice the last.
+_STARTS = 8
 
 
-def contender(acquire: Any, release: Any, turns: Sequence[Turn], **limits: Any) -> SimpleNamespace:
+class Limits(NamedTuple):
+    """How a contender retries, and when it relies on the lock. Times are in seconds.
+
+    Attributes:
+        retry: The longest wait before another attempt.
+        errors: The number of exceptions that the scenario explains. After more it gives up, because
+            its connection may be broken for good.
+        slowest: If set, a grant does not count if `acquire` took longer, because a driver that
+            waits before a retry can use up a lease.
+        slices: It works in so many parts, each of which is a chance to crash.
+        startup: Until `acquire` has returned once, it may raise for this long, because the server
+            may not be up yet.
+        cues: The contenders that it wakes when it gets the lock for the last time.
+        awaits_cue: Whether its turns begin only when another contender wakes it.
+    """
+
+    retry: float
+    errors: float
+    slowest: float
+    slices: int
+    startup: float
+    cues: tuple[str, ...]
+    awaits_cue: bool
+
+
+def contender(acquire: Any, release: Any, turns: Sequence[Turn], limits: Limits) -> SimpleNamespace:
     """Return the target of a program that takes its `turns` with the lock.
 
     Its `grant` is the result of `acquire` while it may rely on the lock, and otherwise None.
     `grants` counts them. It is a namespace because objects of happysim's own classes are not
     restored between runs.
-
-    There are four `limits`. `retry` is the longest wait before another attempt. `errors` is the
-    number of exceptions that injected faults explain; after more it gives up, because its
-    connection may be broken for good. If `slowest` is set, a grant does not count if `acquire` took
-    longer, because a driver that waits before a retry can use up a lease. It works in so
-    many `slices`, each of which is a chance to crash.
     """
-    app = SimpleNamespace(grant=None, acquire=acquire, release=release, turns=(*turns,), **limits)
-    app.grants = 0
+    app = SimpleNamespace(acquire=acquire, release=release, turns=(*turns,), **limits._asdict())
+    app.grant, app.grants, app.lingers = None, 0, False
     app.is_async = any(map(inspect.iscoroutinefunction, (acquire, release)))
     app.run = partial(_contend if app.is_async else _without_loop, app)
     return app
@@ -54,21 +77,36 @@ async def _sleep(app: SimpleNamespace, seconds: float) -> None:
 
 
 async def _contend(app: SimpleNamespace) -> None:
-    failures = 0
+    if app.awaits_cue:
+        cue = asyncio.Event() if app.is_async else threading.Event()
+        calls.serve(lambda method: cue.set())
+        await _call(app, cue.wait)
+    await _take_turns(app)
+    # The process waits for such threads, which the client library may never end.
+    app.lingers = sum(not thread.daemon for thread in threading.enumerate()) > 1
+
+
+async def _take_turns(app: SimpleNamespace) -> None:
+    failures, startup = 0, app.startup
     for waits, works, overruns in app.turns:
         grant, wait = None, waits
         while not grant:
             await _sleep(app, wait)
             wait, began = min(2 * wait or works, app.retry), app.slowest and time.monotonic()
             try:
-                grant = await _call(app, app.acquire)
+                grant, startup = await _call(app, app.acquire), 0
             except Exception as error:
-                if not app.errors or isinstance(error, ScenarioError):
+                if isinstance(error, ScenarioError) or not (app.errors or startup > 0):
                     raise
-                if (failures := failures + 1) > app.errors:
+                if startup > 0:
+                    startup -= wait
+                elif (failures := failures + 1) > app.errors:
                     return
         app.grants += 1
         app.grant = None if app.slowest and time.monotonic() - began > app.slowest else grant
+        if app.grants == len(app.turns):
+            for name in app.cues:
+                calls.send(name, "begin")
         for _ in range(app.slices):
             await _sleep(app, works / app.slices)
         app.grant = None
@@ -102,3 +140,45 @@ def until_error(main: Callable[..., Any]) -> Callable[..., Any]:
             await main(*arguments)
 
     return awaited if inspect.iscoroutinefunction(main) else plain
+
+
+def until_connected(
+    main: Callable[..., Any], errors: type[OSError], startup: float
+) -> Callable[..., Any]:
+    """Return a worker's `main` such that it starts again while its server is not up yet.
+
+    That is after an exception that one of `errors` has caused, for up to `startup` seconds.
+    """
+    waits = [startup / 2**halvings for halvings in range(_STARTS, 0, -1)]
+
+    def plain(*arguments: Any) -> Any:
+        for wait in waits:
+            with _suppress_caused_by(errors):
+                return main(*arguments)
+            time.sleep(wait)
+        return main(*arguments)
+
+    async def awaited(*arguments: Any) -> Any:
+        for wait in waits:
+            with _suppress_caused_by(errors):
+                return await main(*arguments)
+            await asyncio.sleep(wait)
+        return await main(*arguments)
+
+    return awaited if inspect.iscoroutinefunction(main) else plain
+
+
+@contextmanager
+def _suppress_caused_by(errors: type[OSError]) -> Iterator[None]:
+    try:
+        yield
+    except Exception as error:
+        if not _is_caused_by(error, errors):
+            raise
+
+
+def _is_caused_by(error: BaseException | None, errors: type[OSError]) -> bool:
+    if error is None or isinstance(error, errors):
+        return error is not None
+    causes = error.exceptions if isinstance(error, BaseExceptionGroup) else ()
+    return any(_is_caused_by(e, errors) for e in (error.__cause__ or error.__context__, *causes))

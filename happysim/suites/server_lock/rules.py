@@ -104,6 +104,12 @@ class Rules:
         """Return whether the first contender holds the lock."""
         return self._is_holder(world[NAMES[0]])
 
+    def has_contenders(self, world: World) -> bool:
+        """Return whether a contender still has a turn to take, or is about to start."""
+        contenders = _contenders(world)
+        is_busy = any(each.is_up and not _has_finished(each) for each in contenders)
+        return is_busy or not any(map(_has_finished, contenders))
+
     def awaits_leader(self, world: World) -> bool:
         """Return whether the timer's first span still lasts, or no worker has held the lock yet."""
         return not (_count(world[TIMER], "passed") and self._was_held(world))
@@ -144,7 +150,9 @@ class Rules:
 
     def never_stuck(self, world: World) -> bool | str:
         """A holder that has died, or has lost a reply, does not block the others for ever."""
-        waiting = [each for each in _contenders(world)[1:] if each.is_up and not each.is_done]
+        waiting = [
+            each for each in _contenders(world)[1:] if each.is_up and not _has_finished(each)
+        ]
         if _count(world[TIMER], "passed") < 2 or not waiting or self._was_held(world, 1):
             return True
         return self._stuck(waiting[0], _NEVER_GETS)
@@ -152,7 +160,7 @@ class Rules:
     def _takes_turns(self, world: World) -> bool | str:
         """Without faults, the lock is taken again after each release, until nobody wants it."""
         contenders = _contenders(world)
-        waiting = [each for each in contenders if not each.is_done]
+        waiting = [each for each in contenders if not _has_finished(each)]
         # The timer's first span is empty, and each later one allows for one more grant.
         passed = _count(world[TIMER], "passed")
         if (
@@ -185,6 +193,16 @@ def _contenders(world: World) -> list[Any]:
     """Return the contenders by name, but with one that has crashed first."""
     found = [each for each in world.nodes() if each.name in NAMES]
     return sorted(found, key=_has_crashed, reverse=True)
+
+
+def _has_finished(contender: Any) -> bool:
+    if contender.is_done or not contender.is_up:
+        return bool(contender.is_done)
+    return bool(contender.happysim_access(("lingers", None), _lingers))
+
+
+def _lingers(contender: Any) -> bool:
+    return getattr(contender.app, "lingers", False)  # A worker does not say.
 
 
 def _has_crashed(contender: Any) -> bool:

@@ -1,7 +1,8 @@
 """The table of the scenarios of `server_lock`."""
 
 from collections.abc import Callable, Sequence
-from dataclasses import KW_ONLY, dataclass, field
+from dataclasses import KW_ONLY, dataclass, field, replace
+from functools import partial
 from typing import Any
 
 from happysim.model.choice import Faults
@@ -13,6 +14,10 @@ from happysim.worlds.world import World
 UNIT = 2
 # The shortest sleep of a program beside a server, in seconds.
 _BRIEF = 0.001
+# The part of a lease that a long hold takes. A server may round a lease down, or count it in ticks.
+_LONG_HOLD = 0.7
+# The fewest steps of a scenario if a server is a program, whose timers may fire many times a lease.
+_PROGRAM_STEPS = 1200
 
 
 @dataclass(frozen=True)
@@ -27,6 +32,9 @@ class Row:
         spans: The sleeps of the timer, whose end is that of a run.
         needs: What the user must pass to get this scenario, or "" if that is given.
         latency: The most seconds that a request takes, unless its server has a latency of its own.
+        latency_min: The seconds that are added to each packet of a world with a server program.
+        follows_first: Whether the other contenders' times count from the first one's last grant.
+        long_hold: The seconds of the first contender's hold, if that takes most of its lease.
         within: Whether a run is still worth its steps.
         is_ripe: Whether its fault would now show what the scenario is for.
     """
@@ -40,16 +48,23 @@ class Row:
     _: KW_ONLY
     needs: str = ""
     latency: float = 0.0
+    latency_min: float = 0.0
+    follows_first: bool = False
+    long_hold: float = 0.0
     within: Callable[[World], bool] | None = None
     is_ripe: Callable[[World], bool] | None = None
     exhaustive: bool = False
 
 
+def _beat(unit: float) -> float:
+    """Return the seconds of a usual hold: so far below a lease that a waiter seldom polls."""
+    return min(unit / 8, 0.25)
+
+
 def rows(rules: Rules, *, is_lock: bool, expiry: float | None, pauses: bool) -> list[Row]:
     """Return all scenarios, for functions that acquire and release if `is_lock`, or for workers."""
     unit, patience = expiry or UNIT, rules.patience
-    # A hold is far shorter than a lease, and short enough that a waiter polls only a few times.
-    beat = min(unit / 8, 0.25)
+    beat = _beat(unit)
     once, waiter, latecomer = ([(wait, beat, 0.0)] for wait in (0, beat / 2, 0.6 * patience))
     twice, brief = [once * 2] * 2, [(0.0, _BRIEF, 0.0)]
     waiting, late = [once, waiter] if is_lock else [once] * 3, [once, latecomer, latecomer]
@@ -88,6 +103,10 @@ def rows(rules: Rules, *, is_lock: bool, expiry: float | None, pauses: bool) -> 
 
     too_late = released(2 * unit + 1 + beat, 2 * unit + 1)
     on_time = released(unit - beat / 8, unit)
+    long = _LONG_HOLD * expiry if expiry else 1.25 * patience
+    # c2 waits for the whole hold. c3 comes at its end, because a waiter may miss a lapse.
+    outwaited = [[(0.0, long, 0.0)], [(beat, beat, 0.0)], [(long - beat / 4, beat, 0.0)]]
+    staged = partial(Row, checks=safety, spans=usual, needs=of_lease, follows_first=True)
     # So that `brief` holds overlap with requests. It takes 128 of those to use up a lease.
     latency = beat / 16
     least = min(2 * _BRIEF, latency)
@@ -96,9 +115,12 @@ def rows(rules: Rules, *, is_lock: bool, expiry: float | None, pauses: bool) -> 
         Row("pauses", 1500, unique or [rules.exclusive], twice, usual, stall, needs=of_pauses),
         faultless("contention", 600, twice),
         faultless("overlapping_requests", 1000, [brief * 2, brief, brief], latency=latency),
-        Row("late_release", 200, safety, too_late, usual, needs=of_lease),
+        staged(
+            "long_hold", 600, plan=outwaited, spans=[long, *usual], needs=of_lock, long_hold=long
+        ),
+        staged("late_release", 200, plan=too_late),
         # With some latency, the lease can lapse between two requests of a release.
-        Row("release_at_expiry", 800, safety, on_time, usual, latency=beat / 4, needs=of_lease),
+        staged("release_at_expiry", 800, plan=on_time, latency=beat / 4),
         Row(
             "dead_holder_latecomers", 1200, progress, late, deadline, death, needs=of_lock, **dying
         ),
@@ -108,3 +130,26 @@ def rows(rules: Rules, *, is_lock: bool, expiry: float | None, pauses: bool) -> 
             "lost_replies", 1200, after_loss, twice, usual, Faults(drops=1), is_ripe=lambda _: True
         ),
     ]
+
+
+def for_programs(row: Row, rules: Rules, *, is_lock: bool, expiry: float | None) -> Row:
+    """Return the scenario `row` for a world in which a server is an ordinary program."""
+    unit = expiry or UNIT
+    row = replace(row, steps=max(row.steps, _PROGRAM_STEPS))
+    if is_lock and not row.exhaustive:
+        # The server's timers would use up the steps.
+        row = replace(row, within=rules.has_contenders)
+    if row.long_hold:
+        # A grant that has waited for the server to start would be too late to rely on.
+        first, *others = row.plan
+        row = replace(row, plan=[[(0, _BRIEF, 0.0), *first], *others])
+    if row.faults.drops:
+        # A drop breaks a connection, and many servers then free its lock on purpose. No holder can
+        # know that at once. So a worker hears of it before another can get the lock.
+        row = replace(row, latency_min=2 * _BRIEF)
+    if row.faults.drops and is_lock:
+        # A contender does not listen, so only c1 loses packets, and its holds end in that time.
+        first = [(0, _BRIEF, 0.0), (_beat(unit), _BRIEF, 0.0)]
+        plan = [first, [(_BRIEF, unit / 3, 0.0)]]
+        row = replace(row, plan=plan, faults=replace(row.faults, droppable=NAMES[:1]))
+    return row

@@ -1,6 +1,5 @@
-"""`server_lock`: the suite for a lock or an election on Redis or PostgreSQL."""
+"""`server_lock`: the suite for a lock or an election on Redis, PostgreSQL or any program."""
 
-import inspect
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
@@ -8,16 +7,14 @@ from typing import Any
 
 from happysim.errors import ScenarioError
 from happysim.invariants.accessors import Accessor, check_accessor, follow
-from happysim.model.choice import Faults
-from happysim.programs.program import Program, program
+from happysim.programs.program import Program
 from happysim.search.strategies.bfs import bfs
 from happysim.suites.protocols.environment import Environment
-from happysim.suites.server_lock.contenders import Turn, contender, timer, until_error
 from happysim.suites.server_lock.lock_runs import LockRuns
-from happysim.suites.server_lock.rules import NAMES, TIMER, TITLE, Rule, Rules
-from happysim.suites.server_lock.scenarios import UNIT, Row, rows
+from happysim.suites.server_lock.rules import TITLE, Rule, Rules
+from happysim.suites.server_lock.scenarios import Row, for_programs, rows
+from happysim.suites.server_lock.tested_lock import LockUnderTest, servers_in
 from happysim.suites.suite import Case, Effort, Suite
-from happysim.worlds.world import World
 
 
 def server_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
@@ -35,7 +32,7 @@ def server_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
     effort: Effort = "quick",
     seed: int = 1,
 ) -> Suite:
-    """Return the suite for a lock or a leader election on Redis or PostgreSQL.
+    """Return the suite for a lock or a leader election on Redis, PostgreSQL or any program.
 
     Give either `acquire` and `release`, or `worker` and `holds`. Up to three contenders, c1 to c3,
     run as programs, each with its own globals. The members are `mutual_exclusion`, `never_stuck`,
@@ -45,12 +42,16 @@ def server_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
     A pause can outlast any lease, so the scenario `pauses` checks only the tokens if there are any.
 
     Args:
-        server: The result of `redis_server` or `postgres_server`, or a list of them.
+        server: The result of `redis_server`, `postgres_server` or `program`, or a list of them. A
+            program never crashes, and has half of `patience` to start. Its default latency is
+            replaced by that of each scenario.
         expiry: The seconds after which the lock of a silent holder lapses, or the period of an
-            election. None if it never does, as for an advisory lock.
+            election. None if it never does, as for an advisory lock. In `long_hold`, a holder
+            relies on the lock for 70% of this time, or with None for longer than `patience`.
         acquire: A function or coroutine function that returns a true value, the *grant*, if it has
             got the lock. It may wait for that, or return a false value and be called again. If it
-            needs an argument, it gets the contender's name. It may raise only because of a fault.
+            needs an argument, it gets the contender's name. It may raise only because of a fault,
+            or while a server starts.
         release: A function or coroutine function of the grant. It may raise if the lock has lapsed.
         worker: A target as for `program`, or a class of such objects. The class, the function or
             `run` gets the contender's name if it needs an argument. After a lost reply or a pause,
@@ -70,9 +71,7 @@ def server_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
         ScenarioError: If an argument is invalid.
     """
     environment = Environment("server_lock", None, None, effort, seed)
-    servers: list[Any] = [*server] if isinstance(server, list | tuple) and server else [server]
-    if not all(isinstance(each, Program) and each.happysim_config.server for each in servers):
-        raise ScenarioError(f'{TITLE}: pass redis_server("db") or postgres_server("db") first')
+    servers = servers_in(server)
     is_lock = callable(acquire) and callable(release) and worker is holds is None
     if not (is_lock or (worker and holds and acquire is release is None)):
         raise ScenarioError(f"{TITLE}: give functions acquire= and release=, or worker= and holds=")
@@ -84,28 +83,7 @@ def server_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
     of_grant: Any = partial(follow, token) if isinstance(token, str) else token
     read = (lambda each: of_grant(each.app.grant)) if token and is_lock else token
     rules = Rules(holds or (lambda each: each.app.grant is not None), read, patience)
-
-    def process(name: str, turns: Sequence[Turn], faults: Faults) -> Program:
-        errors, slowest = faults.drops + faults.pauses, faults.drops and expiry and expiry / 2
-        if acquire and release:
-            call = partial(acquire, *_name_for(acquire, name))
-            limits = {"retry": (expiry or UNIT) / 2, "errors": errors, "slowest": slowest}
-            slices = 5 if name in (faults.crashable or ()) else 1
-            app = contender(call, release, turns, slices=slices, **limits)
-            return program(name, app, daemon=True)
-        target = worker(*_name_for(worker, name)) if isinstance(worker, type) else worker
-        made = program(name, target, *_name_for(getattr(target, "run", target), name), daemon=True)
-        return _with(made, main=until_error(made.happysim_config.main)) if errors else made
-
-    def world(row: Row) -> World:
-        plan = zip(NAMES, row.plan, strict=False)
-        own = [process(name, turns, row.faults) for name, turns in plan]
-        if row.exhaustive:  # An id of random letters would multiply its states by hundreds.
-            own = [_with(each, branches_max=3) for each in own]
-        slow = partial(_with, latency=(0, round(row.latency * 1e6)))
-        used = [each if any(each.happysim_config.latency) else slow(each) for each in servers]
-        clock = program(TIMER, timer(*row.spans))
-        return World.of(*used, *own, clock, faults=row.faults, allows=allows)
+    tested = LockUnderTest(servers, acquire, release, worker, expiry, patience, allows)
 
     def case(row: Row) -> Case:
         checked = map(Rule.searched, row.checks) if row.exhaustive else row.checks
@@ -114,25 +92,14 @@ def server_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
         runs = LockRuns(1, most, row.steps, scenario=row.name, has_pauses=row.faults.pauses > 0)
         by = bfs() if row.exhaustive else replace(runs, is_ripe=row.is_ripe)
         limits: dict[str, Any] = {"within": row.within, "max_worlds": most, "unknown_passes": True}
-        return Case(row.name, lambda: world(row), checks, by, left_out=left_out, **limits)
+        return Case(row.name, lambda: tested.world(row), checks, by, left_out=left_out, **limits)
 
     may_pause = bool(token) if pauses is None else pauses
     table = rows(rules, is_lock=is_lock, expiry=expiry, pauses=may_pause)
+    if tested.has_programs:
+        table = [for_programs(row, rules, is_lock=is_lock, expiry=expiry) for row in table]
     left_out = {} if token else dict.fromkeys(("fencing_monotonic", "fencing_unique"), "token=")
     left_out |= {row.name: row.needs for row in table if row.needs}
     if not (is_lock or expiry):
         left_out["mutual_exclusion[lost_replies]"] = "expiry="
     return environment.suite_of(case(row) for row in table if not row.needs)
-
-
-def _name_for(function: Any, name: str) -> list[str]:
-    """Return the arguments for `function`: the contender's `name` if it needs one."""
-    wanted = inspect.signature(function).parameters.values() if callable(function) else ()
-    return [name] if any(e.default is e.empty and e.kind < e.VAR_POSITIONAL for e in wanted) else []
-
-
-def _with(process: Program, **changes: Any) -> Program:
-    """Return a copy of the program or server `process`, with `changes` to its configuration."""
-    made = Program(process.name)
-    vars(made)["happysim_config"] = replace(process.happysim_config, **changes)
-    return made
