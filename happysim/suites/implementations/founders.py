@@ -82,10 +82,10 @@ class Founders:
             Sometimes("founders", self._founder_leads, is_incidental=True),
         ]
 
-    def requiring_election(self, check: Check, is_timely: bool) -> Check:
+    def requiring_election(self, check: Check, is_benign: bool) -> Check:
         """Return `check`, whose pass requires that a server other than the founder has led.
 
-        A founder may last through a simulation, and through any run if the network `is_timely`.
+        A founder may last through a simulation, and through any run if its world `is_benign`.
         Then another scenario must have an election.
         """
 
@@ -96,7 +96,7 @@ class Founders:
                 _ONLY_FOUNDER,
                 only_if=partial(_of_some_server, self.leads),
                 name="elections",
-                is_optional=is_timely or capabilities(scenario.bounds.by).is_simulated,
+                is_optional=is_benign or capabilities(scenario.bounds.by).is_simulated,
             )
             vars(prop.function)["happysim_witnesses"] = (*witnesses_of(prop.function), elected)
             return prop

@@ -53,9 +53,9 @@ class Implementation:
             self.env = replace(self.env, timing=self.env.timing or Timing())
 
     @property
-    def is_timely(self) -> bool:
-        """Whether the user has given a `timing`, so that a timeout may need a fault to fire."""
-        return self.options.get("timing") is not None
+    def is_benign(self) -> bool:
+        """Whether the user's `timing` or lack of `faults` may let a leader last in every run."""
+        return self.options.get("timing") is not None or self.options.get("faults") == Faults()
 
     @property
     def has_threads(self) -> bool:

@@ -239,7 +239,7 @@ def leader_election(
         def only_one(scenario: Scenario) -> Property:
             return always(scenario)(witnessed(witness, server_rules.single_leader(read)))
 
-        safety["single_leader"] = founders.requiring_election(only_one, tested.is_timely)
+        safety["single_leader"] = founders.requiring_election(only_one, tested.is_benign)
     elif options.get("timing"):
         safety["single_leader"] = "exclusive=True"
     goals = {"never_stuck": never_stuck, "followers_agree": _needs(leader=leader) or agree}
@@ -438,7 +438,7 @@ def _single_leader(
     if founders is None or term is None:
         return _needs(term=term, leads=leads)
     check = partial(single_leader_per_term, term=term, leads=leads, of=Node)
-    return founders.requiring_election(check, tested.is_timely)
+    return founders.requiring_election(check, tested.is_benign)
 
 
 def _with_stability(
