@@ -68,8 +68,8 @@ def add_arguments(command: argparse.ArgumentParser) -> None:
         type=positive,
         default=_BUDGET,
         metavar="S",
-        help="give the searches of each mutant about S CPU seconds together; a survivor gets a "
-        f"fifth of that with more faults, and with a larger size (default: {_BUDGET:g})",
+        help="give the searches of each mutant about S CPU seconds together, of which two fifths "
+        f"are for those with more faults and a larger size (default: {_BUDGET:g})",
     )
     add(
         "--seconds",

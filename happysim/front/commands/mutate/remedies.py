@@ -34,8 +34,8 @@ from happysim.search.strategies.replay import replay
 from happysim.spec.property import Property, Sort
 from happysim.spec.verdict import Verdict
 
-# A variation gets this part of the limits of its scenario.
-_PART = 0.2
+# A variation gets this part of the limits of its scenario, and so a fifth of a mutant's budget.
+_PART = 1 / 3
 
 
 @dataclass(frozen=True)

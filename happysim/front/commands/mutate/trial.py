@@ -50,6 +50,8 @@ from happysim.spec.verdict import Verdict
 Group = tuple[Scenario, list[Property]]
 # However many searches share a budget, each gets at least one of this many parts.
 _SHARES_MAX = 5
+# The part of a budget for the scenarios as they are. The rest is for their variations.
+_OWN_PART = 0.6
 # A search that counts its work may take this many times its nominal CPU time.
 _SLOWNESS = 3
 # The parts of `--seconds` for counted work, and for all searches. The import needs the rest.
@@ -93,7 +95,9 @@ class Project(NamedTuple):
         shares = min(sum(map(has_default_budget, scenarios)), _SHARES_MAX)
         found = []
         for scenario in scenarios:
-            budget = self.budget / shares if has_default_budget(scenario) else self.budget
+            budget = self.budget
+            if has_default_budget(scenario):
+                budget *= _OWN_PART / shares
             seconds = _SLOWNESS * budget if counts_work(scenario) else budget
             if self.seconds is not None:
                 budget = min(budget, _COUNTED_PART * self.seconds / len(scenarios))
