@@ -218,6 +218,15 @@ def test_a_mutant_that_stops_progress_asks_for_a_goal(project: Project) -> None:
     assert "- a property that demands progress" in out
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("updates", ["None", "'vote'"])
+def test_converges_is_asked_for_its_updates(project: Project, updates: str) -> None:
+    source = f"{POLL}from happysim.invariants import converges\n"
+    source += f"agree = converges(poll, of=Voter, value=lambda node: 0, updates={updates})\n"
+    out = mutate_only(project, source, "host.send")
+    assert ("- updates= in agree: " in out) == (updates == "None")
+
+
 THREADS = """import threading
 from happysim import World, program, quiescent
 

@@ -223,6 +223,8 @@ def baseline(project: Project, source: str) -> Baseline | str:
 
 def _search_of(number: int, group: Group, limits: Limits, searched: Searched) -> Search:
     (scenario, properties), report = group, searched.report
+    tables = report.scenario.tables if "worlds" in vars(report.scenario) else None
+    has_programs = tables is not None and tables.has_programs
     passed, warnings = set(), []
     for prop in properties:
         is_sample = searched.behaviour.is_cut and prop.sort is not Sort.REACHABLE
@@ -234,8 +236,12 @@ def _search_of(number: int, group: Group, limits: Limits, searched: Searched) ->
         # Another scenario of a suite may have the evidence that this one lacks.
         if not prop.is_in_suite:
             warnings += [str(note) for note in notes if note.kind is NoteKind.VACUOUS]
+            if prop.divergence is not None and prop.divergence.updates is None and not has_programs:
+                warnings.append(
+                    f"updates= in {prop.name}: without it, the replicas are compared only once "
+                    "no write is left, and a later write can hide a difference"
+                )
     goals = [prop for prop in properties if prop.is_of_liveness or prop.sort in _SORTS_OF_GOALS]
-    tables = report.scenario.tables if "worlds" in vars(report.scenario) else None
     kinds = [process.kind for process in tables.nodes] if tables else []
     return Search(
         number,
@@ -251,7 +257,7 @@ def _search_of(number: int, group: Group, limits: Limits, searched: Searched) ->
         tuple(dict.fromkeys(warnings)),
         is_of_suite(scenario),
         crashes_in(scenario),
-        tables is not None and tables.has_programs,
+        has_programs,
         any(issubclass(kind, Connected) and kind.connection.durable for kind in kinds),
     )
 
