@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from happysim import bfs, explore, suites
+from happysim import bfs, check, explore, suites
 from happysim.errors import ScenarioError
 from happysim.suites.crdts.closure import Closure
 from happysim.suites.crdts.laws import law_of
@@ -102,3 +102,17 @@ def test_clocks_and_draws_are_those_of_the_nodes(kind, updates, is_correct):
     suspected, broken = compare(suite.strong_eventual_consistency)
     assert suspected == broken
     assert bool(broken) != is_correct
+
+
+class Ticking(own.GCounter):
+    """Its Lamport clock advances at each merge, so each path of a state gives another one."""
+
+    clock = 0
+
+    def merge(self, other):
+        super().merge(other)
+        self.clock = max(self.clock, other.clock) + 1
+
+
+def test_a_clock_that_ticks_at_each_merge_is_proved():
+    assert check(suites.state_crdt(Ticking, updates=Ticking.increment, operations=2)).holds

@@ -13,6 +13,7 @@ from happysim.front.reporting.results import PropertyResult, ResultStatus, is_cl
 from happysim.front.reporting.rows import Row
 from happysim.front.reporting.totals import Outcome
 from happysim.front.reporting.verdict_lines import name_width_of, named_lines
+from happysim.model.note import SampledBeyondBound
 from happysim.spec.partial_samples import partial_sample_of
 from happysim.spec.property import NO_RAISE, Sort
 from happysim.spec.report import Report
@@ -111,7 +112,9 @@ class SuiteSummary:
         suite = self.suites[f"{row.home}::{variable}"]
         outcome = _outcome(result, report)
         suite.outcomes[invariant][outcome] += 1
-        suite.samples.append(row.sample if result.verdict.unknown else None)
+        details = (note.detail for note in result.verdict.notes)
+        has_runs = result.verdict.unknown or any(isinstance(e, SampledBeyondBound) for e in details)
+        suite.samples.append(row.sample if has_runs else None)
         suite.left_out.update(left_out_of(result.prop.scenario))
         scenario = result.prop.name.removeprefix(name).strip("[]") or str(report.scenario)
         suite.raising.update([scenario] if outcome == _RAISED else [])

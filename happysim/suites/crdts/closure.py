@@ -24,9 +24,11 @@ from happysim.suites.crdts.laws import Law
 from happysim.suites.crdts.replicas import ReplicaHost
 
 _T = TypeVar("_T")
-# Work in nominal microseconds: a call of the user's code, the same if the replica has to be rebuilt
-# from its earlier calls, a cached delivery, and an equation whose calls are cached.
-_CALL, _REBUILT_CALL, _DELIVERY, _EQUATION = 100, 1000, 1, 5
+# Work in nominal microseconds: a call of the user's code, each earlier call that it must repeat to
+# rebuild its replica, a cached delivery, and an equation whose calls are cached.
+_CALL, _REPEATED_CALL, _DELIVERY, _EQUATION = 50, 500, 1, 5
+# A call also costs one unit for so many characters of its replica's state.
+_CHARACTERS_PER_UNIT = 4
 # The equations of `merge`, each with the most replicas that it takes.
 _MERGE_LAWS = (
     (Law.COMMUTATIVE, equations.commutativity, 2),
@@ -59,6 +61,19 @@ class _History(NamedTuple):
     messages: frozenset[_Message]
 
 
+# The states of each replica, and the messages, each with its past. That has a group of bits for
+# each replica: the updates that this replica had seen, in every way in which the item can arise.
+_States = list[dict[_Local, int]]
+_Messages = dict[_Message, int]
+
+
+def _add(items: dict[_T, int], item: _T, past: int) -> bool:
+    """Note that `item` can arise from `past`, and return whether that is news."""
+    known = items.get(item)
+    items[item] = past if known is None else known & past
+    return items[item] != known
+
+
 class _Numbered:
     """An `Algebra` that numbers replicas and payloads, and makes each distinct call once."""
 
@@ -74,6 +89,7 @@ class _Numbered:
         self.payload, self.merged = cache(self._payload), cache(self._merged)
         self.applied, self.difference = cache(self._applied), cache(self._difference)
         self.received, self.updated = cache(self._received), cache(self._updated)
+        self._price = cache(self._price_of)
 
     def number(self, value: Saved | Snapshot) -> int:
         number = self._numbers.setdefault(value, len(self.values))
@@ -82,9 +98,15 @@ class _Numbered:
         return number
 
     def _charged(self, crdt: int) -> Saved:
+        """Return the replica with the number `crdt`, and count the work of a call on it."""
+        self.work += self._price(crdt)
         replica: Saved = self.values[crdt]
-        self.work += _REBUILT_CALL if replica.snapshot.uncopied else _CALL
         return replica
+
+    def _price_of(self, crdt: int) -> int:
+        snapshot = self.values[crdt].snapshot
+        size = len(repr(snapshot.tree)) // _CHARACTERS_PER_UNIT
+        return _CALL + size + _REPEATED_CALL * len(snapshot.history or ())
 
     def _payload(self, crdt: int) -> int:
         return self.number(self._data_type.payload(self.values[crdt]))
@@ -166,6 +188,7 @@ class Closure:
         self._data_type, self._definition = data_type, data_type.definition
         self._crdt = _Numbered(data_type, assumed)
         self._names = [str(each) for each in self._definition.ids]
+        self._all_updates = (1 << len(self._names) * self._definition.operations) - 1
         self._states: set[tuple[int, _Local]] = set()
         self._checked: set[tuple[Law, tuple[int, ...]]] = set()
         self._steps = self._search()
@@ -200,7 +223,8 @@ class Closure:
         for length in range(self._definition.operations + 1):
             longer: dict[_History, None] = {}
             for history in histories:
-                states, messages = [{start: None} for start in history.starts], [*history.messages]
+                states = [{start: 0} for start in history.starts]
+                messages = dict.fromkeys(sorted(history.messages), 0)
                 yield from self._close(states, messages)
                 yield from self._check(states, messages)
                 if length < self._definition.operations:
@@ -210,37 +234,45 @@ class Closure:
 
     # -- deliveries and updates --------------------------------------------------------------------
 
-    def _close(self, states: list[dict[_Local, None]], messages: list[_Message]) -> Iterator[None]:
+    def _close(self, states: _States, messages: _Messages) -> Iterator[None]:
         """Add to `states` and `messages` whatever deliveries can lead to."""
-        # For each state of a replica, the number of messages that it has been given.
-        given: dict[tuple[int, _Local], int] = {}
-        known = set(messages)
         is_open = True
         while is_open:
             is_open = False
             for replica, own in enumerate(states):
                 for local in [*own]:
-                    waiting = messages[given.get((replica, local), 0) :]
-                    given[replica, local] = len(messages)
-                    for after in self._after_deliveries(replica, local, waiting):
-                        if after not in own:
-                            own[after], is_open = None, True
-                        if self._definition.is_state_based and after.seen != local.seen:
-                            sent = _Message(replica, self._crdt.payload(after.crdt), after.seen)
-                            if sent not in known:
-                                known.add(sent)
-                                messages.append(sent)
-                                is_open = True
-                yield
-        self._states.update(given)
+                    is_open |= self._deliver(replica, local, own, messages)
+                    yield
+        self._states.update((at, local) for at, own in enumerate(states) for local in own)
+
+    def _deliver(
+        self, replica: int, local: _Local, own: dict[_Local, int], messages: _Messages
+    ) -> bool:
+        """Give `local` each of `messages`, and return whether that has added anything.
+
+        No replica gets a message that stems from one of its own later states. Otherwise a clock
+        that ticks at each merge would grow without end.
+        """
+        shift = replica * len(self._names) * self._definition.operations
+        unseen = (self._all_updates & ~local.seen) << shift
+        possible = [message for message, past in messages.items() if not past & unseen]
+        has_added = False
+        for message, after in self._after_deliveries(replica, local, possible):
+            past = own[local] | messages[message] | after.seen << shift
+            has_added |= _add(own, after, past)
+            if self._definition.is_state_based and after.seen != local.seen:
+                sent = _Message(replica, self._crdt.payload(after.crdt), after.seen)
+                has_added |= _add(messages, sent, past)
+        return has_added
 
     def _after_deliveries(
         self, replica: int, local: _Local, messages: list[_Message]
-    ) -> Iterator[_Local]:
-        """Yield the states in which one of `messages` leaves `replica`, other than `local`."""
+    ) -> Iterator[tuple[_Message, _Local]]:
+        """Yield each of `messages` that changes the state `local` of `replica`, with the result."""
         definition, received = self._definition, self._crdt.received
         crdt, seen, repeats = local
-        for sender, payload, updates, after in messages:
+        for message in messages:
+            sender, payload, updates, after = message
             now_seen = seen | updates
             is_repeated = now_seen == seen
             if sender == replica or after & ~seen:
@@ -250,12 +282,12 @@ class Closure:
             self.deliveries += 1
             for result in received(replica, crdt, payload, now_seen.bit_count()):
                 if not is_repeated:
-                    yield _Local(result, now_seen, repeats)
+                    yield message, _Local(result, now_seen, repeats)
                 elif result != crdt and repeats < definition.repeats:
-                    yield _Local(result, seen, repeats + 1)
+                    yield message, _Local(result, seen, repeats + 1)
 
     def _successors(
-        self, history: _History, states: list[dict[_Local, None]], messages: list[_Message]
+        self, history: _History, states: _States, messages: _Messages
     ) -> Iterator[_History]:
         """Yield `history` with each further update. `states` and `messages` are its closure."""
         for replica, own in enumerate(states):
@@ -297,7 +329,7 @@ class Closure:
             if equations.inflation(crdt, self._names[replica], local.crdt, after):
                 self._suspect(Law.INFLATIONARY)
 
-    def _check(self, states: list[dict[_Local, None]], messages: list[_Message]) -> Iterator[None]:
+    def _check(self, states: _States, messages: _Messages) -> Iterator[None]:
         """Check the laws on all combinations of `states`."""
         self._check_agreement(states)
         if Law.OPERATIONS_COMMUTE in self.laws:
@@ -326,7 +358,7 @@ class Closure:
                 if equation(self._crdt, dict(zip(names, group, strict=True))):
                     self._suspect(law)
 
-    def _check_agreement(self, states: list[dict[_Local, None]]) -> None:
+    def _check_agreement(self, states: _States) -> None:
         """Compare the states of different replicas that have seen the same updates."""
         by_seen: dict[int, dict[int, list[int]]] = {}
         for replica, own in enumerate(states):
@@ -341,9 +373,7 @@ class Closure:
                 for law in laws & self.laws:
                     self._suspect(law)
 
-    def _check_commutation(
-        self, states: list[dict[_Local, None]], messages: list[_Message]
-    ) -> None:
+    def _check_commutation(self, states: _States, messages: _Messages) -> None:
         for name, own in zip(self._names, states, strict=True):
             for crdt, seen, _ in own:
                 ready = [e.payload for e in messages if e.updates & ~seen and not e.after & ~seen]

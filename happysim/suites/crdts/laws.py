@@ -8,9 +8,11 @@ themselves are in `equations.py`.
 from __future__ import annotations
 
 import enum
+import traceback
 from collections.abc import Callable, Iterable
 from functools import wraps
 from itertools import combinations
+from pathlib import Path
 from typing import ParamSpec
 
 from happysim.errors import HappysimError
@@ -53,7 +55,11 @@ def _law(function: Callable[_P, bool | str]) -> Callable[_P, bool | str]:
         except HappysimError:
             raise
         except Exception as error:
-            return f"the CRDT raised {type(error).__name__}: {error}"
+            *_, (frame, line) = traceback.walk_tb(error.__traceback__)
+            place = (
+                f"{frame.f_code.co_qualname}, {Path(frame.f_code.co_filename).name}, line {line}"
+            )
+            return f"the CRDT raised {type(error).__name__}: {error} (in {place})"
 
     return law
 

@@ -41,6 +41,8 @@ from happysim.suites.crdts.sampler import in_sandbox
 _FIRST_STATES, _QUICK_STATES, _STATES_MAX = 200, 2000, 200_000
 # In nominal microseconds: the work of the proof before the sample, and its limit.
 _FIRST_WORK, _WORK_MAX = 5_000_000, 30_000_000
+# If the user's code is far slower than its price, these CPU seconds end the proof and the sample.
+_PROOF_SECONDS_MAX, _SAMPLE_SECONDS_MAX = 60.0, 30.0
 _SECONDS_PER_TICK = 0.1
 
 
@@ -91,6 +93,10 @@ class _Stopped(Exception):
     """A limit has ended the search. Its argument is the value of `Report.stopped`."""
 
 
+class _TooSlow(Exception):
+    """The default sample has reached its limit on CPU time."""
+
+
 class _Search:
     """One search by `policy`, in the context `search`."""
 
@@ -111,6 +117,7 @@ class _Search:
         self._searched: Report | None = None
         self._closure: Closure | None = None
         self._sample: Sample | None = None
+        self._is_capped = False
         self._announcements, self._next_tick = Announcements(progress), 0.0
 
     def report(self) -> Report:
@@ -218,8 +225,12 @@ class _Search:
             laws = [self._laws[prop] for prop in self._undecided()]
             self._closure = Closure(self._data_type, laws, self._assumed)
         closure = self._closure
+        end = time.process_time() + _PROOF_SECONDS_MAX * work_max / _WORK_MAX
         with interruptible():
             while closure.laws and not closure.is_complete and closure.work < work_max:
+                if time.process_time() > end:
+                    self._is_capped = True
+                    break
                 in_sandbox(closure.step)
                 self._tick()
         if closure.is_complete:
@@ -254,9 +265,20 @@ class _Search:
         policy = self._policy
         broken = [prop for prop, verdict in self._verdicts.items() if verdict.broken]
         laws = {prop: law for prop, law in self._laws.items() if prop not in broken}
+        end = time.process_time() + (math.inf if policy.runs else _SAMPLE_SECONDS_MAX)
+
+        def tick() -> None:
+            self._tick()
+            if time.process_time() > end:
+                raise _TooSlow
+
         with interruptible():
             sample = self._sample = Sample(self._data_type, laws.values(), policy.seed)
-            sample.run(policy.runs, policy.workers, policy.executor, self._tick)
+            try:
+                sample.run(policy.runs, policy.workers, policy.executor, tick)
+            except _TooSlow:
+                text = f"the random runs were ended after {_SAMPLE_SECONDS_MAX:g} CPU seconds"
+                self._warnings.append(info(f"{text}, so their number depends on the machine"))
         for prop, law in laws.items():
             if law in sample.violations:
                 searched = replace(prop, scenario=self._search.scenario)
@@ -313,9 +335,9 @@ class _Search:
         verdict, sample = self._verdicts.get(prop), self._sample
         if verdict is None:
             return self._unknown(prop, stopped)
-        if not verdict.holds or prop not in self._laws or self._has_violation:
+        if not verdict.holds or prop not in self._laws:
             return verdict
-        if sample is None or stopped is not None:
+        if sample is None or stopped is not None or self._has_violation:
             text = "the random runs beyond the bound were cut short"
         else:
             shape = sample.sampler.shape
@@ -341,5 +363,5 @@ class _Search:
             return Unknown(prop, reason=reason)
         work = self._closure.work if self._closure else 0
         text = "the exhaustive search was too large to end; --seconds gives it more time"
-        passed = Note(NoteKind.INFO, text, detail=BudgetSample(work, (), True, False))
+        passed = Note(NoteKind.INFO, text, detail=BudgetSample(work, (), True, self._is_capped))
         return Unknown(prop, reason=reason, notes=(passed,))
