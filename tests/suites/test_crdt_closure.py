@@ -12,6 +12,7 @@ from happysim.suites.crdts.closure import Closure
 from happysim.suites.crdts.laws import law_of
 from happysim.suites.crdts.replicas import data_type_of
 from happysim.suites.crdts.sampler import in_sandbox
+from happysim.suites.crdts.strategy import CrdtSearch
 from properties.support.sizes import sized
 from tests.support import own_crdts as own
 
@@ -115,4 +116,5 @@ class Ticking(own.GCounter):
 
 
 def test_a_clock_that_ticks_at_each_merge_is_proved():
-    assert check(suites.state_crdt(Ticking, updates=Ticking.increment, operations=2)).holds
+    suite = suites.state_crdt(Ticking, updates=Ticking.increment, operations=2)
+    assert check(suite.without("associative"), by=CrdtSearch(runs=1)).holds

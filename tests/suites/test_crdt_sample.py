@@ -76,6 +76,9 @@ class Crowded(own.GCounter):
             if name in self.counts or len(self.counts) < 3:
                 self.counts[name] = max(count, self.counts.get(name, 0))
 
+    def value(self):
+        return self.counts
+
 
 def counter(kind, **arguments):
     return suites.state_crdt(kind, updates=kind.increment, **arguments)
@@ -123,7 +126,7 @@ def test_beyond_the_users_own_bound_a_find_is_a_warning():
 
 
 def test_further_replicas_are_tried_unless_the_user_gave_their_number():
-    verdict = check(counter(Crowded, operations=4).strong_eventual_consistency, max_worlds=10)
+    verdict = check(counter(Crowded).strong_eventual_consistency, max_worlds=10)
     assert kinds_of(verdict)[0] == 4
     assert any("give replicas=3" in note for note in verdict.notes)
     assert not violations(search(counter(Crowded, replicas=3), only_samples=True))

@@ -61,19 +61,6 @@ class _History(NamedTuple):
     messages: frozenset[_Message]
 
 
-# The states of each replica, and the messages, each with its past. That has a group of bits for
-# each replica: the updates that this replica had seen, in every way in which the item can arise.
-_States = list[dict[_Local, int]]
-_Messages = dict[_Message, int]
-
-
-def _add(items: dict[_T, int], item: _T, past: int) -> bool:
-    """Note that `item` can arise from `past`, and return whether that is news."""
-    known = items.get(item)
-    items[item] = past if known is None else known & past
-    return items[item] != known
-
-
 class _Numbered:
     """An `Algebra` that numbers replicas and payloads, and makes each distinct call once."""
 
@@ -188,7 +175,6 @@ class Closure:
         self._data_type, self._definition = data_type, data_type.definition
         self._crdt = _Numbered(data_type, assumed)
         self._names = [str(each) for each in self._definition.ids]
-        self._all_updates = (1 << len(self._names) * self._definition.operations) - 1
         self._states: set[tuple[int, _Local]] = set()
         self._checked: set[tuple[Law, tuple[int, ...]]] = set()
         self._steps = self._search()
@@ -223,9 +209,11 @@ class Closure:
         for length in range(self._definition.operations + 1):
             longer: dict[_History, None] = {}
             for history in histories:
-                states = [{start: 0} for start in history.starts]
-                messages = dict.fromkeys(sorted(history.messages), 0)
-                yield from self._close(states, messages)
+                states, messages = (
+                    [{start: None} for start in history.starts],
+                    sorted(history.messages),
+                )
+                yield from self._close(states, messages, length)
                 yield from self._check(states, messages)
                 if length < self._definition.operations:
                     longer |= dict.fromkeys(self._successors(history, states, messages))
@@ -234,45 +222,41 @@ class Closure:
 
     # -- deliveries and updates --------------------------------------------------------------------
 
-    def _close(self, states: _States, messages: _Messages) -> Iterator[None]:
-        """Add to `states` and `messages` whatever deliveries can lead to."""
-        is_open = True
-        while is_open:
-            is_open = False
-            for replica, own in enumerate(states):
-                for local in [*own]:
-                    is_open |= self._deliver(replica, local, own, messages)
-                    yield
-        self._states.update((at, local) for at, own in enumerate(states) for local in own)
+    def _close(
+        self, states: list[dict[_Local, None]], messages: list[_Message], updates: int
+    ) -> Iterator[None]:
+        """Add to `states` and `messages` whatever deliveries can lead to, after so many `updates`.
 
-    def _deliver(
-        self, replica: int, local: _Local, own: dict[_Local, int], messages: _Messages
-    ) -> bool:
-        """Give `local` each of `messages`, and return whether that has added anything.
-
-        No replica gets a message that stems from one of its own later states. Otherwise a clock
-        that ticks at each merge would grow without end.
+        Each round adds one delivery. An execution has only so many that change a replica, and
+        without that limit a clock that ticks at each merge would grow forever.
         """
-        shift = replica * len(self._names) * self._definition.operations
-        unseen = (self._all_updates & ~local.seen) << shift
-        possible = [message for message, past in messages.items() if not past & unseen]
-        has_added = False
-        for message, after in self._after_deliveries(replica, local, possible):
-            past = own[local] | messages[message] | after.seen << shift
-            has_added |= _add(own, after, past)
-            if self._definition.is_state_based and after.seen != local.seen:
-                sent = _Message(replica, self._crdt.payload(after.crdt), after.seen)
-                has_added |= _add(messages, sent, past)
-        return has_added
+        # For each state of a replica, the number of messages that it has been given.
+        given: dict[tuple[int, _Local], int] = {}
+        known = set(messages)
+        for _ in range((len(states) - 1) * updates + self._definition.repeats):
+            count = len(messages)
+            for replica, local in [(at, local) for at, own in enumerate(states) for local in own]:
+                waiting = messages[given.get((replica, local), 0) : count]
+                given[replica, local] = count
+                for after in self._after_deliveries(replica, local, waiting):
+                    states[replica][after] = None
+                    if self._definition.is_state_based and after.seen != local.seen:
+                        sent = _Message(replica, self._crdt.payload(after.crdt), after.seen)
+                        if sent not in known:
+                            known.add(sent)
+                            messages.append(sent)
+                yield
+            if len(messages) == count and len(given) == sum(map(len, states)):
+                break
+        self._states.update((at, local) for at, own in enumerate(states) for local in own)
 
     def _after_deliveries(
         self, replica: int, local: _Local, messages: list[_Message]
-    ) -> Iterator[tuple[_Message, _Local]]:
-        """Yield each of `messages` that changes the state `local` of `replica`, with the result."""
+    ) -> Iterator[_Local]:
+        """Yield the states in which one of `messages` leaves `replica`, other than `local`."""
         definition, received = self._definition, self._crdt.received
         crdt, seen, repeats = local
-        for message in messages:
-            sender, payload, updates, after = message
+        for sender, payload, updates, after in messages:
             now_seen = seen | updates
             is_repeated = now_seen == seen
             if sender == replica or after & ~seen:
@@ -282,12 +266,12 @@ class Closure:
             self.deliveries += 1
             for result in received(replica, crdt, payload, now_seen.bit_count()):
                 if not is_repeated:
-                    yield message, _Local(result, now_seen, repeats)
+                    yield _Local(result, now_seen, repeats)
                 elif result != crdt and repeats < definition.repeats:
-                    yield message, _Local(result, seen, repeats + 1)
+                    yield _Local(result, seen, repeats + 1)
 
     def _successors(
-        self, history: _History, states: _States, messages: _Messages
+        self, history: _History, states: list[dict[_Local, None]], messages: list[_Message]
     ) -> Iterator[_History]:
         """Yield `history` with each further update. `states` and `messages` are its closure."""
         for replica, own in enumerate(states):
@@ -329,7 +313,7 @@ class Closure:
             if equations.inflation(crdt, self._names[replica], local.crdt, after):
                 self._suspect(Law.INFLATIONARY)
 
-    def _check(self, states: _States, messages: _Messages) -> Iterator[None]:
+    def _check(self, states: list[dict[_Local, None]], messages: list[_Message]) -> Iterator[None]:
         """Check the laws on all combinations of `states`."""
         self._check_agreement(states)
         if Law.OPERATIONS_COMMUTE in self.laws:
@@ -358,7 +342,7 @@ class Closure:
                 if equation(self._crdt, dict(zip(names, group, strict=True))):
                     self._suspect(law)
 
-    def _check_agreement(self, states: _States) -> None:
+    def _check_agreement(self, states: list[dict[_Local, None]]) -> None:
         """Compare the states of different replicas that have seen the same updates."""
         by_seen: dict[int, dict[int, list[int]]] = {}
         for replica, own in enumerate(states):
@@ -373,7 +357,9 @@ class Closure:
                 for law in laws & self.laws:
                     self._suspect(law)
 
-    def _check_commutation(self, states: _States, messages: _Messages) -> None:
+    def _check_commutation(
+        self, states: list[dict[_Local, None]], messages: list[_Message]
+    ) -> None:
         for name, own in zip(self._names, states, strict=True):
             for crdt, seen, _ in own:
                 ready = [e.payload for e in messages if e.updates & ~seen and not e.after & ~seen]

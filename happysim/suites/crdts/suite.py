@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial, wraps
-from typing import Any, Literal
+from typing import Any, Literal, ParamSpec
 
 from happysim.errors import ScenarioError
 from happysim.model.adopted import Saved
@@ -20,6 +20,7 @@ from happysim.suites.crdts.strategy import CrdtSearch
 from happysim.suites.suite import Case, Check, Suite
 from happysim.worlds.world import World
 
+_P = ParamSpec("_P")
 _Law = Callable[..., bool | str]
 _CONSISTENCY = laws.strong_eventual_consistency, laws.converges
 
@@ -29,6 +30,18 @@ class _Default(int):
 
 
 _THREE = _Default(3)
+
+
+def _marking_defaults(entry: Callable[_P, CrdtSuite]) -> Callable[_P, CrdtSuite]:
+    """Let `entry` see which bounds the user has left out, while its signature has plain numbers."""
+
+    @wraps(entry)
+    def marked(*arguments: _P.args, **keywords: _P.kwargs) -> CrdtSuite:
+        keywords.setdefault("replicas", _THREE)
+        keywords.setdefault("operations", _THREE)
+        return entry(*arguments, **keywords)
+
+    return marked
 
 
 class CrdtSuite(Suite):
@@ -78,6 +91,7 @@ class CrdtSuite(Suite):
         return nodes_after_runs(self._case.make, 2 * size * operations).map(copies)
 
 
+@_marking_defaults
 def state_crdt(
     kind: Callable[[Any], Any],
     *,
@@ -85,8 +99,8 @@ def state_crdt(
     merge: Accessor = "merge",
     value: Accessor = "value",
     state: Accessor | None = None,
-    replicas: int | Sequence[str | int] = _THREE,
-    operations: int = _THREE,
+    replicas: int | Sequence[str | int] = 3,
+    operations: int = 3,
 ) -> CrdtSuite:
     """Return the suite for a state-based CRDT (a CvRDT).
 
@@ -126,6 +140,7 @@ def state_crdt(
     return CrdtSuite(definition, [*of_merge, *_CONSISTENCY])
 
 
+@_marking_defaults
 def op_crdt(  # noqa: PLR0913 - each is a keyword that a user sets alone
     kind: Callable[[Any], Any],
     *,
@@ -134,8 +149,8 @@ def op_crdt(  # noqa: PLR0913 - each is a keyword that a user sets alone
     value: Accessor = "value",
     state: Accessor | None = None,
     delivery: Literal["causal", "fifo", "any", "at_least_once"] = "causal",
-    replicas: int | Sequence[str | int] = _THREE,
-    operations: int = _THREE,
+    replicas: int | Sequence[str | int] = 3,
+    operations: int = 3,
     apply_locally: bool = False,
 ) -> CrdtSuite:
     """Return the suite for an operation-based CRDT (a CmRDT).
