@@ -190,7 +190,7 @@ def _is_logging(statement: ast.stmt) -> bool:
 
 def _connect_calls(tree: ast.Module) -> Iterable[ast.Call]:
     """Return the calls of happysim's `connect`, as opposed to that of a socket or a database."""
-    spellings = {"sans_io.connect", "happysim.sans_io.connect"}
+    spellings = {f"{module}.connect" for module in ("sans_io", "happysim.sans_io")}
     spellings.update(_imported(tree, "happysim.sans_io", "connect"))
     return [call for call in calls_in(tree) if ast.unparse(call.func) in spellings]
 
