@@ -27,6 +27,7 @@ from happysim.spec.assertions.detection import is_failed_assertion, may_return_n
 from happysim.spec.assertions.explanation import explain
 from happysim.spec.declarations.call_sites import guarded_truth
 from happysim.spec.declarations.records import Declaration, declare_property
+from happysim.spec.failure_kinds import is_skipped
 from happysim.spec.liveness.fairness import Fairness, Liveness, Strength
 from happysim.spec.scenario import Scenario, ScenarioLike, scenario_of
 from happysim.worlds.past import pasts_of
@@ -298,8 +299,13 @@ class Property:
             f"property {self.name} returned {said!r:.60}{forgot}; return {wanted}", of=self
         )
 
-    def _violation(self, message: str) -> str:
-        """Return `message`. Raises `PropertyError` if an old time alone may have caused it."""
+    def _violation(self, message: str) -> str | None:
+        """Return `message`, or None if failures of its kind are being skipped.
+
+        Raises `PropertyError` if an old time alone may have caused it.
+        """
+        if not self.sort.is_of_goal and is_skipped(self, message):
+            return None
         if self.sandbox.has_read_old_time and not (self.sort.is_of_goal or self.is_of_deadlock):
             raise PropertyError(f"{self.name} seems violated, but {STALE_CLOCK}", of=self)
         return message

@@ -1,0 +1,57 @@
+"""Two failures are of one kind if their messages differ only in numbers, names and values."""
+
+import pytest
+
+from happysim import Node, World, action, always, bfs, check
+from happysim.spec.failure_kinds import kind_of_failure, skipping
+
+
+class Dial(Node):
+    count: int = 0
+
+    @action(when=lambda self: self.count < 5)
+    def up(self, host):
+        self.count += 1
+
+
+@always(lambda: World.of(Dial("ann")))
+def sane(world):
+    return {2: "early", 4: "late"}.get(world["ann"].count, True)
+
+
+def kind(reason):
+    return kind_of_failure(sane, reason, ["ann", "bob"])
+
+
+@pytest.mark.parametrize(
+    ("one", "other"),
+    [
+        ("n1 and n2 both lead term 3", "n1, n3 and n4 both lead term 12"),
+        ("ann holds the lock", "bob holds the lock"),
+        ("ann has ['x', (1, 2)], not 'it\\'s'", "bob has Entry(term=-1.5), not None"),
+        ("1 vote was lost", "2 votes were lost"),
+        ("1 entry is missing", "3 entries are missing"),
+        ("c1-2 is committed twice\nat index 3", "c2-10 is committed twice\nand more"),
+    ],
+)
+def test_the_details_of_a_message_do_not_count(one, other):
+    assert kind(one) == kind(other)
+
+
+@pytest.mark.parametrize(
+    ("one", "other"),
+    [
+        ("n1 lost entry 3", "n1 changed entry 3"),
+        ("the known bug", "the new bug"),
+        ("ann's log isn't bob's", "ann's term isn't bob's"),
+        ("3 > 2", "3 == 2"),
+    ],
+)
+def test_its_words_do(one, other):
+    assert kind(one) != kind(other)
+
+
+def test_a_search_goes_past_a_kind_that_is_skipped():
+    with skipping(lambda prop, reason: reason == "early"):
+        assert check(sane, by=bfs()).reason == "late"
+    assert check(sane, by=bfs()).reason == "early"
