@@ -2,6 +2,6 @@
 
 from happysim.model.note import Note, NoteKind
 from happysim.spec.evidence import Evidence
-from happysim.spec.report import JobTotals
+from happysim.spec.report import JobOutcome, JobTotals
 
-__all__ = ["Evidence", "JobTotals", "Note", "NoteKind"]
+__all__ = ["Evidence", "JobOutcome", "JobTotals", "Note", "NoteKind"]

@@ -14,12 +14,13 @@ from happysim.front.reporting.trace_commands import quoted
 from happysim.runner.worker_searches import Search
 
 if TYPE_CHECKING:
-    from happysim.runner.long_check import LongCheck, Series
+    from happysim.runner.long_check import LongCheck
+    from happysim.runner.series import Series
 
 _SHRINKING_MIN = 2.0  # in seconds
 HELP_FOR = (
     "after the ordinary check, go on with fresh seeds on all cores until DURATION has passed, such "
-    "as 90s, 30m or 8h; only properties that are sampled get more runs"
+    "as 90s, 30m or 8h, and list the distinct findings; a proved property gets no more runs"
 )
 HELP_JOB = "repeat only job N of a check with --for, with its seed, in this process"
 
@@ -52,16 +53,24 @@ def repeat_line(words: Sequence[str]) -> str:
     return f"find it again: {quoted(words)}"
 
 
+def job_totals(every: Sequence[Series]) -> list[str]:
+    """Describe the jobs of each of `every` series, or why an open one has had none."""
+    texts = []
+    titles = [scenario_name_of(e.search.properties[0]) or str(e.search.scenario) for e in every]
+    for title, series in zip(titles, every, strict=True):
+        name = series.search.properties[0].name if titles.count(title) > 1 else title
+        if series.totals.jobs:
+            texts.append(f"{name}: {series.totals}")
+        elif series.is_open:
+            why = "no time was left" if series.search.takes_jobs else "its strategy has no seed"
+            texts.append(f"{name}: no jobs, because {why}")
+    return texts
+
+
 def summary_lines(check: LongCheck, every: Sequence[Series], reporter: Reporter) -> list[str]:
     """Return a line for each scenario of `every` series that has had jobs, below the seed."""
-    screen, lines = reporter.screen, list[str]()
-    titles = [scenario_name_of(e.search.properties[0]) or str(e.search.scenario) for e in every]
-    for title, each in zip(titles, every, strict=True):
-        name = each.search.properties[0].name if titles.count(title) > 1 else title
-        lines += screen.wrapped(f"{name}: {each.totals}", 2) if each.totals.jobs else ()
-        if each.is_open and not each.totals.jobs:
-            why = "no time was left" if each.search.takes_jobs else "its strategy has no seed"
-            lines += screen.wrapped(f"{name}: no jobs, because {why}", 2)
+    screen = reporter.screen
+    lines = [line for text in job_totals(every) for line in screen.wrapped(text, 2)]
     if not lines:
         return screen.wrapped("no further runs were made, because every property was decided")
     return [screen.styled(f"further runs, with the seed {check.seed}", "bold"), *lines]

@@ -1,4 +1,4 @@
-"""A long check: after the ordinary one, the undecided properties get jobs until the time is up.
+"""A long check: after the ordinary one, the searches get jobs until the time is up.
 
 The searches take turns, a job each. Results are taken in that order, so the first failure depends
 on neither the workers nor their speed.
@@ -12,34 +12,26 @@ import re
 import time
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from itertools import count
 from typing import Any
 
 from happysim.cluster.errors import ClusterError
-from happysim.cluster.job_pool import DIED, Interrupted, JobPool
+from happysim.cluster.job_pool import Interrupted, JobPool
 from happysim.cluster.worker import PATIENCE
 from happysim.errors import ScenarioError
-from happysim.model.note import Note, NoteKind, info
-from happysim.runner.seeded_jobs import Job, JobResult, findings_of, with_job
+from happysim.runner.seeded_jobs import Job, JobError, JobResult
+from happysim.runner.series import Series
 from happysim.runner.worker_searches import Search, agree
-from happysim.sandbox.watchdog import Hang, OutOfBudget
+from happysim.sandbox.watchdog import OutOfBudget
 from happysim.spec.evidence import Evidence
-from happysim.spec.property import Property, Sort
-from happysim.spec.report import JobTotals, Report
-from happysim.spec.seen_states import sample_of
+from happysim.spec.report import Report
 from happysim.spec.suite import is_of_suite
-from happysim.spec.verdict import Unknown, Verdict
-from happysim.spec.witness import INCONCLUSIVE
 
 # In seconds: a job is cut short after the first, and none starts in the last of the second.
 _JOB_SECONDS_MAX, _SECONDS_LEFT_MIN = 120.0, 0.2
-# A call that has taken half of its job's time when that is up is taken for an endless loop. These
-# are the least and the most seconds for that.
-_HANG_SECONDS_MIN, _HANG_SECONDS_MAX = 1.0, 5.0
 _UNITS = {"d": 86_400, "h": 3600, "m": 60, "s": 1}
-_DIED = Note(NoteKind.WARNING, "a job was left out, because two workers died on it")
 
 
 def seconds_of(duration: object) -> float:
@@ -59,74 +51,6 @@ def fresh_seed() -> int:
     return int.from_bytes(os.urandom(4)) % 10**9  # noqa: TID251
 
 
-def _with_call(warning: str) -> str:
-    """Name the call in a `warning` of one that did not return, as no verdict of a job is shown."""
-    hang = getattr(warning, "detail", None)
-    if not isinstance(hang, Hang):
-        return warning
-    return Note(NoteKind.WARNING, f"{warning}: {hang}", detail=hang)
-
-
-@dataclass(eq=False)
-class Series:
-    """The jobs of one `search`.
-
-    Attributes:
-        report: That of the ordinary check, with the results of the jobs so far.
-        error: The exception that has ended the series.
-    """
-
-    search: Search
-    report: Report
-    error: Exception | None = None
-    totals: JobTotals = field(default_factory=JobTotals)
-    _states: list[int] = field(default_factory=list)
-    _has_runs: bool = True
-
-    @property
-    def is_open(self) -> bool:
-        """Whether another job may decide something."""
-        return self._has_runs and not self.error and bool(self.report.open_to_jobs)
-
-    def has_failed_in(self, job: Job) -> bool:
-        """Return whether `job` has found a violation that was not expected."""
-        failed = (p for p, each in self.report.verdicts.items() if each.broken and not p.must_break)
-        return any(self.totals.found.get(each.name) == job.number for each in failed)
-
-    def take(self, job: Job, result: JobResult) -> dict[Property, Verdict]:
-        """Add the `result` of `job`, and return its new findings."""
-        more, totals = result.report, self.totals
-        note = info(f"found by job {job.number} with the seed {job.seed}")
-        noted = {prop: replace(e, notes=(*e.notes, note)) for prop, e in more.verdicts.items()}
-        more = replace(more, verdicts=noted, warnings=(*map(_with_call, more.warnings),))
-        found = findings_of(more, self.report)
-        states = sample_of([*self._states, *result.states])
-        self.totals = JobTotals(
-            job.seed,
-            totals.jobs + 1,
-            totals.runs + more.runs,
-            totals.steps + more.steps,
-            totals.last_new if states == self._states else totals.jobs + 1,
-            {**totals.found, **{prop.name: job.number for prop in found}},
-        )
-        self._states, self._has_runs = states, bool(more.steps) or more.stopped != "runs"
-        report = with_job(self.report, more)
-        verdicts = dict(report.verdicts)
-        for prop in report.undecided if more.runs else ():
-            said = "not reached" if prop.sort is Sort.REACHABLE else "no violation"
-            reason = f"{said} in {report.runs:,} runs; {self.totals.outlook}"
-            verdicts[prop] = Unknown(prop, reason=reason, notes=report[prop].notes)
-        hangs = (getattr(each, "detail", None) for each in more.warnings)
-        patience = min(_HANG_SECONDS_MAX, max(_HANG_SECONDS_MIN, job.seconds / 2))
-        for hang in (e for e in hangs if isinstance(e, Hang) and e.seconds >= patience):
-            reason = f"job {job.number} with the seed {job.seed} did not end: {hang}"
-            notes = (Note(NoteKind.INFO, "no further jobs were started", detail=INCONCLUSIVE),)
-            verdicts |= {e: Unknown(e, reason=reason, notes=notes) for e in report.undecided}
-            self._has_runs = False
-        self.report = replace(report, verdicts=verdicts, jobs=self.totals)
-        return found
-
-
 @dataclass
 class LongCheck:
     """Gives jobs with `seed` to `workers` or to an `executor`, until `deadline`.
@@ -134,6 +58,7 @@ class LongCheck:
     Attributes:
         deadline: A value of `time.perf_counter()`.
         job: If it is given, each search gets only the job of that number, in this process.
+        goes_on: Whether a violated property stays open, for other kinds of failure.
         is_interrupted: Whether Ctrl-C or SIGTERM has ended it.
     """
 
@@ -142,6 +67,7 @@ class LongCheck:
     workers: int | None = None
     executor: Any = None
     job: int | None = None
+    goes_on: bool = False
     is_interrupted: bool = False
 
     @classmethod
@@ -166,12 +92,13 @@ class LongCheck:
 
     def series(self, search: Search, report: Report | None) -> Series:
         """Return the jobs that follow the ordinary `report` of `search`, or None for a `job`."""
-        return Series(search, report or Report.empty(search.scenario, search.properties, "runs"))
+        report = report or Report.empty(search.scenario, search.properties, "runs")
+        return Series(search, report, self.goes_on)
 
     def run(
         self, every: Sequence[Series], tick: Callable[[], None] = lambda: None
-    ) -> Generator[tuple[Series, Job, dict[Property, Verdict]], None, None]:
-        """Run the jobs of `every` series. Yield each job with findings or an error, and those.
+    ) -> Generator[tuple[Series, Job], None, None]:
+        """Run the jobs of `every` series. Yield each job that brings news, after its series has it.
 
         `tick` is called a few times a second, and may raise `KeyboardInterrupt`.
         """
@@ -179,14 +106,8 @@ class LongCheck:
         with closing(self._results([*by_search.values()], tick)) as results:
             for job, result in results:
                 series = by_search[id(job.search)]
-                if isinstance(result, Exception):
-                    series.error = result
-                    yield series, job, {}
-                elif result is DIED:
-                    warnings = (*dict.fromkeys((*series.report.warnings, _DIED)),)
-                    series.report = replace(series.report, warnings=warnings)
-                elif series.is_open and (found := series.take(job, result)):
-                    yield series, job, found
+                if series.is_open and series.take(job, result):
+                    yield series, job
                 if not any(each.is_open for each in by_search.values()):
                     return
 
@@ -198,14 +119,17 @@ class LongCheck:
                 if (left := self.seconds_left) < _SECONDS_LEFT_MIN:
                     return
                 share = left * pool.size / (len(due) - at)  # So that the last ones get time too.
-                yield self._job(each, number, min(left, share, _JOB_SECONDS_MAX))
+                yield self._job(each, number, min(left, share), _JOB_SECONDS_MAX)
 
-    def _job(self, series: Series, number: int, seconds: float = math.inf) -> Job:
-        limit = series.search.limit("seconds") or math.inf
-        return Job(series.search, self.seed, number, min(seconds, limit))
+    def _job(
+        self, series: Series, number: int, left: float = math.inf, most: float = math.inf
+    ) -> Job:
+        """Return the job `number`, with the seconds that are `left` for it, or the `most`."""
+        limit = min(most, series.search.limit("seconds") or math.inf)
+        return Job(series.search, self.seed, number, min(left, limit), left < limit, self.goes_on)
 
     def _results(self, every: Sequence[Series], tick: Callable[[], None]) -> Any:
-        """Yield each job with its `JobResult`, its exception, or `DIED`."""
+        """Yield each job with its `JobResult`, its exception, a `JobError` or `DIED`."""
 
         def wait() -> None:
             tick()
@@ -221,7 +145,9 @@ class LongCheck:
         try:
             with closing(made):
                 for job, of_worker in made:
-                    result = of_worker or self._run_here(job, tick)
+                    result = of_worker
+                    if of_worker is None or isinstance(of_worker, JobError):
+                        result = self._run_here(job, tick, of_worker)
                     yield job, result
                     if isinstance(result, JobResult) and result.report.stopped == "interrupt":
                         raise KeyboardInterrupt
@@ -231,15 +157,23 @@ class LongCheck:
         except ClusterError as error:
             yield from ((self._job(e, 0), error) for e in every if e.is_open)
 
-    def _run_here(self, job: Job, tick: Callable[[], None]) -> JobResult | Exception:
+    def _run_here(
+        self, job: Job, tick: Callable[[], None], error: JobError | None
+    ) -> JobResult | JobError | Exception:
+        """Run `job` in this process. That gives the frames of an `error` that a worker has met."""
         try:
-            return replace(job, seconds=min(job.seconds, self.seconds_left))(lambda _: tick())
-        except Exception as error:  # The other searches go on.
-            return error
+            seconds = min(job.seconds, max(1e-9, self.seconds_left))
+            result = replace(job, seconds=seconds).run(lambda _: tick())
+        except Exception as raised:  # The other searches go on.
+            return raised
+        has_error = any(failure.verdict.of.scenario.errors for failure in result.failures)
+        return result if error is None or has_error else error
 
 
-def _agree(one: JobResult, other: JobResult) -> bool:
-    return agree(one.report, other.report)
+def _agree(one: JobResult | JobError, other: JobResult | JobError) -> bool:
+    if isinstance(one, JobResult) and isinstance(other, JobResult):
+        return agree(one.report, other.report)
+    return type(one) is type(other)
 
 
 def progress_text(every: Sequence[Series], seconds_left: float) -> str:

@@ -13,8 +13,8 @@ from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Broken
 
 if TYPE_CHECKING:
-    from happysim.runner.long_check import Series
     from happysim.runner.seeded_jobs import Job
+    from happysim.runner.series import Series
 
 
 class Display(Protocol):
@@ -76,7 +76,7 @@ class Observer:
         raise error
 
     def on_jobs(self, queued: Any, series: Series, job: Job | None, /) -> None:
-        """Take the `series` of `queued` before any job, and after each `job` with a finding."""
+        """Take the `series` of `queued` before any job, and after each `job` that brings news."""
 
     def on_interrupt(self) -> None:
         """Take note that Ctrl-C or SIGTERM has arrived, so that no further work starts."""

@@ -32,7 +32,8 @@ from happysim.spec.policy import announcer_of
 from happysim.spec.report import Report
 
 if TYPE_CHECKING:
-    from happysim.runner.long_check import LongCheck, Series
+    from happysim.runner.long_check import LongCheck
+    from happysim.runner.series import Series
 
 # The wall-clock seconds of a first look, and of the second turn of a search without a budget.
 FIRST_SECONDS, TURN_SECONDS = 1.0, SECONDS
@@ -130,7 +131,8 @@ class Runner:
         """Return whether a violation in `queue` ends all work."""
         reports = (each.report for each in queue if each.report is not None)
         verdicts = (verdict for report in reports for verdict in report.verdicts.values())
-        return self._stops_at_violation and any(each.broken for each in verdicts)
+        violations = (each for each in verdicts if each.broken and not each.of.must_break)
+        return self._stops_at_violation and next(violations, None) is not None
 
     # -- turns -------------------------------------------------------------------------------------
 
@@ -278,7 +280,7 @@ class Runner:
                 for series in () if long.job else every:
                     observer.on_jobs(searches[series], series, None)
                 with observer.display(f"seed {long.seed}") as display:
-                    for series, job, _ in ended:
+                    for series, job in ended:
                         searches[series].report = series.report
                         with display.paused():
                             observer.on_jobs(searches[series], series, None if long.job else job)

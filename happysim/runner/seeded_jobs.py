@@ -2,12 +2,16 @@
 
 A job depends only on its search, the seed of the check and its number, so one core can repeat it.
 It checks all properties of its search, because their runs depend on each other.
+
+A search stops checking a property at its first violation. So a job that has found one searches
+again, and skips that kind of failure. No job knows what another has found.
 """
 
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator
+import traceback
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, fields, replace
 from itertools import count
 from math import inf
@@ -15,23 +19,27 @@ from typing import Any, NamedTuple
 
 from happysim.content.describe import describe
 from happysim.content.prng import Random
-from happysim.model.note import NoteKind, kind_of
+from happysim.model.note import NoteKind, RunBeyondBound, SampledBeyondBound, kind_of
 from happysim.runner.worker_searches import ENDED_BY_ITSELF, Search
 from happysim.search.checked_search import Progress
 from happysim.search.explore import explore
+from happysim.search.liveness.lassos import run_of
 from happysim.search.runs.work import GUIDED_STEP, PROGRAM_STEP, SECOND
 from happysim.search.strategies.guided import Guided
 from happysim.search.vacuity.idle_handlers import Idle
 from happysim.search.vacuity.required import missing_in
+from happysim.spec.failure_kinds import kind_of_failure, skipping
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario, Turn
 from happysim.spec.seen_states import HASHES, note_states, sample_of
-from happysim.spec.verdict import Verdict
+from happysim.spec.verdict import Broken, Verdict
 
 # Each job has twice the size of the last, up to this many times that of the first.
 _SIZE_MAX = 8
+# The most times that a job searches again because it has found a new kind of failure.
+_RESTARTS_MAX = 4
 # The least work for each unit of size. A job with less goes on with other seeds.
 _WORK_MIN = SECOND // 4
 # The start of a run costs as much as so many steps.
@@ -47,41 +55,133 @@ _STATES_NOTED = 250
 _WARNINGS_MAX = 5
 
 
+class Failure(NamedTuple):
+    """A counterexample to `prop`, and its `kind`; see `failure_kinds.py`."""
+
+    prop: Property
+    kind: str
+    verdict: Broken
+
+
 class JobResult(NamedTuple):
-    """The `report` of a job, and the sample of its `states`; see `seen_states.py`."""
+    """The `report` of a job, the sample of its `states`, and one of its `failures` of each kind."""
 
     report: Report
     states: list[int]
+    failures: tuple[Failure, ...] = ()
+
+
+class JobError(NamedTuple):
+    """The `text` of an error that a job has met on a worker, from where it cannot be sent."""
+
+    text: str
+
+
+def failures_in(report: Report) -> list[Failure]:
+    """Return the counterexamples of `report`, except those that are expected."""
+    return [
+        Failure(prop, kind_of_verdict(verdict), verdict)
+        for prop, verdict in report.verdicts.items()
+        if isinstance(verdict, Broken) and verdict.schedule is not None and not prop.must_break
+    ]
+
+
+def kind_of_verdict(verdict: Broken) -> str:
+    """Return the kind of failure that the counterexample `verdict` shows."""
+    return kind_of_failure(verdict.of, verdict.reason, verdict.of.scenario.tables.names)
+
+
+def fails_first_as(failure: Failure) -> bool:
+    """Return whether the run of `failure` has no earlier failure of its property, of another kind.
+
+    If it has one, it is likely a consequence of that, and its trace would end there.
+    """
+    verdict = failure.verdict
+    first = run_of(verdict).wrong
+    return first is None or kind_of_verdict(replace(verdict, reason=first)) == failure.kind
+
+
+class _Failures:
+    """The failures of one job so far."""
+
+    def __init__(self) -> None:
+        self.distinct: list[Failure] = []
+        # By the name of a property: the kinds that were found, and the names of the nodes.
+        self._kinds: dict[str, set[str]] = {}
+        self._names: Sequence[str] = ()
+
+    def is_known(self, prop: Property, reason: str) -> bool:
+        """Return whether a failure of `prop` with `reason` has been found already."""
+        kinds = self._kinds.get(prop.name)
+        return kinds is not None and kind_of_failure(prop, reason, self._names) in kinds
+
+    def take(self, report: Report) -> bool:
+        """Add the failures of `report`, and return whether one is of a new kind."""
+        is_new = False
+        for failure in failures_in(report):
+            kinds = self._kinds.setdefault(failure.prop.name, set())
+            if failure.kind not in kinds:
+                if not kinds or failure.prop.sort is Sort.NO_RAISE or fails_first_as(failure):
+                    self.distinct.append(failure)
+                kinds.add(failure.kind)
+                self._names, is_new = failure.verdict.of.scenario.tables.names, True
+        return is_new
 
 
 @dataclass(frozen=True, eq=False)
 class Job:
-    """The job `number`, from 1, of `search` in a check with `seed`. It ends after `seconds`."""
+    """The job `number`, from 1, of `search` in a check with `seed`. It ends after `seconds`.
+
+    Attributes:
+        is_last: Whether `seconds` is only what the check has left for it.
+        goes_on: Whether it looks for other kinds of failure after a violation.
+    """
 
     search: Search
     seed: int
     number: int
     seconds: float = inf
+    is_last: bool = False
+    goes_on: bool = False
 
-    def __call__(self, progress: Progress | None = None) -> JobResult:
-        """Run the job."""
+    def __call__(self) -> JobResult | JobError:
+        """Run the job on a worker."""
+        try:
+            result = self.run()
+        except Exception as error:
+            return JobError("".join(traceback.format_exception_only(error)).strip())
+        scenarios = (failure.verdict.of.scenario for failure in result.failures)
+        errors = [text for scenario in scenarios for text in scenario.errors or ()]
+        return JobError(errors[0]) if errors else result
+
+    def run(self, progress: Progress | None = None) -> JobResult:
+        """Run the job in this process."""
         size = min(_SIZE_MAX, 2 ** min(self.number - 1, _SIZE_MAX))
         deadline, total, done = time.perf_counter() + self.seconds, None, 0
+        failures, restarts = _Failures(), 0
         token = HASHES.set(hashes := set[int]())
         try:
             for part in count():
                 seed = Random(self.seed, f"job {self.number}, part {part}").below(1 << 31)
-                report, work = self._explore(seed, size << part, deadline, progress)
+                with skipping(failures.is_known):
+                    report, work = self._explore(seed, size << part - restarts, deadline, progress)
                 total = report if total is None else with_job(total, report)
+                is_stopped = report.stopped not in ENDED_BY_ITSELF
+                if failures.take(report):
+                    if is_stopped or not self.goes_on or restarts == _RESTARTS_MAX:
+                        break
+                    restarts += 1
+                    continue
                 has_ended = report.stopped not in ("runs", "worlds") or not report.steps
                 # The parts double, unless the strategy has no size that can be set.
                 done += work
-                if has_ended or max(done, 2 * work) >= size * _WORK_MIN or not total.undecided:
+                if has_ended or max(done, 2 * work) >= size * _WORK_MIN:
                     break
         finally:
             HASHES.reset(token)
         assert total is not None
-        return JobResult(replace(total, stopped=report.stopped), sample_of(hashes))
+        total = replace(total, stopped=report.stopped)
+        return JobResult(total, sample_of(hashes), tuple(failures.distinct))
 
     def _explore(
         self, seed: int, size: int, deadline: float, progress: Progress | None
@@ -95,7 +195,7 @@ class Job:
         policy = policy.for_each_property() if hasattr(policy, "for_each_property") else policy
         left = deadline - time.perf_counter()
         seconds = Turn(max(1e-9, left)) if left < inf else None
-        options = {**search.options, "max_worlds": states, "seconds": seconds, "coverage": False}
+        options = {**search.options, "max_worlds": states, "seconds": seconds}
         report = explore(scenario, *search.properties, by=policy, progress=progress, **options)
         is_built = "worlds" in vars(report.scenario)
         note_states(_local_states(report.scenario) if is_built else ())
@@ -137,20 +237,36 @@ def _local_states(scenario: Scenario) -> Iterator[str]:
             yield f"{name} {describe((tuple, *getattr(each, 'fields', ())))}"
 
 
-def findings_of(more: Report, first: Report) -> dict[Property, Verdict]:
-    """Return the verdicts of `more` that have a run, and decide what `first` has left undecided."""
-    undecided = first.open_to_jobs
+def open_in(report: Report) -> list[Property]:
+    """Return the properties for which `report` has neither a run nor a proof that needs no runs.
+
+    A proof within a bound leaves a property open if its strategy's runs go beyond that bound,
+    until one of those has failed.
+    """
+    has_failed = any(isinstance(note.detail, RunBeyondBound) for note in report.notes)
+    properties = []
+    for prop, verdict in report.verdicts.items():
+        is_sampled = any(isinstance(note.detail, SampledBeyondBound) for note in verdict.notes)
+        if prop.sort is not Sort.NO_RAISE and (verdict.unknown or (is_sampled and not has_failed)):
+            properties.append(prop)
+    return properties
+
+
+def decided_in(more: Report, first: Report) -> dict[Property, Verdict]:
+    """Return the verdicts of `more` that have a run, for properties that are open in `first`."""
+    undecided = open_in(first)
+    has_raised = any(p.sort is Sort.NO_RAISE and e.broken for p, e in first.verdicts.items())
     return {
-        prop: each
-        for prop, each in more.verdicts.items()
-        if getattr(each, "schedule", None) is not None
-        and (prop in undecided or (undecided and prop.sort is Sort.NO_RAISE))
+        prop: verdict
+        for prop, verdict in more.verdicts.items()
+        if getattr(verdict, "schedule", None) is not None
+        and (prop in undecided or (prop.sort is Sort.NO_RAISE and not has_raised))
     }
 
 
 def with_job(first: Report, more: Report) -> Report:
-    """Return `first` with the findings, counts, evidence and warnings of `more`."""
-    verdicts, found = dict(first.verdicts), findings_of(more, first)
+    """Return `first` with the decisions, counts, evidence, coverage and warnings of `more`."""
+    verdicts, found = dict(first.verdicts), decided_in(more, first)
     if any(prop.sort is Sort.NO_RAISE for prop in found):  # Each search has its own such property.
         verdicts = {prop: e for prop, e in verdicts.items() if prop.sort is not Sort.NO_RAISE}
     ran = {**first.handlers, **{name: True for name, has_run in more.handlers.items() if has_run}}
@@ -165,8 +281,12 @@ def with_job(first: Report, more: Report) -> Report:
     evidence = first.evidence or more.evidence
     if first.evidence and more.evidence:
         evidence = first.evidence + more.evidence
+    coverage = first.coverage or more.coverage
+    if first.coverage and more.coverage:
+        coverage = first.coverage | more.coverage
     return replace(
         first,
+        coverage=coverage,
         verdicts=verdicts | found,
         steps=first.steps + more.steps,
         runs=first.runs + more.runs,

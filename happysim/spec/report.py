@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import enum
 import sys
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
@@ -12,8 +13,6 @@ from happysim.model.note import (
     UNIQUE_DRAWS,
     Note,
     NoteKind,
-    RunBeyondBound,
-    SampledBeyondBound,
     as_notes,
 )
 from happysim.sandbox.watchdog import Hang
@@ -44,6 +43,23 @@ def _with_causes(verdict: Verdict, assumed: list[Note]) -> Verdict:
     return replace(verdict, notes=(*others, *causes))
 
 
+class JobOutcome(enum.Enum):
+    """How a job of a long check has ended."""
+
+    CLEAN = "clean"
+    """It made all its runs, and found no violation."""
+    FOUND = "found"
+    """It found a violation, or an exception in a handler."""
+    CUT = "cut"
+    """Its limit on time or memory ended it. The end of the whole check does not count."""
+    HUNG = "hung"
+    """A call of the checked code did not return."""
+    DIED = "died"
+    """Its process died twice, as after a segmentation fault."""
+    RAISED = "raised"
+    """An error ended it, such as an exception in a property."""
+
+
 @dataclass(frozen=True)
 class JobTotals:
     """What the jobs of a long check have added to one search; see `check(duration=...)`.
@@ -55,6 +71,7 @@ class JobTotals:
         steps: The number of their steps.
         last_new: The number of the last job that saw states which no earlier one had seen.
         found: By the name of each property that a job has decided, the number of that job.
+        outcomes: For each way in which jobs have ended, their number.
     """
 
     seed: int = 0
@@ -63,6 +80,15 @@ class JobTotals:
     steps: int = 0
     last_new: int = 0
     found: Mapping[str, int] = field(default_factory=dict)
+    outcomes: Mapping[JobOutcome, int] = field(default_factory=dict)
+
+    @property
+    def unfinished(self) -> dict[JobOutcome, int]:
+        """Those of `outcomes` with which jobs have not made all their runs."""
+        whole = JobOutcome.CLEAN, JobOutcome.FOUND
+        return {
+            each: self.outcomes[each] for each in JobOutcome if each in self.outcomes.keys() - whole
+        }
 
     @property
     def has_new_states(self) -> bool:
@@ -78,6 +104,8 @@ class JobTotals:
 
     def __str__(self) -> str:
         jobs = "1 job" if self.jobs == 1 else f"{self.jobs:,} jobs"
+        if unfinished := self.unfinished:
+            jobs += f" ({', '.join(f'{count:,} {how.value}' for how, count in unfinished.items())})"
         return f"{jobs}, {self.runs:,} runs, {self.steps:,} steps; {self.outlook}"
 
 
@@ -182,24 +210,6 @@ class Report:
         if any(prop.sort is Sort.NO_RAISE and e.broken for prop, e in self.verdicts.items()):
             return []
         return [p for p, e in self.verdicts.items() if p.sort is not Sort.NO_RAISE and e.unknown]
-
-    @property
-    def open_to_jobs(self) -> list[Property]:
-        """For the engine: the properties that the jobs of a long check may still find violated.
-
-        They are the `undecided` ones, and those that hold within a bound that their strategy's
-        runs go beyond, until one of those runs has failed.
-        """
-        has_failed = any(isinstance(note.detail, RunBeyondBound) for note in self.notes)
-        sampled = [
-            prop
-            for prop, verdict in self.verdicts.items()
-            if any(isinstance(note.detail, SampledBeyondBound) for note in verdict.notes)
-            if prop.sort is not Sort.NO_RAISE
-        ]
-        if has_failed or any(verdict.broken for verdict in self.verdicts.values()):
-            return self.undecided
-        return [*self.undecided, *sampled]
 
     @property
     def has_hung(self) -> bool:

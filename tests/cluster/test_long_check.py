@@ -109,7 +109,7 @@ def series_after(prop, jobs, by=None, **options):
     search = Search(prop.scenario, [prop], by, options)
     series = LongCheck(0, 1).series(search, explore(prop.scenario, prop, by=by, **options))
     for job in (Job(search, 1, number) for number in range(1, jobs + 1)):
-        series.take(job, job())
+        series.take(job, job.run())
     return series
 
 
@@ -186,7 +186,7 @@ def test_a_job_that_hangs_is_named_and_does_not_pass():
     series = check_.series(
         Search(scenario_of(table), [prop := always(table)(is_fine)], None, {}), None
     )
-    assert not [*check_.run([series])]
+    assert len([*check_.run([series])]) == 1
     result = result_of(prop, series.report)
     assert result.status is ResultStatus.UNDECIDED
     assert re.search(r"job \d+ with the seed 1 did not end: Spinning.roll", result.text)

@@ -83,10 +83,26 @@ def add_arguments(check: argparse.ArgumentParser) -> None:
     add_json(check)
     _add_output(check.add_argument_group("output"))
     add_search(check)
-    check.add_argument_group("long checks").add_argument(
-        "--job", type=count, metavar="N", help=HELP_JOB
-    )
+    _add_long_check(check.add_argument_group("long checks"))
     check.set_defaults(run=_check)
+
+
+def _add_long_check(group: Any) -> None:
+    add = group.add_argument
+    add("-x", "--exitfirst", action="store_true", help="stop at the first violation")
+    add(
+        "--new-only",
+        action="store_true",
+        help="with --for, fail only for a new finding; one is known if a trace of its kind in "
+        f"traces, {TRACE_FOLDER} or the folder of --save still fails",
+    )
+    add(
+        "--markdown",
+        type=Path,
+        metavar="FILE",
+        help="with --for, append the findings to FILE, such as $GITHUB_STEP_SUMMARY",
+    )
+    add("--job", type=count, metavar="N", help=HELP_JOB)
 
 
 def _add_output(group: Any) -> None:
@@ -119,13 +135,15 @@ def _check(options: argparse.Namespace, console: Console) -> int:
     long = None
     if options.job and (options.executor or (options.workers or 1) > 1):
         raise UsageError("--job runs in this process; remove --workers and --executor")
+    if (options.new_only or options.markdown) and (options.exitfirst or not options.duration):
+        raise UsageError("--new-only and --markdown need --for, without --exitfirst")
     if options.duration or options.job:
         from happysim.runner.long_check import LongCheck  # noqa: PLC0415 - for a quick start
 
         long = LongCheck.of(
             options.duration, options.job, options.seed, options.workers, options.executor
         )
-        options.seed = long.seed
+        options.seed, long.goes_on = long.seed, not options.exitfirst
     limits = {**limits_of(options), "coverage": options.coverage}
     errors: list[str] = []
     found = collect_properties(
@@ -163,10 +181,17 @@ def _check(options: argparse.Namespace, console: Console) -> int:
     reporter.write(dict.fromkeys(plain(note) for note in notes if note))
     if long is not None and not long.job:
         reporter.write([f"seed: {long.seed}"])
+    if long is not None:
+        from happysim.front.commands.check_findings import CheckFindings  # noqa: PLC0415 - as above
+
+        results.findings = CheckFindings(options, reporter, results.searches)
     with closing(runner):
         results.try_first_steps()
         runner.run(results.searches)
         runner.run_jobs(results.searches)
-    if long is None or (runner.is_interrupted and not runner.series):
+    if options.exitfirst and not runner.is_interrupted:
+        for each in results.searches:
+            each.skip()
+    if long is None or (not runner.series and (runner.is_interrupted or options.exitfirst)):
         return results.conclude(skipped)
     return results.conclude(skipped, summary_lines(long, runner.series, reporter))

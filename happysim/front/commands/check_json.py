@@ -12,7 +12,7 @@ from happysim.front.reporting.reporter import Shown
 from happysim.front.reporting.results import PropertyResult, ResultStatus, error_behind
 from happysim.spec.budget import budget_sample_of
 from happysim.spec.property import Property
-from happysim.spec.report import JobTotals, Report
+from happysim.spec.report import JobOutcome, JobTotals, Report
 from happysim.spec.suite import left_out_of
 from happysim.spec.verdict import Verdict
 
@@ -102,4 +102,9 @@ def _budget_fields(verdict: Verdict) -> Fields | None:
 
 def _job_fields(totals: JobTotals, prop: Property) -> Fields:
     counts = {name: getattr(totals, name) for name in ("seed", "jobs", "runs", "steps")}
-    return {**counts, "new_states": totals.has_new_states, "found_by": totals.found.get(prop.name)}
+    return {
+        **counts,
+        "new_states": totals.has_new_states,
+        "found_by": totals.found.get(prop.name),
+        "outcomes": {outcome.value: totals.outcomes.get(outcome, 0) for outcome in JobOutcome},
+    }

@@ -16,9 +16,9 @@ from happysim.content.plain_text import count_of, plain
 from happysim.front.commands.check_json import Unchecked, add_result, add_unchecked
 from happysim.front.commands.scenario_search import ScenarioSearch
 from happysim.front.discovery.marks import Expectation
-from happysim.front.long_checks import common_name, repeat_line, shrinking_seconds
+from happysim.front.long_checks import repeat_line, shrinking_seconds
 from happysim.front.options import BAD_INPUT
-from happysim.front.policy_options import PolicyOptions, words_of
+from happysim.front.policy_options import PolicyOptions
 from happysim.front.reporting import search_listener
 from happysim.front.reporting.coverage_text import coverage_text, never_ran
 from happysim.front.reporting.errors_as_text import error_as_text
@@ -52,8 +52,9 @@ from happysim.spec.suite import invariant_of
 from happysim.spec.verdict import Broken, Holds, Verdict
 
 if TYPE_CHECKING:
-    from happysim.runner.long_check import Series
+    from happysim.front.commands.check_findings import CheckFindings
     from happysim.runner.seeded_jobs import Job
+    from happysim.runner.series import Series
 
 # After this many seconds, verdicts are also logged one by one, a slow kernel is mentioned, and a
 # suite draws its first counterexample without waiting for a shorter one.
@@ -98,12 +99,19 @@ class CheckResults(Observer):
     # By `ScenarioSearch.group`: the search that failed first, and the work of the others since.
     first_failed: dict[Hashable, ScenarioSearch] = field(default_factory=dict)
     later_work: Counter[Hashable] = field(default_factory=Counter)
+    # Set for a long check.
+    findings: CheckFindings | None = None
     # Looked up at each call, because a debugger's prompt replaces the function.
     began: float = field(default_factory=lambda: time.perf_counter())  # noqa: PLW0108
 
     def __post_init__(self) -> None:
+        options = self.options
         self.runner = Runner(
-            self, self.options.workers, self.options.executor, first=Stage.FIRST_LOOK
+            self,
+            options.workers,
+            options.executor,
+            first=Stage.FIRST_LOOK,
+            stops_at_violation=options.exitfirst,
         )
 
     @cached_property
@@ -146,13 +154,14 @@ class CheckResults(Observer):
         """Print the new failures of `series`, and the command that repeats their `job`."""
         if self.runner.long is not None and self.runner.long.is_interrupted:
             self.reporter.hurry()
+        shown_before = len(self.shown)
         self.on_turn(queued, replace(series.report, stopped=None), queued.scenario)
-        if job and series.error is None and series.has_failed_in(job):
-            name = common_name(series.search)
-            names = [name] if name else [each.name for each in queued.properties]
-            words = ["happysim", "check", *(f"{queued.path}::{each}" for each in names)]
-            words += [*words_of(self.options), "--job", str(job.number)]
-            self.reporter.write([repeat_line(words)])
+        assert self.findings is not None
+        if job and len(self.shown) > shown_before and series.findings:
+            self.reporter.write([repeat_line(self.findings.repeat_words(queued, job.number))])
+        shown = [each for (number, _), (each, _) in self.shown.items() if number == queued.number]
+        seconds = shrinking_seconds(queued.search.limit("seconds"), self.runner.seconds_left)
+        self.findings.take(queued, series, self.expected, shown, seconds)
 
     def try_first_steps(self) -> None:
         """Try the first steps of all searches. If a handler raises, skip the rest of its suite."""
@@ -374,7 +383,7 @@ class CheckResults(Observer):
             results = [self.result(prop, report) for prop in search.properties]
             self._add_to_document(report, results)
             checked = [each for each in results if error_behind(each.verdict) is None]
-            codes.update(each.status.value for each in checked)
+            codes.update(each.status.value for each in checked if not self._is_excused(each))
             summary.add([(self.row(each.prop, report), each) for each in checked], report)
         for prop in skipped:
             mark, home = self.expected[prop], self.homes[prop]
@@ -382,6 +391,10 @@ class CheckResults(Observer):
             add_unchecked(self.options.document, prop, home, "skipped", mark)
         summary.show(self.reporter)
         self.reporter.write([*self._skipped_lines(), *of_jobs])
+        if self.findings is not None and self.runner.series:
+            self.findings.conclude(self.runner.series)
+            if self.options.new_only and self.findings.has_new:
+                codes.add(ResultStatus.FAILED.value)
         interrupted = self.reporter.is_interrupted or any(each.is_interrupted for each in searches)
         self._report_rest(summary.rows, reports, interrupted)
         if self.errors or self.traced_errors:
@@ -390,6 +403,13 @@ class CheckResults(Observer):
         if interrupted or (self.options.strict and is_partial):
             codes.add(ResultStatus.UNDECIDED.value)
         return next((code for code in (1, BAD_INPUT, 3) if code in codes), 0)
+
+    def _is_excused(self, result: PropertyResult) -> bool:
+        """Return whether `result` is a failure that counts only as a finding, if that is new."""
+        verdict = result.verdict
+        is_finding = isinstance(verdict, Broken) and verdict.schedule is not None
+        is_finding &= result.status is ResultStatus.FAILED and not result.is_marked
+        return bool(self.options.new_only and self.runner.series) and is_finding
 
     def _skipped_lines(self) -> Iterator[str]:
         """Name the scenarios that each suite has skipped to save work."""

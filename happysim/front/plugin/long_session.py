@@ -12,13 +12,10 @@ from typing import Any
 
 import pytest
 
-from happysim.front.long_checks import (
-    common_name,
-    repeat_line,
-)
+from happysim.front.long_checks import common_name
 from happysim.front.pytest_plugin import BEGAN
-from happysim.runner.long_check import LongCheck, Series
-from happysim.runner.seeded_jobs import Job
+from happysim.runner.long_check import LongCheck
+from happysim.runner.series import Series
 from happysim.spec.suite import invariant_of
 
 
@@ -31,6 +28,7 @@ def share_of(
     """
     seconds, job = config.getoption("happysim_for"), config.getoption("happysim_job")
     check = LongCheck.of(seconds, job, *map(given.get, ("seed", "workers", "executor")))
+    check.goes_on = not config.getvalue("maxfail")
     check.deadline -= time.perf_counter() - config.stash[BEGAN]
     share = check.seconds_left * now / max(now, left)
     # A worker of xdist does not know which searches the others have made.
@@ -39,11 +37,12 @@ def share_of(
     return replace(check, deadline=time.perf_counter() + share)
 
 
-def repeat_line_of(config: pytest.Config, items: Sequence[Any], series: Series, job: Job) -> str:
-    """Return the line with the command that repeats `job` of `series`, for its tests `items`."""
+def repeat_words(
+    config: pytest.Config, items: Sequence[Any], series: Series, seed: int, job: int
+) -> list[str]:
+    """Return the command that repeats the `job` of `series` with `seed`, for its tests `items`."""
     words = [str(config.cwd_relative_nodeid(each.nodeid)) for each in items]
     if items[1:] and common_name(series.search):
         name = items[0].prop.name
         words = [words[0].partition("::")[0], "-k", name.removeprefix(invariant_of(name))]
-    options = "--happysim-seed", str(job.seed), "--happysim-job", str(job.number)
-    return repeat_line(["pytest", *words, *options])
+    return ["pytest", *words, "--happysim-seed", str(seed), "--happysim-job", str(job)]

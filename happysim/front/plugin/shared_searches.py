@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, NoReturn, Protocol, TypeGuard
 
 import pytest
 
 from happysim.content.plain_text import plain
-from happysim.front.long_checks import shrinking_seconds, summary_lines
+from happysim.front.long_checks import repeat_line, shrinking_seconds, summary_lines
 from happysim.front.plugin.failure_reports import FailureReports, ReportedTest, Searched, key_of
 from happysim.front.plugin.property_host import origin_of
 from happysim.front.plugin.saved_violations import SavedViolations
@@ -18,9 +19,11 @@ from happysim.front.plugin.settings import search_settings, unused_limits
 from happysim.front.plugin.terminal import has_terminal, reporter_of
 from happysim.front.policy_options import group_by_policy, policy_text
 from happysim.front.reporting.progress import ProgressLog
+from happysim.front.reporting.reporter import Shown
 from happysim.front.reporting.results import ResultStatus, result_of
 from happysim.front.reporting.search_listener import SearchListener
 from happysim.front.reporting.state_growth import growth_in, needs_bound, proved_bound_in
+from happysim.front.reporting.trace_commands import quoted
 from happysim.front.unused_code_warnings import UnusedCodeWarnings
 from happysim.runner.observer import Observer
 from happysim.runner.queued_search import QueuedSearch
@@ -36,8 +39,9 @@ from happysim.spec.suite import is_of_suite
 from happysim.spec.verdict import Broken
 
 if TYPE_CHECKING:
-    from happysim.runner.long_check import Series
+    from happysim.front.findings import Findings
     from happysim.runner.seeded_jobs import Job
+    from happysim.runner.series import Series
 
 
 class PropertyTest(ReportedTest, Protocol):
@@ -140,7 +144,8 @@ class SharedSearches(Observer):
         self.runner = Runner(self, *map(self.chosen.given.get, ("workers", "executor")))
         # Under `--happysim-for`: the commands that repeat the failures.
         self.repeat_lines: dict[Property, str] = {}
-        self._shown_by_jobs: set[int] = set()
+        self._shown_by_jobs: dict[int, Shown] = {}
+        self._findings: Findings | None = None
         self._unused_code = UnusedCodeWarnings(each.prop for each in self._tests)
 
     def report(self, item: PropertyTest) -> Report:
@@ -239,6 +244,7 @@ class SharedSearches(Observer):
 
     def _search_for_long(self, queue: list[TestsSearch]) -> None:
         """Make the searches of `queue`, and then their jobs, in their share of the time."""
+        from happysim.front.findings import Findings  # noqa: PLC0415 - seldom needed
         from happysim.front.plugin.long_session import share_of  # noqa: PLC0415 - seldom needed
 
         config, runner = self.session.config, self.runner
@@ -249,6 +255,7 @@ class SharedSearches(Observer):
         counts = len(queue), len(left), len({*numbers.values()})
         long = runner.long = share_of(config, self.chosen.given, *counts)
         self._awaited = None
+        findings = self._findings = Findings(reporter_of(config), knows_saved=False)
         runner.run(queue)
         limit = self.failures.seconds
         try:
@@ -257,6 +264,8 @@ class SharedSearches(Observer):
             self.failures.seconds = limit
             if runner.series and runner.is_interrupted:
                 reporter_of(config).write(summary_lines(long, runner.series, reporter_of(config)))
+            if has_terminal(config):
+                reporter_of(config).write(findings.lines())
 
     # -- the events of the runner ------------------------------------------------------------------
 
@@ -318,12 +327,16 @@ class SharedSearches(Observer):
 
     def on_jobs(self, queued: TestsSearch, series: Series, job: Job | None) -> None:
         """Print the new failures of `series`, and the command that repeats their `job`."""
-        from happysim.front.plugin.long_session import repeat_line_of  # noqa: PLC0415 - as above
+        from happysim.front.findings import Source  # noqa: PLC0415 - as above
+        from happysim.front.plugin.long_session import repeat_words  # noqa: PLC0415 - as above
 
-        config, failures = self.session.config, self.failures
-        if self.runner.long is not None and self.runner.long.is_interrupted:
+        config, failures, long = self.session.config, self.failures, self.runner.long
+        assert long is not None
+        assert self._findings is not None
+        if long.is_interrupted:
             reporter_of(config).hurry()
-        line = repeat_line_of(config, queued.items, series, job) if job else ""
+        words_of = partial(repeat_words, config, queued.items, series, long.seed)
+        line = repeat_line(words_of(job.number)) if job else ""
         failures.seconds = shrinking_seconds(self.limits["seconds"], self.runner.seconds_left)
         for item in queued.items:
             result = result_of(item.prop, series.report)
@@ -332,11 +345,19 @@ class SharedSearches(Observer):
                 continue
             self.repeat_lines.setdefault(item.prop, line)
             if id(found) not in self._shown_by_jobs:
-                self._shown_by_jobs.add(id(found))
                 test = item, series.report
-                text = failures.shown(found, test, [test]).text
+                shown = self._shown_by_jobs[id(found)] = failures.shown(found, test, [test])
                 if has_terminal(config):
-                    reporter_of(config).write(filter(None, [text, line]))
+                    reporter_of(config).write(filter(None, [shown.text, line]))
+        ids = (id(verdict) for verdict in series.report.verdicts.values())
+        source = Source(
+            key_of(queued.items[0]),
+            lambda number: quoted(words_of(number)),
+            [item.prop for item in queued.items if _may_fail(item)],
+            [self._shown_by_jobs[each] for each in ids if each in self._shown_by_jobs],
+            origin_of(queued.items[0]),
+        )
+        self._findings.take(series, source, failures.seconds)
 
     # -- failures ----------------------------------------------------------------------------------
 

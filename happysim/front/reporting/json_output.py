@@ -54,6 +54,8 @@ class Document:
     errors: list[Fields] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     interrupted: bool = False
+    # The fields that only a long check has.
+    of_long_check: Fields = field(default_factory=dict)
 
     def add(  # noqa: PLR0913 - each is a keyword, and a field of the result
         self,
@@ -104,6 +106,7 @@ class Document:
                 "results": self.results,
                 "errors": self.errors,
                 "notes": self.notes,
+                **self.of_long_check,
             }
         )
 

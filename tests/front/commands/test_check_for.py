@@ -44,7 +44,7 @@ def test_each_failure_is_saved_and_found_again_while_the_others_go_on(project):
     project.write("dice.py", DICE)
     targets = "dice.py::no_triple_five", "dice.py::no_straight"
     assert project.run("check", *targets).code == 0
-    said = project.run("check", *targets, "--for", "8h", "--seed", "3")
+    said = project.run("check", *targets, "--for", "10s", "--seed", "3")
     assert said.code == 1
     assert "2 failed" in said.out
     traces = sorted(project.root.glob(".happysim/*/*.trace"))
@@ -61,12 +61,13 @@ def test_a_suite_has_the_same_output_for_any_workers_and_a_short_command(project
     monkeypatch.setattr(worker_searches, "_STEPS_ALONE", 0)
     project.write("mine.py", SUITE)
     one, three = (
-        project.run("check", "mine.py", "--for", "1h", "--seed", "3", "--workers", each)
+        project.run("check", "mine.py", "--for", "1h", "-x", "--seed", "3", "--workers", each)
         for each in "13"
     )
     assert one == three
-    words = next(each for each in repeats_in(one.out) if "rare" in each[1])
-    assert words[:4] == ["check", "mine.py::mine[rare]", "--seed", "3"]
+    (words,) = repeats_in(one.out)
+    assert words[1] in ("mine.py::mine[rare]", "mine.py::mine[other]")
+    assert words[2:4] == ["--seed", "3"]
     assert project.run(*words).code == 1
 
 

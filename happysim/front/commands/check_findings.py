@@ -1,0 +1,85 @@
+"""The findings of `happysim check --for`: which are known, and where their summary goes."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Collection, Sequence
+from pathlib import Path
+
+from happysim.front.commands.scenario_search import ScenarioSearch
+from happysim.front.discovery.source_files import TRACE_FOLDER, trace_files
+from happysim.front.findings import Findings, Source
+from happysim.front.findings_output import findings_fields, markdown_lines
+from happysim.front.long_checks import common_name, job_totals
+from happysim.front.options import UsageError
+from happysim.front.policy_options import words_of
+from happysim.front.reporting.reporter import Reporter, Shown
+from happysim.front.reporting.trace_commands import quoted
+from happysim.runner.series import Series
+from happysim.spec.property import Property
+
+# The folder of the traces that a project keeps as tests.
+_KEPT_FOLDER = "traces"
+
+
+class CheckFindings:
+    """The findings of `searches`. Create it before they begin, because it replays saved traces."""
+
+    def __init__(
+        self, options: argparse.Namespace, reporter: Reporter, searches: Sequence[ScenarioSearch]
+    ) -> None:
+        self._options = options
+        self._findings = Findings(reporter, knows_saved=not options.job)
+        self._append("")  # So that a wrong path does not cost a night.
+        if not (options.job or options.exitfirst):
+            folders = filter(None, (Path(_KEPT_FOLDER), Path(TRACE_FOLDER), options.save))
+            paths = (path for folder in folders if folder.is_dir() for path in trace_files(folder))
+            unique = {path.resolve(): path for path in paths}.values()
+            groups = [(each.search, each.group) for each in searches]
+            self._findings.replay_saved(unique, Path.cwd(), groups)
+
+    @property
+    def has_new(self) -> bool:
+        """Whether some finding is not known."""
+        return self._findings.has_new
+
+    def repeat_words(self, search: ScenarioSearch, job: int) -> list[str]:
+        """Return the command that repeats the `job` of `search`."""
+        name = common_name(search.search)
+        names = [name] if name else [each.name for each in search.properties]
+        words = ["happysim", "check", *(f"{search.path}::{each}" for each in names)]
+        words += words_of(self._options)
+        if self._options.coverage:
+            words.append("--coverage")
+        return [*words, "--job", str(job)]
+
+    def take(
+        self,
+        search: ScenarioSearch,
+        series: Series,
+        expected: Collection[Property],
+        shown: Sequence[Shown],
+        seconds: float | None,
+    ) -> None:
+        """Add the findings of the `series` of `search`; see `Source` and `Findings.take`."""
+
+        def repeat(job: int) -> str:
+            return quoted(self.repeat_words(search, job))
+
+        self._findings.take(series, Source(search.group, repeat, expected, shown), seconds)
+
+    def conclude(self, every: Sequence[Series]) -> None:
+        """Print the findings of `every` series, and add them to the JSON and the Markdown file."""
+        findings = self._findings
+        findings.reporter.write(findings.lines())
+        self._options.document.of_long_check = findings_fields(findings)
+        self._append("".join(f"{line}\n" for line in markdown_lines(findings, job_totals(every))))
+
+    def _append(self, text: str) -> None:
+        if (path := self._options.markdown) is None:
+            return
+        try:
+            with path.open("a", encoding="utf-8") as file:
+                file.write(text)
+        except OSError as error:
+            raise UsageError(f"--markdown {path}: cannot be written: {error.strerror}") from None

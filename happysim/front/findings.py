@@ -1,0 +1,273 @@
+"""The findings of a long check: each kind of failure once, with its trace, and whether it is new.
+
+One bug usually fails an invariant of a suite in several scenarios, so those share a finding.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import NamedTuple
+
+from happysim.content.plain_text import count_of
+from happysim.errors import HappysimError
+from happysim.front.reporting.replay_text import verdict_of
+from happysim.front.reporting.reporter import Reporter, Shown
+from happysim.front.reporting.trace_commands import Origin
+from happysim.runner.seeded_jobs import Failure, fails_first_as, kind_of_verdict
+from happysim.runner.series import Finding, Series
+from happysim.runner.worker_searches import Search
+from happysim.spec.failure_kinds import skipping
+from happysim.spec.property import Property, Sort
+from happysim.spec.report import JobOutcome
+from happysim.spec.suite import invariant_of
+from happysim.spec.verdict import Broken
+from happysim.trace.file.apply_renames import renamed
+from happysim.trace.file.storage import read
+from happysim.trace.replay import Replayed, replay
+
+NO_MESSAGE = "it has no message, so all its bugs count as one; return a text instead of False"
+
+
+class Source(NamedTuple):
+    """What a front end knows about a search.
+
+    Attributes:
+        group: Equal for the searches of one suite, or else of one scenario.
+        repeat: Returns the command that repeats the job of a number.
+        expected: The properties whose violations are no findings, because of an `xfail` mark.
+        shown: The counterexamples that it has saved itself.
+        origin: What a replay of their traces must set up.
+    """
+
+    group: Hashable
+    repeat: Callable[[int], str]
+    expected: Collection[Property] = ()
+    shown: Iterable[Shown] = ()
+    origin: Origin | None = None
+
+
+@dataclass
+class Entry:
+    """A finding in the summary, which stands for its `findings` in one or more searches.
+
+    Attributes:
+        name: That of the property, or of the scenario if there is none.
+        scenario: The first scenario in which it occurred.
+        command: Repeats the first job in which it occurred. It is empty if there is none.
+        is_known: Whether a trace of its kind, saved before the check, still fails.
+        trace: Its shortest trace.
+        steps: The length of that.
+        is_own: Whether `Findings` has saved that trace, and so may replace it.
+    """
+
+    name: str
+    scenario: str
+    command: str
+    findings: list[Finding] = field(default_factory=list)
+    is_known: bool = False
+    trace: Path | None = None
+    steps: int | None = None
+    is_own: bool = False
+
+    @property
+    def count(self) -> int:
+        """The number of jobs in which it has occurred. An ordinary check counts as one."""
+        return sum(finding.count for finding in self.findings)
+
+    @property
+    def text(self) -> str:
+        """The first line of its first description."""
+        return self.findings[0].text.partition("\n")[0]
+
+    @property
+    def lacks_message(self) -> bool:
+        """Whether its property could tell its bugs apart by a message, but has only failed."""
+        prop = self.findings[0].prop
+        return prop is not None and not (self.text or prop.is_of_liveness)
+
+
+class _SavedTrace(NamedTuple):
+    path: Path
+    steps: int
+
+
+@dataclass
+class Findings:
+    """Collects the findings of all searches, and lets `reporter` draw and save each kind.
+
+    Attributes:
+        knows_saved: Whether the saved traces are replayed first, so that a finding is new or known.
+        entries: By group, name and kind.
+        gone: The traces from before the check that no longer fail.
+    """
+
+    reporter: Reporter
+    knows_saved: bool = True
+    entries: dict[Hashable, Entry] = field(default_factory=dict)
+    gone: list[Path] = field(default_factory=list)
+    _known: dict[Hashable, _SavedTrace] = field(default_factory=dict)
+
+    @property
+    def has_new(self) -> bool:
+        """Whether some finding is not known."""
+        return any(not entry.is_known for entry in self.entries.values())
+
+    def replay_saved(
+        self, paths: Iterable[Path], root: Path, searches: Sequence[tuple[Search, Hashable]]
+    ) -> None:
+        """Replay those of the traces at `paths` that belong to `searches`, each with its group."""
+        modules = {search.home.__name__ for search, _ in searches if search.home}
+        for path in paths:
+            try:
+                trace = read(path)
+                if trace.test or renamed(trace, root).prop.partition(":")[0] not in modules:
+                    continue
+                replayed = replay(trace, root)
+            except HappysimError as error:
+                self.reporter.write([f"{path} was not replayed, so its bug is not known: {error}"])
+                continue
+            for search, group in searches:
+                if (prop := _property_of(replayed, search)) is not None:
+                    self._add_saved(path, replayed, prop, group)
+                    break
+
+    def _add_saved(self, path: Path, replayed: Replayed, prop: Property, group: Hashable) -> None:
+        if not replayed.broken:
+            self.gone.append(path)
+            return
+        verdict = verdict_of(replayed)
+        assert isinstance(verdict, Broken)
+        saved = _SavedTrace(path, len(verdict.schedule))
+        key = _key_of(
+            group,
+            verdict.of if verdict.of.sort is Sort.NO_RAISE else prop,
+            kind_of_verdict(verdict),
+        )
+        self._known[key] = min(self._known.get(key, saved), saved, key=lambda each: each.steps)
+
+    def take(self, series: Series, source: Source, seconds: float | None) -> None:
+        """Add the findings of `series`, and save those without a trace. Shrink for `seconds`."""
+        shown = [each for each in source.shown if isinstance(each.verdict, Broken) and each.trace]
+        is_expected = all(prop in source.expected for prop in series.search.properties)
+        for finding in series.findings.values():
+            if finding.prop in source.expected or (finding.prop is not None and is_expected):
+                continue
+            entry = self._entry(finding, series, source)
+            if finding.verdict is None or entry.is_known:
+                continue
+            for each in shown:
+                assert isinstance(each.verdict, Broken)
+                is_same = each.verdict.of.name == finding.verdict.of.name
+                if is_same and kind_of_verdict(each.verdict) == finding.kind:
+                    self._offer(entry, each, is_own=False)
+            if entry.steps is None or len(finding.verdict.schedule) < entry.steps:
+                self._show(entry, finding, source, seconds)
+
+    def _entry(self, finding: Finding, series: Series, source: Source) -> Entry:
+        """Return the entry of `finding`, to which it is added if it is new."""
+        scenario = str(series.search.scenario)
+        key: Hashable = source.group, finding.outcome
+        if finding.prop is not None:
+            key = _key_of(source.group, finding.prop, finding.kind)
+        if key not in self.entries:
+            name = scenario if finding.prop is None else invariant_of(finding.prop.name)
+            command = source.repeat(finding.job) if finding.job else ""
+            self.entries[key] = entry = Entry(name, scenario, command)
+            if key in self._known:
+                entry.is_known, (entry.trace, entry.steps) = True, self._known[key]
+        entry = self.entries[key]
+        if finding not in entry.findings:
+            entry.findings.append(finding)
+        return entry
+
+    def _offer(self, entry: Entry, shown: Shown, is_own: bool) -> None:
+        """Take the trace of `shown` for `entry`, if it is the first or a shorter one."""
+        steps = len(shown.verdict.schedule)
+        if entry.steps is not None and entry.steps <= steps:
+            return
+        if entry.is_own and entry.trace not in (None, shown.trace):
+            entry.trace.unlink(missing_ok=True)
+        entry.trace, entry.steps, entry.is_own = shown.trace, steps, is_own
+
+    def _show(self, entry: Entry, finding: Finding, source: Source, seconds: float | None) -> None:
+        """Shrink and save the run of `finding`. Draw it, unless `entry` has been drawn before."""
+        assert finding.verdict is not None
+        verdict = self._shrunk(Failure(finding.verdict.of, finding.kind, finding.verdict), seconds)
+        if entry.steps is None:
+            shown = self.reporter.shown(verdict, origin=source.origin)
+            command = [f"find it again: {entry.command}"] if entry.command else []
+            self.reporter.write([shown.text, *command])
+        else:
+            shown = self.reporter.line(verdict, "", source.origin)
+        self._offer(entry, shown, is_own=True)
+
+    def _shrunk(self, failure: Failure, seconds: float | None) -> Broken:
+        """Return the shrunk run of `failure`, which is still of its kind."""
+        verdict = failure.verdict
+
+        def is_other(prop: Property, reason: str) -> bool:
+            if prop.name != verdict.of.name or prop.sort is Sort.NO_RAISE:
+                return False
+            return kind_of_verdict(replace(verdict, reason=reason)) != failure.kind
+
+        with skipping(is_other):
+            # A shorter run of another kind may exist, which a replay would not skip.
+            shrunk = replace(self.reporter.shrunk(verdict, seconds), shortest=False)
+        is_same = kind_of_verdict(shrunk) == failure.kind
+        return shrunk if is_same and fails_first_as(failure._replace(verdict=shrunk)) else verdict
+
+    def lines(self) -> list[str]:
+        """Return the summary: the new findings, the known ones, and the traces that pass now."""
+        screen, lines = self.reporter.screen, list[str]()
+        if self.entries:
+            lines.append(screen.styled(self.title, "bold"))
+        for entry in self.in_order():
+            said = f"{entry.name}: {entry.text}" if entry.text else entry.name
+            if self.knows_saved:
+                said = f"{'known' if entry.is_known else 'new'}: {said}"
+            lines += screen.wrapped(said, 2)
+            lines.append(f"    {_details(entry)}")  # Not wrapped, so that it can be copied.
+            if entry.lacks_message:
+                lines += screen.wrapped(NO_MESSAGE, 4)
+        if self.gone:
+            lines.append(screen.styled("gone: these saved traces no longer fail", "bold"))
+            lines += [f"  {path}" for path in self.gone]
+        return lines
+
+    @property
+    def title(self) -> str:
+        """The numbers of new and of known findings."""
+        if not self.knows_saved:
+            return f"findings: {len(self.entries)}"
+        known = sum(entry.is_known for entry in self.entries.values())
+        return f"findings: {len(self.entries) - known} new, {known} known"
+
+    def in_order(self) -> list[Entry]:
+        """Return the entries, the new ones first."""
+        return sorted(self.entries.values(), key=lambda entry: entry.is_known)
+
+
+def _details(entry: Entry) -> str:
+    found = f"found {count_of(entry.count, 'time')}"
+    if entry.trace is not None and entry.steps is not None:
+        return f"{found}; {count_of(entry.steps, 'step')} in {entry.trace}"
+    return f"{found}; to repeat it: {entry.command}" if entry.command else found
+
+
+def _key_of(group: Hashable, prop: Property, kind: str) -> Hashable:
+    return group, JobOutcome.FOUND, invariant_of(prop.name), kind
+
+
+def _property_of(replayed: Replayed, search: Search) -> Property | None:
+    """Return the property of `search` that a trace was `replayed` for, if it has findings."""
+    prop, scenario = replayed.prop, search.scenario
+    if prop.scenario.function is not scenario.function:
+        return None
+    if not all(argument in prop.scenario.arguments for argument in scenario.arguments):
+        return None
+    if prop.sort is Sort.NO_RAISE:
+        return prop
+    own = (each for each in search.properties if each.function is prop.function)
+    return next((e for e in own if not e.must_break and e.sort is not Sort.REACHABLE), None)

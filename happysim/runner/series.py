@@ -1,0 +1,210 @@
+"""`Series`: the jobs of one search in a long check, with the outcome of each and their findings."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass, field, replace
+
+from happysim.cluster.job_pool import DIED
+from happysim.errors import HappysimError
+from happysim.model.note import Note, NoteKind, info
+from happysim.runner.seeded_jobs import (
+    Failure,
+    Job,
+    JobError,
+    JobResult,
+    decided_in,
+    failures_in,
+    open_in,
+    with_job,
+)
+from happysim.runner.worker_searches import Search
+from happysim.sandbox.watchdog import Hang
+from happysim.spec.property import Property, Sort
+from happysim.spec.report import JobOutcome, JobTotals, Report
+from happysim.spec.seen_states import sample_of
+from happysim.spec.verdict import Broken, Unknown
+from happysim.spec.witness import INCONCLUSIVE
+
+# The most findings of one property.
+KINDS_MAX = 10
+# A call that has taken half of its job's time when that is up is taken for an endless loop. These
+# are the least and the most seconds for that.
+_HANG_SECONDS_MIN, _HANG_SECONDS_MAX = 1.0, 5.0
+# A search gets no more jobs once so many in a row have hung or died.
+_LOST_IN_A_ROW_MAX = 10
+# The `detail` of the warning that most jobs were cut or lost.
+_MOSTLY_UNFINISHED = "mostly unfinished"
+
+
+@dataclass(eq=False)
+class Finding:
+    """One kind of failure of a search.
+
+    Attributes:
+        outcome: That of the jobs in which it occurs.
+        text: Its first description.
+        job: The number of the first job in which it occurred, or 0 for the ordinary check.
+        prop: The violated property, if it has a counterexample.
+        kind: Its kind among the failures of that.
+        verdict: Its shortest counterexample so far, as it was found.
+        count: The number of jobs in which it has occurred. The ordinary check counts as one.
+    """
+
+    outcome: JobOutcome
+    text: str
+    job: int
+    prop: Property | None = None
+    kind: str = ""
+    verdict: Broken | None = None
+    count: int = 0
+
+
+@dataclass(eq=False)
+class Series:
+    """The jobs of one `search`. If it `goes_on`, a violated property stays open.
+
+    Attributes:
+        report: That of the ordinary check, with the results of the jobs so far.
+        error: The exception that has ended the series.
+        findings: By outcome, name of the property and kind.
+    """
+
+    search: Search
+    report: Report
+    goes_on: bool = False
+    error: Exception | None = None
+    totals: JobTotals = field(default_factory=JobTotals)
+    findings: dict[tuple[JobOutcome, str, str], Finding] = field(default_factory=dict)
+    _states: list[int] = field(default_factory=list)
+    _has_runs: bool = True
+    # Whether a run has led to an error of the model itself, such as a property that raises.
+    _has_misuse: bool = False
+    _lost_in_a_row: int = 0
+
+    def __post_init__(self) -> None:
+        for failure in failures_in(self.report):
+            self._add_failure(failure, 0)
+
+    @property
+    def is_open(self) -> bool:
+        """Whether another job may find something."""
+        if self.error or self._has_misuse or not self._has_runs:
+            return False
+        if not self.goes_on:
+            return not self.findings and bool(open_in(self.report))
+        is_lost = self._lost_in_a_row >= _LOST_IN_A_ROW_MAX
+        return not is_lost and bool(self.findings or open_in(self.report))
+
+    def take(self, job: Job, result: JobResult | JobError | Exception | str) -> bool:
+        """Record how `job` has ended, which is `DIED` if it has no `result`.
+
+        Return whether that is news: a decision, a new finding, or a shorter run for one.
+        """
+        outcome, text = _outcome_of(job, result)
+        outcomes = Counter(self.totals.outcomes) + Counter([outcome])
+        jobs = self.totals.jobs + 1
+        self.totals = replace(self.totals, seed=job.seed, jobs=jobs, outcomes=dict(outcomes))
+        is_lost = outcome in (JobOutcome.HUNG, JobOutcome.DIED)
+        self._lost_in_a_row = self._lost_in_a_row + 1 if is_lost else 0
+        is_news = isinstance(result, JobResult) and self._add_result(job, result)
+        if text:
+            key = outcome, "", ""
+            is_news |= key not in self.findings
+            said = f"job {job.number} with the seed {job.seed} {text}"
+            self.findings.setdefault(key, Finding(outcome, said, job.number)).count += 1
+            if outcome is JobOutcome.RAISED:
+                self.error = result if isinstance(result, Exception) else HappysimError(said)
+        self.report = self._with_conclusions(self.report)
+        return is_news
+
+    def _add_result(self, job: Job, result: JobResult) -> bool:
+        more, totals = result.report, self.totals
+        note = info(f"found by job {job.number} with the seed {job.seed}")
+        noted = {prop: replace(e, notes=(*e.notes, note)) for prop, e in more.verdicts.items()}
+        more = replace(more, verdicts=noted, warnings=(*map(_with_call, more.warnings),))
+        decided = decided_in(more, self.report)
+        states = sample_of([*self._states, *result.states])
+        self.totals = replace(
+            totals,
+            runs=totals.runs + more.runs,
+            steps=totals.steps + more.steps,
+            last_new=totals.last_new if states == self._states else totals.jobs,
+            found={**totals.found, **{prop.name: job.number for prop in decided}},
+        )
+        self._states, self._has_runs = states, bool(more.steps) or more.stopped != "runs"
+        self.report = with_job(self.report, more)
+        is_news = bool(decided)
+        for failure in result.failures:
+            verdict = replace(failure.verdict, notes=(*failure.verdict.notes, note))
+            is_news |= self._add_failure(failure._replace(verdict=verdict), job.number)
+        return is_news
+
+    def _add_failure(self, failure: Failure, job: int) -> bool:
+        """Count `failure`, and return whether it is of a new kind or has a shorter run."""
+        prop, kind, verdict = failure
+        self._has_misuse |= verdict.reason in (verdict.of.scenario.errors or ())
+        key = JobOutcome.FOUND, prop.name, kind
+        if key not in self.findings:
+            if sum(name == prop.name for _, name, _ in self.findings) >= KINDS_MAX:
+                return False
+            self.findings[key] = Finding(JobOutcome.FOUND, verdict.reason, job, prop, kind)
+        finding = self.findings[key]
+        finding.count += 1
+        if finding.verdict is not None and len(finding.verdict.schedule) <= len(verdict.schedule):
+            return False
+        finding.verdict = verdict
+        return True
+
+    def _with_conclusions(self, report: Report) -> Report:
+        """Return `report` with what follows from the outcomes of the jobs."""
+        totals, verdicts = self.totals, dict(report.verdicts)
+        lost = [each for each in self.findings.values() if each.prop is None]
+        if lost:
+            notes = (Note(NoteKind.INFO, "a job has not ended as it should", detail=INCONCLUSIVE),)
+            for prop in open_in(report):
+                verdicts[prop] = Unknown(prop, reason=lost[0].text, notes=notes)
+        elif totals.runs:
+            for prop in report.undecided:
+                said = "not reached" if prop.sort is Sort.REACHABLE else "no violation"
+                reason = f"{said} in {report.runs:,} runs; {totals.outlook}"
+                verdicts[prop] = Unknown(prop, reason=reason, notes=report[prop].notes)
+        warnings = [e for e in report.warnings if getattr(e, "detail", None) != _MOSTLY_UNFINISHED]
+        if 2 * (unfinished := sum(totals.unfinished.values())) > totals.jobs:
+            text = (
+                f"{unfinished:,} of {totals.jobs:,} jobs did not make all their runs, because they "
+                "ran out of time or memory, hung or died"
+            )
+            warnings.append(
+                Note(NoteKind.WARNING, text, "most jobs were cut", "", _MOSTLY_UNFINISHED)
+            )
+        return replace(report, verdicts=verdicts, warnings=tuple(warnings), jobs=totals)
+
+
+def _outcome_of(job: Job, result: JobResult | JobError | Exception | str) -> tuple[JobOutcome, str]:
+    """Return how `job` has ended, and what went wrong if that is a finding of its own."""
+    if isinstance(result, JobError):
+        return JobOutcome.RAISED, f"raised an error: {result.text}"
+    if isinstance(result, Exception):
+        return JobOutcome.RAISED, f"raised an error: {result}"
+    if not isinstance(result, JobResult):
+        assert result is DIED
+        return JobOutcome.DIED, "killed its process twice, as a crash of the interpreter does"
+    patience = min(_HANG_SECONDS_MAX, max(_HANG_SECONDS_MIN, job.seconds / 2))
+    for warning in result.report.warnings:
+        hang = getattr(warning, "detail", None)
+        if isinstance(hang, Hang) and hang.seconds >= patience:
+            return JobOutcome.HUNG, f"did not end: {hang}"
+    if result.failures:
+        return JobOutcome.FOUND, ""
+    stopped = result.report.stopped
+    is_cut = stopped in ("memory", "worker") or (stopped == "seconds" and not job.is_last)
+    return JobOutcome.CUT if is_cut else JobOutcome.CLEAN, ""
+
+
+def _with_call(warning: str) -> str:
+    """Name the call in a `warning` of one that did not return, as no verdict of a job is shown."""
+    hang = getattr(warning, "detail", None)
+    if not isinstance(hang, Hang):
+        return warning
+    return Note(NoteKind.WARNING, f"{warning}: {hang}", detail=hang)

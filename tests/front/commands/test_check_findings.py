@@ -1,0 +1,150 @@
+"""`happysim check --for` lists each kind of failure once, and says whether it is new."""
+
+import json
+import os
+import shlex
+import sys
+from itertools import islice
+
+import pytest
+
+from happysim.runner import long_check, seeded_jobs
+
+MODEL = """
+import os
+from happysim import Node, World, action, always, bounded, uniform
+
+class Dial(Node):
+    count: int = 0
+    is_high: bool = False
+
+    @action
+    def up(self, host):
+        self.count += 1
+        if self.count == 4:
+            self.is_high = True
+        HOOK
+
+@bounded(by=uniform(runs=1, steps=6), unknown_passes=True)
+def dials():
+    return World.of(Dial("a"), Dial("b"), allows=["processes"])
+
+@always(dials)
+def sane(world):
+    a, b = world["a"].count, world["b"].count
+    return VERDICT
+"""
+TWO_BUGS = 'f"a is ahead by {a}" if a > b == 0 else b < 5 or f"b is at {b}, and a at {a}"'
+
+
+@pytest.fixture(autouse=True)
+def _few_small_jobs(monkeypatch):
+    """End a check after some jobs, however busy the machine is."""
+    jobs = long_check.LongCheck._jobs
+    monkeypatch.setattr(long_check.LongCheck, "_jobs", lambda *given: islice(jobs(*given), 5))
+    monkeypatch.setattr(seeded_jobs, "_WORK_MIN", 5000)
+
+
+def night(project, *options, verdict=TWO_BUGS, hook="pass", seed="1"):
+    project.write("dials.py", MODEL.replace("VERDICT", verdict).replace("HOOK", hook))
+    said = project.run("check", "dials.py", "--for", "1h", "--seed", seed, "--json", *options)
+    return said, json.loads(said.out)
+
+
+def test_each_kind_gets_its_shortest_trace_and_is_known_until_it_is_fixed(project):
+    said, first = night(project, "--new-only", "--markdown", "summary.md")
+    assert said.code == 1
+    kinds = {each["kind"]: each["steps"] for each in first["findings"] if not each["known"]}
+    assert kinds == {"_ is ahead by _": 1, "_ is at _ at _": 5}
+    assert all(each["count"] > 1 for each in first["findings"])
+    assert "findings: 2 new, 0 known" in said.err
+    assert (project.root / "summary.md").read_text().count("| **new** |") == 2
+    assert len([*project.root.rglob("*.trace")]) == 2
+
+    said, second = night(project, "--new-only", seed="2")
+    assert said.code == 0
+    assert [each["known"] for each in second["findings"]] == [True, True]
+    assert night(project, seed="2")[0].code == 1
+
+    said, third = night(project, "--new-only", verdict="b < 5 or 'b overflows'")
+    assert said.code == 1
+    assert [(each["text"], each["steps"]) for each in third["findings"]] == [("b overflows", 5)]
+
+
+def test_a_trace_that_passes_is_listed_as_gone(project):
+    traces = sorted(each["trace"] for each in night(project)[1]["findings"])
+    said, fixed = night(project, verdict="a + b >= 0")
+    assert (said.code, fixed["findings"], sorted(fixed["gone"])) == (0, [], traces)
+    assert "no longer fail" in said.err
+
+
+def test_a_failure_that_only_follows_another_is_no_finding(project):
+    _, document = night(project, verdict="{2: 'the cause', 3: 'its effect'}.get(a, True)")
+    assert [each["text"] for each in document["findings"]] == ["the cause"]
+
+
+def test_the_command_of_a_job_finds_all_its_kinds_again(project):
+    (command,) = filter(None, (each["command"] for each in night(project)[1]["findings"][-1:]))
+    said = project.run(*shlex.split(command)[1:])
+    assert "a is ahead" in said.out
+    assert "b is at" in said.out
+
+
+def test_exitfirst_stops_at_the_first_violation(project):
+    said, _ = night(project, "-x")
+    assert said.code == 1
+    assert len([*project.root.rglob("*.trace")]) == 1
+
+
+def test_a_property_without_a_message_is_named(project):
+    said, document = night(project, verdict="a != 2 and b != 5")
+    assert [each["lacks_message"] for each in document["findings"]] == [True]
+    assert "it has no message" in said.err
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="needs forked workers")
+def test_a_job_that_dies_is_a_finding_with_its_command(project):
+    said, document = night(project, verdict="a >= 0", hook="self.count < 6 or os._exit(1)")
+    (finding,) = document["findings"]
+    assert said.code == 3
+    assert finding["outcome"] == "died"
+    assert finding["command"].endswith(f"--job {finding['job']}")
+    assert document["results"][0]["details"]["jobs"]["outcomes"]["died"] == finding["count"]
+
+
+def test_jobs_that_are_mostly_cut_do_not_pass_in_strict_mode(project, monkeypatch):
+    monkeypatch.setattr(seeded_jobs, "_WORK_MIN", 10**12)
+    monkeypatch.setattr(long_check, "_JOB_SECONDS_MAX", 0.05)
+    said, _ = night(project, verdict="a >= 0")
+    assert said.code == 0
+    assert "5 jobs (5 cut)" in said.err
+    assert night(project, "--strict", verdict="a >= 0")[0].code == 3
+
+
+def test_an_error_that_only_a_worker_has_met_is_reported(project):
+    verdict = f"b < 6 or os.getpid() == {os.getpid()} or 1 / 0"
+    said, document = night(project, verdict=verdict)
+    assert said.code == 2
+    assert [each["outcome"] for each in document["findings"]] == ["raised"]
+    assert "ZeroDivisionError" in document["errors"][0]["message"]
+
+
+def test_coverage_includes_the_jobs(project):
+    hook = "if self.count == 6:\n            self.is_high = False"
+    project.write("dials.py", MODEL.replace("VERDICT", "a >= 0").replace("HOOK", hook))
+    assert "is never true" in project.run("check", "dials.py", "--coverage").out
+    assert "is never true" not in night(project, "--coverage", verdict="a >= 0", hook=hook)[0].err
+
+
+@pytest.mark.parametrize(
+    ("options", "error"),
+    [
+        (["--new-only"], "need --for"),
+        (["--for", "1s", "--markdown", "nowhere/summary.md"], "cannot be written"),
+    ],
+)
+def test_a_wrong_option_is_rejected_before_the_night(project, options, error):
+    project.write("dials.py", MODEL.replace("VERDICT", "True").replace("HOOK", "pass"))
+    said = project.run("check", "dials.py", *options)
+    assert said.code == 2
+    assert error in said.err
