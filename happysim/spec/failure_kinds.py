@@ -23,7 +23,9 @@ _INNERMOST_GROUP = re.compile(r"\w*(?:\([^()\[\]{}]*\)|\[[^()\[\]{}]*\]|\{[^()\[
 _VALUE = re.compile(r"-?[\w#.~@/-]*\d[\w#~@/-]*(?:\.\d+)*|\b(?:None|True|False)\b")
 _ENUMERATION = re.compile(r"_(?:(?:,| and|, and| or)? ?_)+")
 # "1 vote was" and "2 votes were" are of one kind.
-_COUNTED_NOUN = re.compile(r"(?<=_ )(\w+?)(?:ies|es|s|y|e)?\b(?: (?:is|are|was|were|has|have)\b)?")
+_COUNTED_NOUN = re.compile(
+    r"(?<=_ )(\w{3,}?)(?:ies|es|s|y|e)?\b(?: (?:is|are|was|were|has|have)\b)?"
+)
 
 
 def kind_of_failure(prop: Property, reason: str, names: Collection[str]) -> str:

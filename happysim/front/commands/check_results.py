@@ -159,6 +159,8 @@ class CheckResults(Observer):
         assert self.findings is not None
         if job and len(self.shown) > shown_before and series.findings:
             self.reporter.write([repeat_line(self.findings.repeat_words(queued, job.number))])
+        if self.options.exitfirst:
+            return
         shown = [each for (number, _), (each, _) in self.shown.items() if number == queued.number]
         seconds = shrinking_seconds(queued.search.limit("seconds"), self.runner.seconds_left)
         self.findings.take(queued, series, self.expected, shown, seconds)
@@ -391,7 +393,7 @@ class CheckResults(Observer):
             add_unchecked(self.options.document, prop, home, "skipped", mark)
         summary.show(self.reporter)
         self.reporter.write([*self._skipped_lines(), *of_jobs])
-        if self.findings is not None and self.runner.series:
+        if self.findings is not None and self.runner.series and not self.options.exitfirst:
             self.findings.conclude(self.runner.series)
             if self.options.new_only and self.findings.has_new:
                 codes.add(ResultStatus.FAILED.value)

@@ -349,6 +349,8 @@ class SharedSearches(Observer):
                 shown = self._shown_by_jobs[id(found)] = failures.shown(found, test, [test])
                 if has_terminal(config):
                     reporter_of(config).write(filter(None, [shown.text, line]))
+        if not long.goes_on:
+            return
         ids = (id(verdict) for verdict in series.report.verdicts.values())
         source = Source(
             key_of(queued.items[0]),

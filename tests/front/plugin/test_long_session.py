@@ -2,11 +2,13 @@
 
 import re
 import shlex
+from itertools import islice
 
 import pytest
 
 from happysim.cluster import job_pool
 from happysim.runner import seeded_jobs, worker_searches
+from happysim.runner.long_check import LongCheck
 from tests.front.commands.test_check_for import DICE, SUITE
 
 
@@ -16,12 +18,15 @@ def _small_jobs(monkeypatch):
 
 
 @pytest.mark.slow
-def test_jobs_fail_their_tests_and_the_command_finds_it_again(project, run):
+def test_jobs_fail_their_tests_and_the_command_finds_it_again(project, run, monkeypatch):
+    jobs = LongCheck._jobs
+    monkeypatch.setattr(LongCheck, "_jobs", lambda *given: islice(jobs(*given), 12))
     project.write("mine.py", SUITE)
     run("mine.py").assert_outcomes(passed=3)
     result = run("mine.py", "--happysim-for", "8h", "--happysim-seed", "3")
     result.assert_outcomes(failed=3)
     assert re.search(r"mine\[rare\], seed 3: \d+ jobs", result.stdout.str())
+    assert "findings: 3" in result.stdout.str()
     commands = re.findall("find it again: pytest (.*)", result.stdout.str())
     words = shlex.split(next(each for each in commands if "rare" in each))
     assert words[:3] == ["mine.py", "-k", "[rare]"]
