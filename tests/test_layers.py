@@ -146,7 +146,8 @@ ORDERS = {
     "front": [
         "options reporting",
         "debugging discovery hypothesis_strategies policy_options unused_code_warnings web",
-        "long_checks reproduction verification",
+        "findings long_checks reproduction verification",
+        "findings_output",
         "commands pytest_plugin",
         "cli plugin",
     ],
@@ -216,6 +217,7 @@ DEFERRED = tuple(
     for each in (
         *("front.reporting.plain_console", "search.distributed", "sim", "smt", "trace.timed"),
         *("cluster.job_pool", "runner.long_check", "front.plugin.long_session"),
+        *("front.findings", "front.commands.check_findings"),
         *("search.beyond_bound", "search.state_sets", "search.timing"),
     )
 )

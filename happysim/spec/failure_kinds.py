@@ -10,14 +10,23 @@ import re
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import TYPE_CHECKING
+from typing import Any, Protocol
 
 from happysim.model.raised import raised_in
 
-if TYPE_CHECKING:
-    from happysim.spec.property import Property
 
-_SKIPS: ContextVar[Callable[[Property, str], bool] | None] = ContextVar("skips", default=None)
+class Checked(Protocol):
+    """What this module needs of a `Property`."""
+
+    name: str
+    sort: Any
+
+    @property
+    def is_of_liveness(self) -> bool:
+        """Whether it is a liveness property."""
+
+
+_SKIPS: ContextVar[Callable[[Any, str], bool] | None] = ContextVar("skips", default=None)
 _TEXT = re.compile(r"""(?<!\w)b?(?:'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*")""")
 _INNERMOST_GROUP = re.compile(r"\w*(?:\([^()\[\]{}]*\)|\[[^()\[\]{}]*\]|\{[^()\[\]{}]*\})")
 _VALUE = re.compile(r"-?[\w#.~@/-]*\d[\w#~@/-]*(?:\.\d+)*|\b(?:None|True|False)\b")
@@ -28,7 +37,7 @@ _COUNTED_NOUN = re.compile(
 )
 
 
-def kind_of_failure(prop: Property, reason: str, names: Collection[str]) -> str:
+def kind_of_failure(prop: Checked, reason: str, names: Collection[str]) -> str:
     """Return the kind of the failure of `prop` with `reason`. `names` are those of its nodes."""
     if (raised := raised_in(reason)) is not None and raised.handler:
         what = "deadlock" if raised.is_deadlock else raised.message.partition(":")[0]
@@ -45,7 +54,7 @@ def kind_of_failure(prop: Property, reason: str, names: Collection[str]) -> str:
 
 
 @contextmanager
-def skipping(is_unwanted: Callable[[Property, str], bool]) -> Iterator[None]:
+def skipping(is_unwanted: Callable[[Any, str], bool]) -> Iterator[None]:
     """Let a property pass in this block if its failure `is_unwanted`, given it and the reason."""
     token = _SKIPS.set(is_unwanted)
     try:
@@ -54,7 +63,7 @@ def skipping(is_unwanted: Callable[[Property, str], bool]) -> Iterator[None]:
         _SKIPS.reset(token)
 
 
-def is_skipped(prop: Property, reason: str) -> bool:
+def is_skipped(prop: Checked, reason: str) -> bool:
     """Return whether the failure of `prop` with `reason` is to be ignored; see `skipping`."""
     is_unwanted = _SKIPS.get()
     return is_unwanted is not None and is_unwanted(prop, reason)

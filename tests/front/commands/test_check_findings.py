@@ -66,9 +66,9 @@ def test_each_kind_gets_its_shortest_trace_and_is_known_until_it_is_fixed(projec
     assert [each["known"] for each in second["findings"]] == [True, True]
     assert night(project, seed="2")[0].code == 1
 
-    said, third = night(project, "--new-only", verdict="b < 5 or 'b overflows'")
+    said, third = night(project, "--new-only", verdict="a < 5 or 'a overflows'")
     assert said.code == 1
-    assert [(each["text"], each["steps"]) for each in third["findings"]] == [("b overflows", 5)]
+    assert [(each["text"], each["steps"]) for each in third["findings"]] == [("a overflows", 5)]
 
 
 def test_a_trace_that_passes_is_listed_as_gone(project):
