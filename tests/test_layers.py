@@ -93,6 +93,7 @@ ORDERS = {
     "sandbox": [
         "class_cache clock_log cpython descriptors determinism elf_imports entropy_log forking "
         "log_text other_tools ownership poll_listeners uninterrupted",
+        "loaded_sources",
         "patching waits",
         "intercept internal_errors",
         "debugger finalizers open_files",
@@ -217,7 +218,7 @@ DEFERRED = tuple(
     for each in (
         *("front.reporting.plain_console", "search.distributed", "sim", "smt", "trace.timed"),
         *("cluster.job_pool", "runner.long_check", "front.plugin.long_session"),
-        *("front.findings", "front.commands.check_findings"),
+        *("cluster.dask_workers", "front.findings", "front.commands.check_findings"),
         *("search.beyond_bound", "search.state_sets", "search.timing"),
     )
 )

@@ -3,6 +3,9 @@
 A job shares no state with another, and its process ends with it, so memory does not grow with time.
 Jobs start whenever a worker is free, and their results are taken in order.
 
+If an executor loses a job, it is not known whether the job or the cluster is at fault. So the job
+is tried again, and at last in a local process. Only the death of such a process counts against it.
+
 A result may refer to objects of its job, such as a property, that have an identity or cannot be
 pickled. They are sent back as indexes into a list that both sides have.
 """
@@ -14,12 +17,11 @@ import logging
 import os
 import pickle
 import signal
-import threading
 import time
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import ExitStack, suppress
-from dataclasses import dataclass, fields, is_dataclass
+from dataclasses import dataclass, field, fields, is_dataclass, replace
 from functools import partial
 from itertools import islice
 from math import inf
@@ -28,7 +30,8 @@ from typing import Any, TypeVar
 
 from happysim.cluster import forked_workers
 from happysim.cluster.errors import ClusterError
-from happysim.cluster.executors import Workers, workers_of
+from happysim.cluster.executor_workers import Problem, Status, Task, Workers
+from happysim.cluster.executors import workers_of
 from happysim.cluster.forked_workers import ForkedWorker, LocalWorker, must_stay_here
 from happysim.cluster.runs import WHY_DIFFERENT, run_batch
 from happysim.cluster.shipping import packed
@@ -42,7 +45,14 @@ _LOG = logging.getLogger("happysim")
 _POLL_SECONDS, _COUNT_SECONDS = 0.02, 2.0
 # How many jobs of each worker may have ended while an earlier one goes on.
 _AHEAD_MAX = 64
-# The result of a job that has killed two workers.
+# An executor's task is late so many seconds after the time limit of its job. It may have to import
+# the user's code first.
+_LATE_SECONDS = 10.0
+# A younger task that misses the deadline may still be doing that, so it gets no warning.
+_LOADING_SECONDS = 4.0
+# After so many losses of a job, an executor does not get it again.
+_LOSSES_MAX = 2
+# The result of a job that has killed two local workers.
 DIED = "died"
 _PLAIN = (type(None), int, float, str, bytes)
 
@@ -54,21 +64,41 @@ class Interrupted(KeyboardInterrupt):
         self.results = results
 
 
-@dataclass
+@dataclass(eq=False)
 class _Started:
-    """A `job`, with the `parts` that its result may refer to. It runs if it has a `worker`."""
+    """A `job`, with the `parts` that its result may refer to.
+
+    It `is_waiting` for a worker, runs on a local `worker` or as an executor's `task`, or is over.
+    """
 
     job: Any
     parts: list[object]
+    is_waiting: bool = True
     worker: LocalWorker | None = None
+    task: Task | None = None
+    # When its task was submitted, and when that is late.
+    sent_at: float = 0.0
+    late_at: float = inf
     result: Any = None
+    losses: int = 0
     has_died: bool = False
     is_forked: bool = False
+
+    @property
+    def is_running(self) -> bool:
+        return self.worker is not None or self.task is not None
+
+    @property
+    def is_over(self) -> bool:
+        return not self.is_waiting and not self.is_running
 
 
 @dataclass
 class JobPool:
     """Runs jobs on an `executor`, or else on so many `workers`, by default one per CPU.
+
+    If a job is a dataclass with a field `seconds`, that is its time limit. It is lowered to meet
+    the `deadline`, and an executor's task that takes much longer counts as lost.
 
     Attributes:
         agree: Whether two results can be those of one job. The first job of a worker that was not
@@ -76,7 +106,11 @@ class JobPool:
         may_spawn: Whether a process that cannot fork starts new interpreters. They do not see a
             patch of an installed library.
         why_alone: If it is set, a process that can do neither warns with it.
+        deadline: The value of `time.perf_counter()` after which no lost job starts again.
+        replaces_executor: Whether local workers run the jobs that the executor does not. Otherwise
+            the caller must.
         size: The latest `count`.
+        warnings: A sentence for each problem of the executor. The caller must report them.
     """
 
     workers: int | None
@@ -84,14 +118,22 @@ class JobPool:
     agree: Callable[[Any, Any], bool]
     may_spawn: bool = False
     why_alone: str = ""
+    deadline: float = inf
+    replaces_executor: bool = True
     size: int = 1
+    warnings: list[str] = field(default_factory=list)
     _remote: Workers | None = None
+    _status: Status = Status.AWAITED
     _has_compared: bool = False
     _counted_at: float = -inf
 
     def count(self) -> int:
         """Return how many jobs can run at once."""
-        return self._remote.count() if self._remote else self.workers or forked_workers.processors()
+        if self._remote is None:
+            return self.workers or forked_workers.processors()
+        if self._status is Status.GIVEN_UP:
+            return min(self._remote.processes(), forked_workers.processors())
+        return self._remote.processes()
 
     def results(
         self, jobs: Iterable[_Job], tick: Callable[[], None]
@@ -99,16 +141,19 @@ class JobPool:
         """Yield each of `jobs` with its result, and call `tick` while waiting.
 
         The result is None if the caller must run the job, as when it has raised, or else `DIED`.
+        A job is left out if it still waits for an executor at the `deadline`.
         A `KeyboardInterrupt` becomes `Interrupted`.
         """
         started, jobs = deque[_Started](), iter(jobs)
         with ExitStack() as stack:
             if self.executor is not None:
                 self._remote = stack.enter_context(workers_of(self.executor))
+                self._remote.warnings = self.warnings
+                self.may_spawn = True  # They run the same code as the executor's workers.
             stack.callback(_stop_all, started)
             try:
                 while self._fill(started, jobs):
-                    if started[0].worker is None:
+                    if started[0].is_over:
                         yield self._checked(started.popleft(), started)
                     else:
                         self._poll(started, may_retry=True)
@@ -118,32 +163,82 @@ class JobPool:
                 ended = [(e.job, e.result) for e in started if e.result not in (None, DIED)]
                 raise Interrupted(ended) from error
 
+    # -- starting ----------------------------------------------------------------------------------
+
     def _fill(self, started: deque[_Started], jobs: Iterator[Any]) -> bool:
-        """Start `jobs` while a worker is free. Return whether any is `started`."""
-        if time.perf_counter() >= self._counted_at + _COUNT_SECONDS:
-            self.size, self._counted_at = self.count(), time.perf_counter()
-        free = self.size - sum(each.worker is not None for each in started)
+        """Start the waiting jobs, then `jobs`, while a worker is free. Return if any is left."""
+        self._update_size(started)
+        for each in [each for each in started if each.is_waiting]:
+            if self._remote is not None and self._is_too_late(each):
+                started.remove(each)
+                self._remote.warn_of_outage()
+            elif self._has_room(each, started):
+                self._start(each)
+        free = self.size - sum(not each.is_over for each in started)
         for job in islice(jobs, max(0, min(free, self.size * _AHEAD_MAX - len(started)))):
             started.append(_Started(job, _parts_of(job)))
-            self._start(started[-1])
-            if started[-1].worker is None:
+            if self._has_room(started[-1], started):
+                self._start(started[-1])
+            if started[-1].is_over:
                 break
         return bool(started)
 
-    def _start(self, each: _Started) -> None:
-        call = partial(_run, each.job, each.parts)
+    def _update_size(self, started: deque[_Started]) -> None:
+        before = self._status
         if self._remote is not None:
-            each.worker = _Task(self._remote, packed(call, without=self.executor))
-        elif must_stay_here():
-            return
-        elif forked_workers.can_fork():
+            limits = [_seconds_of(each.job) for each in started]
+            self._status = self._remote.status(min([self._seconds_left(), *limits]))
+        is_due = time.perf_counter() >= self._counted_at + _COUNT_SECONDS
+        if is_due or self._status is not before or self._status is Status.READY:
+            self.size, self._counted_at = self.count(), time.perf_counter()
+
+    def _seconds_left(self) -> float:
+        return self.deadline - time.perf_counter()
+
+    def _is_too_late(self, waiting: _Started) -> bool:
+        """Return whether the `waiting` job of an executor is left out."""
+        # If the executor is only awaited, a moment more shows whether it is there at all.
+        is_undecided = self._status is Status.AWAITED and not waiting.losses
+        return self.replaces_executor and self._seconds_left() <= 0 and not is_undecided
+
+    def _is_for_executor(self, each: _Started) -> bool:
+        is_usable = self._remote is not None and self._status is not Status.GIVEN_UP
+        return is_usable and each.losses < _LOSSES_MAX
+
+    def _has_room(self, each: _Started, started: deque[_Started]) -> bool:
+        if sum(other.is_running for other in started) >= self.size:
+            return False
+        if self._is_for_executor(each):
+            return self._status is Status.READY
+        local = sum(other.worker is not None for other in started)
+        return self._remote is None or local < forked_workers.processors()
+
+    def _in_time(self, job: Any) -> Any:
+        """Return `job` with a time limit that ends by the deadline, if it has one."""
+        left = max(1e-9, self._seconds_left())
+        return replace(job, seconds=left) if left < _seconds_of(job) < inf else job
+
+    def _start(self, each: _Started) -> None:
+        each.is_waiting, job = False, self._in_time(each.job)
+        if self._remote is not None and self._is_for_executor(each):
+            data = packed(partial(_run, job, each.parts), without=self.executor)
+            name = os.urandom(16).hex()  # noqa: TID251
+            each.task = self._remote.submit(_run_sent, _process(), name, data)
+            each.sent_at = time.perf_counter()
+            limit = each.sent_at + _seconds_of(job) + _LATE_SECONDS
+            each.late_at = min(limit, self.deadline + PATIENCE)
+        elif (self._remote is None or self.replaces_executor) and not must_stay_here():
+            self._start_locally(each, partial(_run_until_sigterm, job, each.parts))
+
+    def _start_locally(self, each: _Started, call: Callable[[int], Any]) -> None:
+        if forked_workers.can_fork():
             with suppress(OSError):  # A limit on processes, open files or memory.
                 each.worker, each.is_forked = ForkedWorker(call, range(1)), True
-        elif self.size == 1:
+        elif self.size == 1 and self._remote is None:
             return
         elif self.may_spawn:
             try:
-                each.worker = SpawnedWorker(sendable(call), range(1))
+                each.worker = SpawnedWorker(sendable(call, self.executor), range(1))
             except (ClusterError, OSError) as error:
                 self._stop_spawning(error)
         else:
@@ -154,32 +249,55 @@ class JobPool:
             _LOG.warning("using one process, because this one cannot fork safely, and %s", why)
         self.may_spawn, self.why_alone = False, ""
 
+    # -- ending ------------------------------------------------------------------------------------
+
     def _poll(self, started: deque[_Started], may_retry: bool) -> None:
         time.sleep(_POLL_SECONDS)
         for each in started:
-            if (worker := each.worker) is None:
-                continue
-            try:
-                if isinstance(data := worker.receive(0), bytes):
-                    each.result = _Unpickler(data, each.parts).load()
-            except TimeoutError:
-                continue
-            except (EOFError, OSError):
-                each.result = DIED
-            except ClusterError as error:
-                if self._remote is not None:
-                    raise
-                self._stop_spawning(error)
-            worker.stop()
-            each.worker = None
-            if each.result is DIED and may_retry and not each.has_died:
-                each.result, each.has_died = None, True
-                self._start(each)
+            if each.worker is not None:
+                self._poll_worker(each, each.worker, may_retry)
+            elif each.task is not None:
+                self._poll_task(each, each.task)
+
+    def _poll_worker(self, each: _Started, worker: LocalWorker, may_retry: bool) -> None:
+        try:
+            each.result = _loaded(worker.receive(0), each.parts)
+        except TimeoutError:
+            return
+        except (EOFError, OSError):
+            each.result = DIED
+        except ClusterError as error:
+            self._stop_spawning(error)
+        worker.stop()
+        each.worker = None
+        if each.result is DIED and may_retry and not each.has_died:
+            each.result, each.has_died, each.is_waiting = None, True, True
+
+    def _poll_task(self, each: _Started, task: Task) -> None:
+        remote, now = self._remote, time.perf_counter()
+        assert remote is not None
+        if remote.is_done(task):
+            each.task = None
+            each.result = _loaded(remote.take(task), each.parts)
+            return
+        if remote.is_lost(task):
+            each.losses += 1
+            if each.losses == _LOSSES_MAX and self._status is not Status.GIVEN_UP:
+                remote.warn(Problem.LOSSES, "it was repeated on this machine")
+        elif now >= each.late_at:
+            each.losses = _LOSSES_MAX
+            if now - each.sent_at >= _LOADING_SECONDS:
+                remote.distrust(task)
+        else:
+            return
+        remote.cancel(task)
+        each.task, each.is_waiting = None, True
 
     def _interrupt(self, started: deque[_Started]) -> None:
         """Let the running jobs end as after Ctrl-C, and wait a moment for their results."""
         told = [each for each in started if each.worker and each.worker.interrupt()]
         deadline = time.perf_counter() + PATIENCE
+        self._poll(started, may_retry=False)
         while any(each.worker for each in told) and time.perf_counter() < deadline:
             self._poll(started, may_retry=False)
         _stop_all(started)
@@ -187,41 +305,34 @@ class JobPool:
     def _checked(self, each: _Started, later: deque[_Started]) -> tuple[Any, Any]:
         if self._has_compared or each.is_forked or each.result in (None, DIED):
             return each.job, each.result
-        self._has_compared = True
-        if not self.agree(here := each.job(), each.result):
-            if self._remote is not None:
-                raise ClusterError(f"a search behaved differently on a worker. {WHY_DIFFERENT}")
-            self._stop_spawning("a search behaves differently in a new interpreter")
-            _stop_all(later)
-            for other in later:
-                other.result = None
+        self._has_compared, job = True, self._in_time(each.job)
+        if self.agree(here := job(), each.result):
+            return each.job, here if job is each.job else each.result
+        if self._remote is not None:
+            raise ClusterError(f"a search behaved differently on a worker. {WHY_DIFFERENT}")
+        self._stop_spawning("a search behaves differently in a new interpreter")
+        _stop_all(later)
+        for other in later:
+            other.result, other.is_waiting = None, False
         return each.job, here
 
 
+def _seconds_of(job: object) -> float:
+    """Return the time limit of `job`."""
+    return getattr(job, "seconds", inf) if is_dataclass(job) else inf
+
+
+def _loaded(message: object, parts: list[object]) -> Any:
+    """Return the result in a worker's `message`, or None if it has none."""
+    return _Unpickler(message, parts).load() if isinstance(message, bytes) else None
+
+
 def _stop_all(started: deque[_Started]) -> None:
+    """Stop the local workers. `workers_of` cancels the tasks of an executor."""
     for each in started:
         if each.worker is not None:
             each.worker.stop()
             each.worker = None
-
-
-class _Task:
-    """The job in `data`, as a task of `workers`; see `LocalWorker`."""
-
-    def __init__(self, workers: Workers, data: bytes) -> None:
-        name = os.urandom(16).hex()  # noqa: TID251
-        self._workers, self._task = workers, workers.submit(_run_sent, _process(), name, data)
-
-    def receive(self, seconds: float) -> Any:
-        if not self._workers.is_ready(self._task):
-            raise TimeoutError
-        return self._workers.result(self._task)
-
-    def interrupt(self) -> bool:
-        return False
-
-    def stop(self) -> None:
-        """Do nothing, because `workers_of` cancels the tasks that are left."""
 
 
 _TOKEN = os.urandom(16)  # noqa: TID251
@@ -237,15 +348,19 @@ def _run_sent(home: tuple[bytes, int], name: str, data: bytes) -> Any:
     return made[0][0] if made else None
 
 
-def _run(job: Callable[[], Any], parts: list[object], _: int) -> bytes | None:
-    """Run `job` in a worker, and return its pickled result."""
+def _run_until_sigterm(job: Callable[[], Any], parts: list[object], number: int) -> bytes | None:
+    """Run `job` in a local worker, where SIGTERM ends it as Ctrl-C does."""
 
     def interrupt(*_: object) -> None:
         signal.signal(signal.SIGTERM, signal.SIG_IGN)
         raise KeyboardInterrupt
 
-    if threading.current_thread() is threading.main_thread():
-        signal.signal(signal.SIGTERM, interrupt)
+    signal.signal(signal.SIGTERM, interrupt)
+    return _run(job, parts, number)
+
+
+def _run(job: Callable[[], Any], parts: list[object], _: int) -> bytes | None:
+    """Run `job` in a worker, and return its pickled result."""
     try:
         with suspended_watchdog():  # The job has its own limits.
             result = job()

@@ -12,10 +12,11 @@ from contextlib import contextmanager, nullcontext
 from typing import Any, TypeVar
 
 from happysim.cluster.errors import ClusterError
-from happysim.cluster.executors import Task, Workers, workers_of
+from happysim.cluster.executor_workers import Task, Workers
+from happysim.cluster.executors import workers_of
 from happysim.cluster.shipping import Shipment, packed
-from happysim.cluster.worker import PATIENCE, Ended, Raised, work
-from happysim.sandbox.watchdog import Limits, budget_left, end_with, forget_watchdog, interruptible
+from happysim.cluster.worker import Ended, Raised, work
+from happysim.sandbox.watchdog import Limits, budget_left, end_with, forget_watchdog
 
 _T = TypeVar("_T")
 # The target duration of a batch: long compared to a task's overhead, and short to wait for.
@@ -23,7 +24,7 @@ _BATCH_SECONDS = 0.5
 _BATCHES_PER_WORKER = 3
 _SHIPMENTS_KEPT = 4
 WHY_DIFFERENT = (
-    "Workers import your modules from their current files, and use their own installed libraries; "
+    "Workers import your modules from their source, and use their own installed libraries; "
     "pass anything that you changed at run time as an argument of the scenario"
 )
 # Jobs by name: those that this process started (for a thread pool), and those it received.
@@ -51,6 +52,7 @@ def results_on(
     _OWN[name] = job
     try:
         with workers_of(executor) as workers:
+            workers.wait_until_ready()
             yield _checked(_in_order(workers, name, data, count), job, agree)
     finally:
         del _OWN[name]
@@ -86,10 +88,6 @@ def _in_order(workers: Workers, name: str, data: bytes, count: int) -> Iterator[
     def submit(job: bytes | None, numbers: range) -> Task:
         return workers.submit(run_batch, name, job, numbers, budget_left())
 
-    def wait_for(task: Task) -> Any:
-        with interruptible(PATIENCE):
-            return workers.result(task)
-
     while made < count:
         while given < count and len(waiting) < width:
             fitting = int(_BATCH_SECONDS * made / seconds) if seconds else 1
@@ -98,9 +96,10 @@ def _in_order(workers: Workers, name: str, data: bytes, count: int) -> Iterator[
             with_job = max(0, with_job - 1)
             given = numbers.stop
         numbers, task = waiting.popleft()
-        while (answer := wait_for(task)) is None:
+        width = workers.count() * _BATCHES_PER_WORKER
+        while (answer := workers.result(task)) is None:
             task = submit(data, numbers)
-            with_job = width = workers.count() * _BATCHES_PER_WORKER
+            with_job = width
         results, took = answer
         made, seconds = numbers.stop, seconds + took
         yield from results

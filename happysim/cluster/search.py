@@ -27,7 +27,7 @@ from pathlib import Path
 from tempfile import mkdtemp
 
 from happysim.cluster import files, tasks
-from happysim.cluster.executors import Workers
+from happysim.cluster.executor_workers import Workers
 from happysim.cluster.tasks import Chunk, Gathered, Job
 from happysim.kernel.contract import Checker, Exploration, Model, Numbers, Plan, Search
 from happysim.kernel.memory import used_mib

@@ -7,6 +7,7 @@ in `sys.modules` only while it runs.
 from __future__ import annotations
 
 import io
+import linecache
 import marshal
 import pickle
 import sys
@@ -17,16 +18,15 @@ from contextvars import ContextVar
 from functools import cache
 from importlib.abc import Loader
 from importlib.machinery import ModuleSpec
-from pathlib import Path
+from importlib.util import decode_source
 from pkgutil import resolve_name
 from types import CodeType, FunctionType, ModuleType, NoneType
 from typing import Any, NamedTuple
 
 from happysim.cluster.errors import ClusterError
 from happysim.cluster.executors import INSTALL
-from happysim.sandbox.ownership import is_installed
+from happysim.sandbox.loaded_sources import loaded_sources
 
-_NOT_SHIPPED = {"happysim", "happysimulator", "__main__", "__mp_main__", *sys.stdlib_module_names}
 _CACHED: Any = type(cache(len))
 _NAMED = type, ModuleType, FunctionType, NoneType, _CACHED
 _BY_IDENTITY: Any = object.__hash__, ContextVar.__hash__
@@ -92,17 +92,12 @@ def _singletons(own_modules: Container[str]) -> dict[int, str]:
 def _own_sources() -> dict[str, _Source]:
     """Return the source of each loaded module that is not part of an installed package."""
     found: dict[str, _Source] = {}
-    for name, module in list(sys.modules.items()):
-        known = vars(module) if type(module) is ModuleType else {}
-        file = str(known.get("__file__"))
-        if is_installed(file) or name.partition(".")[0] in _NOT_SHIPPED:
-            continue
-        if file.endswith(".py") and Path(file).is_file():
-            found[name] = _Source(Path(file).read_bytes(), file, _folders(name))
-            package = name
-            while package := package.rpartition(".")[0]:
-                # A namespace package, which has no `__init__.py`.
-                found.setdefault(package, _Source(b"", "", _folders(package) or []))
+    for name, source in loaded_sources().items():
+        found[name] = _Source(source.text, source.path, _folders(name))
+        package = name
+        while package := package.rpartition(".")[0]:
+            # A namespace package, which has no `__init__.py`.
+            found.setdefault(package, _Source(b"", "", _folders(package) or []))
     return found
 
 
@@ -123,6 +118,8 @@ class Shipment(Loader):
     def __init__(self, data: bytes) -> None:
         self._sources, pickled = pickle.loads(zlib.decompress(data))
         self._modules: dict[str, ModuleType] = {}
+        # Entries of `linecache` for the loaded modules, so that no analysis reads an edited file.
+        self._lines: dict[str, Any] = {}
         try:
             with self.installed():
                 self.job = pickle.loads(pickled)
@@ -137,11 +134,14 @@ class Shipment(Loader):
         """Temporarily replace the worker's modules by the job's modules of the same names."""
         others = self._taken_out()
         sys.modules.update(self._modules)
+        linecache.cache.update(self._lines)
         sys.meta_path.insert(0, self)
         try:
             yield
         finally:
             sys.meta_path.remove(self)
+            for file in self._lines:
+                linecache.cache.pop(file, None)
             self._modules = self._taken_out()
             sys.modules.update(others)
 
@@ -158,4 +158,9 @@ class Shipment(Loader):
 
     def exec_module(self, module: ModuleType) -> None:
         source = self._sources[module.__name__]
+        if source.file:
+            lines = io.StringIO(decode_source(source.text)).readlines()
+            # An entry without a time of modification is never compared with its file.
+            entry = len(source.text), None, lines, source.file
+            self._lines[source.file] = linecache.cache[source.file] = entry
         exec(compile(source.text, source.file, "exec", dont_inherit=True), vars(module))

@@ -30,20 +30,24 @@ _AHEAD_MAX = 64
 _CLOSED = object()
 
 
+class _Begun:
+    """A worker's first message. If the worker ends after it, the job has ended it."""
+
+
 class _Loaded(NamedTuple):
     """Precedes a worker's first result, with the `digests` of the modules that it has used."""
 
     modules: dict[str, bytes]
 
 
-def sendable(job: Callable[[int], Any]) -> bytes:
-    """Return `job` serialized for a `SpawnedWorker`, or raise `ClusterError`."""
+def sendable(job: Callable[[int], Any], without: Any = None) -> bytes:
+    """Return `job` serialized for a `SpawnedWorker`, as by `packed`, or raise `ClusterError`."""
     if not sys.executable or getattr(sys, "frozen", False):
         raise ClusterError("this program has no Python interpreter to start")
     for name in modules_under_test():
         if getattr(sys.modules[name].__spec__, "_initializing", False):
             raise ClusterError(f"a worker would start the search again when it imports {name}")
-    return packed(job, without=None)
+    return packed(job, without=without)
 
 
 class SpawnedWorker:
@@ -58,7 +62,7 @@ class SpawnedWorker:
             stderr=subprocess.DEVNULL,
         )
         self._messages: queue.Queue[Any] = queue.Queue(_AHEAD_MAX)
-        self._has_loaded = False
+        self._has_begun = self._has_loaded = False
         # A thread, because Windows cannot wait for a pipe with a timeout.
         self._relay = threading.Thread(target=self._exchange, args=(order,), daemon=True)
         try:
@@ -84,13 +88,16 @@ class SpawnedWorker:
             message = self._messages.get(timeout=seconds)
         except queue.Empty:
             raise TimeoutError from None
+        if isinstance(message, _Begun):
+            self._has_begun = True
+            return self.receive(seconds)
         if isinstance(message, _Loaded):
             self._has_loaded = True
             for name, digest in digests(message.modules).items():
                 if digest != message.modules[name]:
                     raise ClusterError(f"{name} has changed since it was imported")
             return self.receive(seconds)
-        if message is _CLOSED and (self._has_loaded or self._process.wait() < 0):
+        if message is _CLOSED and (self._has_begun or self._process.wait() < 0):
             raise EOFError
         if message is _CLOSED or (isinstance(message, Raised) and not self._has_loaded):
             why = "it did not start" if message is _CLOSED else message
@@ -142,6 +149,7 @@ def main() -> None:
     except ClusterError as error:
         write(Raised(repr(error.__cause__)))
     else:
+        write(_Begun())
         seconds = limits.seconds and limits.seconds - (time.time() - sent_at)  # noqa: TID251
         with shipment.installed():
             work(shipment.job, numbers, limits._replace(seconds=seconds), send)

@@ -139,6 +139,7 @@ class LongCheck:
         has_suites = any(is_of_suite(each.search.scenario) for each in every)
         pool = JobPool(self.workers, self.executor, _agree, bool(self.workers) or not has_suites)
         pool.why_alone = "new interpreters might miss a patch; to use them, set the workers"
+        pool.deadline = self.deadline
         made: Any = pool.results(self._jobs(every, pool), wait)
         if self.job is not None:
             made = ((self._job(each, self.job), None) for each in every)
@@ -156,6 +157,9 @@ class LongCheck:
             yield from error.results if isinstance(error, Interrupted) else ()
         except ClusterError as error:
             yield from ((self._job(e, 0), error) for e in every if e.is_open)
+        finally:
+            for each in every:
+                each.report = each.report.with_warnings(pool.warnings)
 
     def _run_here(
         self, job: Job, tick: Callable[[], None], error: JobError | None

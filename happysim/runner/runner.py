@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING, Any
 from happysim.runner.observer import Display, Observer
 from happysim.runner.queued_search import QueuedSearch
 from happysim.runner.samples import overrun_text
-from happysim.runner.turns import TurnLimits, take_turn
+from happysim.runner.turns import TurnJob, TurnLimits, take_turn
 from happysim.runner.worker_searches import SearchesAhead
 from happysim.sandbox.signals import sigterm_as_ctrl_c
 from happysim.search.check import preflight
@@ -204,6 +204,7 @@ class Runner:
                 search = replace(queued.search, scenario=scenario, properties=unknown)
                 on_overrun = partial(self._tell_overrun, queued, display)
                 report = take_turn(search, self._limits_of(queued), listener, on_overrun)
+            report = report.with_warnings(self._ahead.warnings)
             report = queued.take(replace(report, verdicts={**known, **report.verdicts}))
         observer.on_turn(queued, report, scenario)
         return report
@@ -224,9 +225,8 @@ class Runner:
             if each.is_pending and each.turns == queued.turns and self.observer.suits_workers(each)
         ]
         self._ahead.tick = lambda: display.update(lambda lasted: f"on a worker, {lasted:.0f} s")
-        return self._ahead.report(
-            later, lambda each: partial(take_turn, each.search.alone(), self._limits_of(each))
-        )
+        self._ahead.deadline = inf if self.long is None else self.long.deadline
+        return self._ahead.report(later, lambda e: TurnJob.of(e.search, self._limits_of(e)))
 
     # -- ends --------------------------------------------------------------------------------------
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from dataclasses import fields, is_dataclass, replace
+from dataclasses import dataclass, fields, is_dataclass, replace
 from math import inf
 from typing import NamedTuple
 
@@ -40,6 +40,25 @@ class TurnLimits(NamedTuple):
     seconds: float = inf
     seconds_left: float = inf
     must_yield: bool = False
+
+
+@dataclass(frozen=True, eq=False)
+class TurnJob:
+    """A turn of `search` within `limits`, as a job of a `JobPool`. It ends after `seconds`."""
+
+    search: Search
+    limits: TurnLimits
+    seconds: float
+
+    @classmethod
+    def of(cls, search: Search, limits: TurnLimits) -> TurnJob:
+        """Return the job that makes `search` in one process."""
+        own_limit = (search.limit("seconds") or inf) * (1 if search.then is None else 2)
+        return cls(search.alone(), limits, min(own_limit, limits.seconds_left))
+
+    def __call__(self) -> Report:
+        """Take the turn."""
+        return take_turn(self.search, self.limits._replace(seconds_left=self.seconds))
 
 
 def take_turn(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Generator, Hashable, Mapping, Sequence
 from dataclasses import dataclass, fields, is_dataclass, replace
+from math import inf
 from types import ModuleType
 from typing import Any
 
@@ -108,11 +109,13 @@ class SearchesAhead:
     """Gives searches to `workers`, or to an `executor`, before they are due. Call `close` at last.
 
     Each search is an object with a `scenario`. Local workers are used only if they can be forked,
-    because then they see all patches. `tick` is called while a report is awaited.
+    because then they see all patches. `tick` is called while a report is awaited. `deadline` and
+    `warnings` are as for `JobPool`.
     """
 
     def __init__(self, workers: int | None, executor: Any) -> None:
         self.tick: Callable[[], None] = lambda: None
+        self.deadline, self.warnings = inf, list[str]()
         self._workers, self._executor, self._began = workers, executor, time.perf_counter()
         self._results: Generator[tuple[Any, Any], None, None] | None = None
         # The searches that await a report, and the search of each job that has started.
@@ -152,7 +155,8 @@ class SearchesAhead:
             return job
 
         self.close()
-        pool = JobPool(self._workers, self._executor, agree)
+        pool = JobPool(self._workers, self._executor, agree, replaces_executor=False)
+        pool.deadline, pool.warnings = self.deadline, self.warnings
         if searches[1:] and (self._executor is not None or pool.count() > 1):
             self._planned = [*searches]
             self._results = pool.results(map(started, searches), lambda: self.tick())  # noqa: PLW0108

@@ -127,6 +127,7 @@ class Watchdog:
 
     `ended` is the cause that stopped the code, "seconds", "memory" or "worker", or None. `during`
     describes the call that did not return, or else the progress of the run. It may be empty.
+    `warnings` are for the report of the search; see `warn_in_report`.
     """
 
     def __init__(
@@ -138,6 +139,7 @@ class Watchdog:
         self.memory_mib = memory_mib
         self.ended: str | None = None
         self.during = ""
+        self.warnings: list[str] = []
         # When a budget ran out, the grace period in seconds before any code is interrupted, and a
         # function that describes the progress.
         self._over_since, self._grace_seconds = math.inf, math.inf
@@ -335,6 +337,12 @@ def limit_reached() -> str | None:
 def failed_attempts() -> set[str]:
     """Return the set in which this thread's search records what it need not try again."""
     return set() if _HERE.watch is None else _HERE.watch._failed_attempts
+
+
+def warn_in_report(text: str) -> None:
+    """Add the warning `text` to the report of this thread's search, if there is one."""
+    if (watch := _HERE.watch) is not None and text not in watch.warnings:
+        watch.warnings.append(text)
 
 
 def end_if_late() -> None:

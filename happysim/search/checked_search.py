@@ -12,6 +12,7 @@ from typing import Any, ClassVar
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import BUDGETS, budget_text
 from happysim.model.note import UNUSED_BUDGET, Note, vacuous
+from happysim.sandbox.loaded_sources import record_sources
 from happysim.search.property_checker import Finding, PropertyChecker
 from happysim.spec.assumptions import ignored_of_links
 from happysim.spec.determinism.hidden_state import check_hidden_state, record_hidden_state
@@ -91,6 +92,7 @@ class CheckedSearch:
         sees_ends = bool(self.tables.joint) or any(p.sort is Sort.QUIESCENT for p in properties)
         self.uses_up: bool = sees_ends if bounds.uses_up is None else bounds.uses_up
         record_hidden_state(scenario, self.tables, properties)
+        record_sources()  # Building the scenario may have imported more of the user's modules.
         if self.uses_up or bounds.all_crashes:
             self.tables.include_all_crashes()
         # The fault budgets that may be used in steps that this search omits.

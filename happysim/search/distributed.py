@@ -33,7 +33,8 @@ class Distributed(Exhaustive):
                 "in use"
             )
         files = TemporaryDirectory(prefix="happysim-", dir=disk, ignore_cleanup_errors=True)
-        with files as folder, workers_of(executor) as workers:
+        with files as folder, workers_of(executor, needs_their_memory=True) as workers:
+            workers.wait_until_ready()
             worker_mib = self.bounds.memory_mib or workers.memory_mib()
             self._kernel = ClusterKernel(workers, Path(folder), worker_mib)
             yield

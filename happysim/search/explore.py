@@ -19,6 +19,7 @@ from happysim.model.external_control import children_stopped
 from happysim.model.note import Note, NoteKind
 from happysim.model.program_control import STALE_CLOCK
 from happysim.sandbox.intercept import patched
+from happysim.sandbox.loaded_sources import record_sources
 from happysim.sandbox.signals import ctrl_c_passed_on
 from happysim.sandbox.watchdog import Hang, OutOfBudget, Watchdog, interruptible
 from happysim.search.checked_search import Progress
@@ -52,6 +53,7 @@ _FILLED_MEMORY: list[Scenario] = []
 @contextmanager
 def checking() -> Iterator[None]:
     """Set up a call that checks user code, and that returns its results so far after Ctrl-C."""
+    record_sources()
     with ctrl_c_passed_on(), patched():
         yield
 
@@ -222,8 +224,9 @@ def _renew(*scenarios: Scenario) -> None:
 def _with_stop_cause(report: Report, watchdog: Watchdog) -> Report:
     """Return `report` with the time or memory limit as its cause, if `watchdog` stopped it.
 
-    The search itself sees such a stop as an interrupt.
+    The search itself sees such a stop as an interrupt. The report gets the watchdog's warnings too.
     """
+    report = report.with_warnings(watchdog.warnings)
     if report.stopped != "interrupt" or watchdog.ended is None:
         return report
     cause = watchdog.ended

@@ -216,6 +216,11 @@ class Report:
         """For the engine: whether a call that did not return has ended the search."""
         return any(isinstance(getattr(note, "detail", None), Hang) for note in self.warnings)
 
+    def with_warnings(self, texts: Iterable[str]) -> Report:
+        """For the engine: return a copy that also has the warnings `texts`, each once."""
+        new = as_notes((text for text in texts if text not in self.warnings), NoteKind.WARNING)
+        return replace(self, warnings=(*self.warnings, *new)) if new else self
+
     def stopped_by(self, cause: str) -> Report:
         """For the engine.
 

@@ -66,8 +66,8 @@ from happysim.cluster.errors import ClusterError
 from tests.support.dask_cluster import loopback_cluster
 
 def grow_old():
-    from happysim.cluster import executors
-    executors._version = lambda: "Python 2.7 with happysim 0"
+    from happysim.cluster import versions
+    versions.version = lambda: "Python 2.7 with happysim 0"
 
 class Old(WorkerPlugin):
     def setup(self, worker):
@@ -78,6 +78,7 @@ with loopback_cluster(1) as client:
     (good,) = client.run(os.getpid).values()
     client.register_plugin(Old())
     with executors.workers_of(client) as workers:
+        workers.wait_until_ready()
         client.cluster.scale(2)
         client.wait_for_workers(2)
         tasks = [workers.submit(os.getpid, home=n if n % 2 else None) for n in range(20)]
@@ -86,8 +87,8 @@ with loopback_cluster(1) as client:
     print(next(at for at, pid in client.run(os.getpid).items() if pid != good))
     client.run(grow_old)
     try:
-        with executors.workers_of(client):
-            pass
+        with executors.workers_of(client) as workers:
+            workers.wait_until_ready()
     except ClusterError as error:
         print(error)
 """

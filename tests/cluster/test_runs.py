@@ -10,7 +10,7 @@ from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 import pytest
 
 from happysim import ClusterError, DeterminismError, ScenarioError, explore, simulated
-from happysim.cluster.executors import run_task
+from happysim.cluster.versions import run_task
 from happysim.sandbox.determinism import run_shifted
 
 pytest.importorskip("cloudpickle")

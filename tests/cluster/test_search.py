@@ -32,7 +32,8 @@ class AtOnce(Executor):
         self._max_workers, self.before = workers, before
 
     def submit(self, run, version, *call):
-        self.before(*call)
+        if call != (int,):  # The empty task that shows whether an executor works.
+            self.before(*call)
         future = Future()
         future.set_result(run(version, *call))
         return future
