@@ -20,6 +20,7 @@ from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.results import (
     ResultStatus,
     error_behind,
+    raised_in,
     result_of,
     with_approximations,
 )
@@ -93,8 +94,10 @@ def verify_alone(properties: list[Property], options: Mapping[str, Any]) -> Veri
         found, place = result.verdict, place_of(prop)
         if result.status is ResultStatus.PASSED:
             continue
+        seconds = options.get("seconds") or prop.scenario.bounds.seconds
+        if (raised := raised_in(report)) is not None and raised is not found:
+            violations.setdefault(id(raised), Failure(raised, "", seconds))
         if isinstance(found, Broken) and found.schedule is not None:
-            seconds = options.get("seconds") or prop.scenario.bounds.seconds
             failure = Failure(with_approximations(found, report), place, seconds)
             violations.setdefault(id(found), failure)
         else:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import enum
 import traceback
 from collections.abc import Iterable
+from contextvars import ContextVar
 from types import FrameType
 from typing import NamedTuple
 
@@ -13,6 +15,24 @@ from happysim.sandbox.ownership import Owner, Ownership
 _USER = Owner.USER
 # At most this many exceptions of a chain, and of a group, are shown.
 _CAUSES_MAX = 5
+
+
+class AfterRaise(enum.Enum):
+    """What follows an exception in a handler or a program. One in a client script ends the run.
+
+    With `CRASH`, the step that raises has no effect but to consume its event and to crash its node,
+    free of any budget. A real process can always crash there, before the handler has done anything.
+    `FREEZE` is the same, except that properties still see the node's last fields. It serves only
+    to confirm a violation; see `flaw_past_exception`.
+    """
+
+    END = "end"
+    CRASH = "crash"
+    FREEZE = "freeze"
+
+
+# The setting of the process that is taking a step of programs, which several scenarios may share.
+AFTER_RAISE = ContextVar("AFTER_RAISE", default=AfterRaise.END)
 
 
 class Line(NamedTuple):

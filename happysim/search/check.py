@@ -13,6 +13,7 @@ from happysim.errors import FreezeError, HappysimError
 from happysim.model.note import Note, NoteKind, info
 from happysim.sandbox.watchdog import Watchdog
 from happysim.search.explore import checking, explore, is_rejected, warn_if_violation_dropped
+from happysim.search.past_exceptions import exception_in
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.search.vacuity.notes import is_certain
@@ -45,7 +46,8 @@ def check(
 ) -> Verdict:
     """Check one property, and return its verdict: `Holds`, `Broken` or `Unknown`.
 
-    If a handler raises an exception, the verdict is `Broken` and says so. The verdict on a suite
+    If a handler raises an exception, the verdict is `Broken` and says so. If the property is
+    violated too, that is the verdict, and a note has the exception. The verdict on a suite
     is its first violation. Without one, it is `Unknown` if that of any member is, as it always is
     for a member that is checked by random runs, and otherwise `Holds`.
 
@@ -166,12 +168,13 @@ def _worst_of(suite: Suite, options: dict[str, Any], given: dict[str, Any]) -> V
 
 
 def _verdict_in(report: Report, prop: Property) -> Verdict:
-    verdict = report[prop]
-    if not verdict.broken:
-        for other, found in report.verdicts.items():
-            if other.sort is Sort.NO_RAISE and found.broken:
-                return found
+    verdict, raised = report[prop], exception_in(report)
+    if raised is not None and not verdict.broken:
+        return raised
     notes = (*verdict.notes, *report.notes_on(prop))
+    if raised is not None and prop.sort is not Sort.NO_RAISE:
+        text = f"{raised.of.name} is violated too: {raised.reason}"
+        notes += (Note(NoteKind.WARNING, text, detail=raised),)
     gaps = [note for note in notes if note.kind.is_gap or is_certain(note)]
     if isinstance(verdict, Holds) and gaps:
         verdict = replace(verdict, assumed=", ".join(filter(None, [verdict.assumed, *gaps])))

@@ -22,11 +22,17 @@ from happysim.sandbox.intercept import patched
 from happysim.sandbox.loaded_sources import record_sources
 from happysim.sandbox.signals import ctrl_c_passed_on
 from happysim.sandbox.watchdog import Hang, OutOfBudget, Watchdog, interruptible
-from happysim.search.checked_search import Progress
+from happysim.search.checked_search import FilteredProgress, Progress
 from happysim.search.coverage import coverage_of, handlers_run, tracing_handlers
 from happysim.search.engines import with_assumption, with_ignored
 from happysim.search.external_nodes import audited, errors_traced, external_nodes_used
 from happysim.search.jobs import search
+from happysim.search.past_exceptions import (
+    FurtherSearches,
+    ends_early,
+    exception_in,
+    without_proofs,
+)
 from happysim.search.state_sets.obstacles import with_obstacle_notes
 from happysim.search.stopped_clocks import StoppedClocks
 from happysim.search.strategies.portfolio import Portfolio, after_memory
@@ -37,7 +43,8 @@ from happysim.spec.constraint import combined, parts_of
 from happysim.spec.coverage.branches import Arcs
 from happysim.spec.declarations.call_sites import caller_of, warn_if_dropped
 from happysim.spec.determinism.hidden_state import ownership_of
-from happysim.spec.policy import Policy, capabilities
+from happysim.spec.exception_rule import ExceptionRule
+from happysim.spec.policy import Policy, announcer_of, capabilities
 from happysim.spec.property import Property, PropertyError, check_property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario, scenario_of
@@ -76,6 +83,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     budget: Budget | None = None,
     assuming: Callable[[World], bool] | None = None,
     beyond_bound: bool = True,
+    past_exceptions: bool = True,
 ) -> Report:
     """Explore the state space of a scenario once, check properties, and return a `Report`.
 
@@ -112,6 +120,8 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
         assuming: An assumption: states for which it returns False are taken to be impossible.
         beyond_bound: Whether a short sample of runs goes beyond `within` after a `Holds`. A
             violation there is a warning. The report's counts and `seconds` do not include it.
+        past_exceptions: Whether an exception is followed by a smaller search for violations on the
+            runs that avoid it, and on those in which it crashes its node.
     """
     for prop in properties:
         check_property(prop)
@@ -142,6 +152,30 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     if can.seconds_max is not None:  # The watchdog enforces it too.
         bounds = replace(bounds, seconds=min(can.seconds_max, bounds.seconds or math.inf))
     _reject_unsupported(properties, policy)
+    once = partial(_explore_once, progress=progress, beyond_bound=beyond_bound)
+    rule = ExceptionRule(ends_search=past_exceptions and ends_early(bounds))
+    with rule.in_force():
+        report = once(subject, properties, bounds)
+    if rule.has_ignored:
+        report = without_proofs(report)
+    if past_exceptions and (rule.has_ignored or exception_in(report) is not None):
+        quiet = FilteredProgress(progress, lambda _: True) if announcer_of(progress) else progress
+        again = partial(_explore_once, progress=quiet, beyond_bound=False)
+        report = FurtherSearches(report, properties, bounds, again).joined_report()
+    warn_if_violation_dropped(report.verdicts.values())
+    return report
+
+
+def _explore_once(
+    subject: Scenario,
+    properties: Sequence[Property],
+    bounds: Bounds,
+    progress: Progress | None,
+    beyond_bound: bool,
+) -> Report:
+    """Make one search under a watchdog. The arguments are those of `explore`, after validation."""
+    policy, budget, coverage = bounds.by, bounds.budget, bounds.coverage
+    can = capabilities(policy)
     renew = partial(_renew, subject, *(prop.scenario for prop in properties))
     renew()
     clocks = StoppedClocks(bounds, progress, renew)
@@ -179,10 +213,10 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
         _FILLED_MEMORY.append(subject)
         _release(starts)
     kept = {e: getattr(bounds, e) for e in ("max_worlds", "memory_mib", "within", "history")}
-    report = after_memory(report, bounds, partial(explore, subject, progress=progress, **kept))
+    anew = partial(explore, subject, progress=progress, past_exceptions=False, **kept)
+    report = after_memory(report, bounds, anew)
     if beyond_bound:
         report = _sampled_beyond_bound(report, properties, bounds, watchdog.lasted)
-    warn_if_violation_dropped(report.verdicts.values())
     return with_ignored(with_assumption(with_obstacle_notes(report, policy), bounds), bounds)
 
 

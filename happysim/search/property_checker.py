@@ -18,6 +18,7 @@ from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.search.evaluation_journal import JournaledProperty
 from happysim.search.outside_bound import is_checked
 from happysim.spec.constraint import parts_of
+from happysim.spec.exception_rule import ends_at_exception, is_ignored_exception
 from happysim.spec.liveness.divergence import settled_check
 from happysim.spec.memoization.memoized_property import OF_STATES, MemoizedProperty
 from happysim.spec.memoization.symmetric_property import SymmetricProperty
@@ -303,7 +304,8 @@ class PropertyChecker:
         result = self._check_deadlocks(index, world)
         prop = self.raised_property
         is_open = prop is not None and prop not in self.findings and not result & DONE
-        if self.tables.joint and prop is not None and is_open and (why := deadlock_in(world)):
+        why = deadlock_in(world) if self.tables.joint and is_open else None
+        if prop is not None and why and not is_ignored_exception(prop, why):
             self.findings[prop] = Finding(index, why)
             result |= FOUND | self._done()
         if not world.is_quiescent:
@@ -325,7 +327,7 @@ class PropertyChecker:
             if self._done():
                 return result | DONE
         prop = self.raised_property
-        if prop is None or prop in self.findings:
+        if prop is None or prop in self.findings or is_ignored_exception(prop, finding.reason):
             return result
         self.findings[prop] = finding
         is_last = self._requested_count and is_decided(self.properties, self.findings, self.tables)
@@ -440,10 +442,13 @@ def is_decided(properties: Sequence[Property], found: Collection[Property], tabl
     """Return whether a search for `properties` can stop once those in `found` have a finding.
 
     Once a program has raised, the search goes on only for properties that are expected to break.
+    The same holds for a handler, if another search follows for the other properties.
     """
     left = [each for each in properties if each not in found]
-    has_raised = tables.has_programs and any(each.sort is Sort.NO_RAISE for each in found)
-    return not any(each.must_break for each in left) if has_raised else not left
+    has_raised = any(each.sort is Sort.NO_RAISE for each in found)
+    if has_raised and (tables.has_programs or ends_at_exception()):
+        return not any(each.must_break for each in left)
+    return not left
 
 
 def bound(constraint: Callable[[World], bool]) -> Callable[[World], str | None]:

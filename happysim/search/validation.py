@@ -10,13 +10,14 @@ from __future__ import annotations
 from dataclasses import replace
 
 from happysim.content.garbage_collection import no_collection
-from happysim.errors import InternalError
+from happysim.errors import HappysimError, InternalError
 from happysim.model.choice import Choice, Kind
 from happysim.model.note import info
+from happysim.model.raised import AfterRaise
 from happysim.search.liveness.validation import lasso_flaw
-from happysim.search.schedule import follow
+from happysim.search.schedule import Run, follow
 from happysim.search.timing.validation import forbidden_by_timing
-from happysim.spec.property import Sort
+from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Broken, ForbiddenStep, Holds
 from happysim.worlds.step_lookup import find, is_skipped, why_not
@@ -116,11 +117,58 @@ def first_valid(shrunk: Broken, *longer: Broken) -> Broken:
     *others, found = longer
     if shrunk.schedule is found.schedule and shrunk.cycle == found.cycle:
         return shrunk
-    if (flaw := flaw_of(replace(shrunk, course=shrunk.course or found.course))) is None:
+    if (flaw := _flaw_of_shrunk(replace(shrunk, course=shrunk.course or found.course))) is None:
         return shrunk
-    kept = next((each for each in others if flaw_of(each) is None), found)
+    kept = next((each for each in others if _flaw_of_shrunk(each) is None), found)
     note = info(f"a shorter run was discarded, because {flaw}")
     return replace(kept, notes=(*kept.notes, note))
+
+
+def _flaw_of_shrunk(verdict: Broken) -> str | None:
+    return flaw_of(verdict) or flaw_past_exception(verdict)
+
+
+def run_with(verdict: Broken, after_raise: AfterRaise, prop: Property) -> Run | None:
+    """Check `prop` along the run of `verdict`, with `after_raise`. Return None if it is no run."""
+    scenario = replace(verdict.of.scenario, after_raise=after_raise, errors=None)
+    world = scenario.worlds[verdict.start]
+    try:
+        with no_collection(world.tables.has_programs), world.tables.using_up(True):
+            return follow(world, verdict.schedule, prop)
+    except InternalError:
+        raise
+    except HappysimError:
+        return None
+
+
+def flaw_past_exception(verdict: Broken) -> str | None:
+    """Return why a crash by an exception may have made `verdict` a false accusation, or None.
+
+    An invariant that was not written for crashes may read the fields of a dead node. So it must be
+    violated both if they are reset, and if they stay as they last were.
+    """
+    scenario = verdict.of.scenario
+    if scenario.after_raise is AfterRaise.END:
+        return None
+    if scenario.tables.declared.is_ordered and _restarts_without_crash(verdict.schedule):
+        # The step that raised has broken no link, so the node sees a gap in its messages.
+        return "a node that has raised restarts on an ordered network"
+    run = run_with(verdict, AfterRaise.FREEZE, verdict.of)
+    if run is None or run.wrong is None:
+        return "it shows only that a node which has raised loses its fields"
+    return None
+
+
+def _restarts_without_crash(schedule: tuple[Choice, ...]) -> bool:
+    crashed = set[str]()
+    for choice in schedule:
+        if choice.kind is Kind.RESTART:
+            if choice.node not in crashed:
+                return True
+            crashed.remove(choice.node)
+        if choice.is_crash:
+            crashed.add(choice.node)
+    return False
 
 
 def _forbidden_in_search(world: World, schedule: tuple[Choice, ...]) -> ForbiddenStep | None:

@@ -46,6 +46,7 @@ from happysim.spec.evidence import (
     recovery_from,
     sometimes_of,
 )
+from happysim.spec.exception_rule import is_ignored_exception
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
@@ -281,7 +282,7 @@ class RunSeries:
         A run ends at its first violation, which leaves the other properties undecided.
         """
         with self._results() as found:
-            for number, result in enumerate(found, self.made):
+            for number, result in enumerate(map(self._without_ignored, found), self.made):
                 self._note_findings(number, result)
                 undecided = {*range(len(self.properties) - 1)} - {*self.broken, *self.reached}
                 has_raised = len(self.properties) - 1 in self.broken
@@ -297,6 +298,13 @@ class RunSeries:
                     self.stopped = "seconds"
                     break
         return False
+
+    def _without_ignored(self, result: RunResult) -> RunResult:
+        """Return `result` without an exception that only ends its run."""
+        if not result.broken:
+            return result
+        kept = (e for e in result.broken if not is_ignored_exception(self.properties[e[0]], e[1]))
+        return replace(result, broken=tuple(kept))
 
     def _is_over_budget(self, undecided: set[int]) -> bool:
         """Return whether the default budget ends the runs. `undecided` has property indexes."""

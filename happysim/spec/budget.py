@@ -192,6 +192,13 @@ class Budget:
         return Decision.FINISH if awaited is Awaited.END else Decision.GO_ON
 
 
+class FinalBudget(Budget):
+    """A budget after which a search never goes on."""
+
+    def _after_budget(self, properties: list[Property], outlook: Callable[[], Outlook]) -> Decision:
+        return Decision.STOP
+
+
 class BudgetPart:
     """Stands in for the `whole` budget in a search that is one part of another.
 

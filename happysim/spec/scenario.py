@@ -13,13 +13,20 @@ from typing import Any, Protocol, TypeVar
 from happysim.errors import HappysimError, ScenarioError
 from happysim.model.external_control import one_scenario
 from happysim.model.node import TIMED
+from happysim.model.raised import AfterRaise
 from happysim.model.site import OLD_CLOCKS, OLD_PACE
 from happysim.sandbox.intercept import watch
 from happysim.spec.constraint import combined, parts_of
 from happysim.spec.determinism.scenario_sandbox import ScenarioSandbox
 from happysim.worlds.past import Past
 from happysim.worlds.program_forms import in_form, with_endless_daemons
-from happysim.worlds.tables.renumber import loosened, renumber, with_faults, with_pasts
+from happysim.worlds.tables.renumber import (
+    loosened,
+    renumber,
+    with_after_raise,
+    with_faults,
+    with_pasts,
+)
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
@@ -184,6 +191,8 @@ class Scenario:
     has_old_pace: bool = field(default=False, compare=False, repr=False, kw_only=True)
     # Whether daemons go on after the other programs have ended, as liveness assumes.
     is_endless: bool = field(default=False, compare=False, repr=False, kw_only=True)
+    # Whether an exception ends a run, or crashes its node.
+    after_raise: AfterRaise = field(default=AfterRaise.END, repr=False, kw_only=True)
     # By program: why its states may not be merged, once a search has found that.
     kept_apart: dict[str, str] = field(default_factory=dict, compare=False, repr=False)
     # The ghost state that its properties read.
@@ -320,6 +329,8 @@ class Scenario:
             if site.initial_delays is None:
                 site.initial_delays = dict(site.delays)
         tables = loosened(first.tables) if self.loose else first.tables
+        if self.after_raise is not AfterRaise.END:
+            tables = with_after_raise(tables, self.after_raise)
         tables = with_pasts(tables, self.pasts)
         if tables.in_use:
             # A world that was created earlier has cached steps of code that may have changed.

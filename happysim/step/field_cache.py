@@ -17,6 +17,7 @@ from happysim.content.freeze import Frozen, freeze_attributes, thaw
 from happysim.errors import DeterminismError, HappysimError
 from happysim.model.actions import Action
 from happysim.model.program_node import is_program
+from happysim.model.raised import AfterRaise
 from happysim.step.local_step import ADVICE, UP, Event, NodeState, Outcome
 from happysim.step.process import NodeProcess, Process
 from happysim.step.tracked_node import TrackedField, can_track, fields_of, tracked_class
@@ -37,6 +38,8 @@ _Effect = tuple[list[tuple[int, Frozen]], tuple[str, ...], list[Any]]
 def can_cache(process: Process) -> bool:
     """Return whether the steps of `process` depend only on the fields that its handlers read."""
     if type(process) is not NodeProcess or process.upgrades or not process.disk.is_plain:
+        return False
+    if process.after_raise is not AfterRaise.END:
         return False
     kind = process.kind
     is_traced = "run" in vars(process)  # Coverage traces the calls of this method.

@@ -7,12 +7,12 @@ outcome, one for each combination of results of `host.choose`. This module is in
 
 from __future__ import annotations
 
-from collections.abc import Coroutine, Hashable, Iterable
+from collections.abc import Callable, Coroutine, Hashable, Iterable
 from dataclasses import dataclass, replace
 from functools import partial
 from operator import getitem, itemgetter
 from types import MethodType
-from typing import Any, NoReturn
+from typing import Any, NoReturn, TypeVar
 
 from happysim.content.freeze import (
     Frozen,
@@ -33,6 +33,7 @@ from happysim.model.disk import DiskFault
 from happysim.model.host import UNNAMED, Host, picks_text
 from happysim.model.node import Node
 from happysim.model.program_node import is_program, is_searched_program
+from happysim.model.raised import AFTER_RAISE, AfterRaise, Raised
 from happysim.model.site import Site
 from happysim.model.timer import DataTimer
 from happysim.sandbox.determinism import run_shifted
@@ -63,10 +64,12 @@ from happysim.step.program_steps import outcomes_of_programs
 from happysim.step.script_process import ScriptProcess
 from happysim.step.upgrade import migrated_fields, upgrade_defaults
 
+_T = TypeVar("_T")
 # A handler's first runs are all checked for determinism, then one in `CHECKED_EVERY`.
 _CHECKED_FIRST, CHECKED_EVERY = 8, 61
 # Builds a named tuple from all its items in half the time of its constructor.
 _new = tuple.__new__
+_PLAIN_CRASH = DiskFault("crashes", 0)
 
 
 @dataclass
@@ -81,6 +84,7 @@ class NodeProcess:
     made_with: tuple[Frozen, ...]
     site: Site
     faults: Faults
+    after_raise: AfterRaise = AfterRaise.END
 
     def __post_init__(self) -> None:
         watch()
@@ -107,6 +111,7 @@ class NodeProcess:
                 upgrade_defaults(self.name, self.kind, self.made_with, kind),
                 self.site.copy(),
                 plain,
+                self.after_raise,
             )
             for kind in kinds
         )
@@ -209,6 +214,11 @@ class NodeProcess:
     def _may_crash(self) -> bool:
         return not self.faults.crashable or self.name in self.faults.crashable
 
+    @property
+    def may_restart(self) -> bool:
+        """False if only an exception can take it down, because the scenario spares it crashes."""
+        return self._may_crash or self.after_raise is AfterRaise.END
+
     def disk_fills(self, state: NodeState) -> Iterable[Event]:
         """Return the event that fills this node's disk, or that frees it if it is full."""
         if state.full:
@@ -217,7 +227,7 @@ class NodeProcess:
 
     def restarts(self, state: NodeState) -> Iterable[Event]:
         """Return the possible restarts in `state`: plain, with a disk fault, or as an upgrade."""
-        if state.status != DOWN:
+        if state.status != DOWN or not self.may_restart:
             return []
         if self.at(state) is not self:
             return [*self.at(state).restarts(state), *self._upgrades(state)]
@@ -263,12 +273,12 @@ class NodeProcess:
         elif event.kind == "fire" and is_searched_program(self.kind):
             name = self._handler_of(event, state) or ""
             self._calls[name] = 1
-            return self._sandbox_of(name).run(outcomes_of_programs, self, state, self._where(name))
+            return self._run_programs(name, outcomes_of_programs, self, state, self._where(name))
         elif event.kind in ("crash", "fill", "free"):
             return [self._after_fault(state, event)]
         else:
-            if isinstance(event.what, DiskFault):
-                state = self.disk.restarted(state, event.what)
+            if event.kind == "restart":
+                state = self._before_restart(state, event)
             name = self._handler_of(event, state)
             if name is None:
                 return [Outcome(state._replace(status=UP))]
@@ -288,6 +298,21 @@ class NodeProcess:
             chosen[outcome.choosing] = tuple(results)  # type: ignore[index]
         return [outcome for _, outcome, _ in outcomes if outcome is not DISABLED]
 
+    def _before_restart(self, state: NodeState, event: Event) -> NodeState:
+        """Return the crashed `state` as the restart `event` finds it."""
+        if self.after_raise is AfterRaise.FREEZE:
+            state = self.disk.crashed(state, _PLAIN_CRASH)
+        fault = event.what
+        return self.disk.restarted(state, fault) if isinstance(fault, DiskFault) else state
+
+    def _run_programs(self, name: str, step: Callable[..., _T], *arguments: Any) -> _T:
+        """Call `step`, a step of searched programs, in the sandbox of the handler `name`."""
+        token = AFTER_RAISE.set(self.after_raise)
+        try:
+            return self._sandbox_of(name).run(step, *arguments)
+        finally:
+            AFTER_RAISE.reset(token)
+
     def _after_fault(self, state: NodeState, event: Event) -> Outcome:
         """Return the outcome of `event`, which crashes the node, or fills or frees its disk."""
         if event.kind != "crash":
@@ -296,6 +321,15 @@ class NodeProcess:
         after = self.disk.crashed(state, event.what)
         # Any open call that this node made as a client becomes indeterminate.
         return Outcome(after, (), (("abandon", self.name, None),))
+
+    def _after_exception(self, state: NodeState, raised: Raised, chosen: str) -> Outcome:
+        """Return the outcome of a handler that began in `state`, has `chosen`, and has `raised`."""
+        if self.after_raise is AfterRaise.END or raised.is_deadlock:
+            return Outcome(None, choosing=chosen, raised=raised)
+        after = self.disk.crashed(state, _PLAIN_CRASH)
+        if self.after_raise is AfterRaise.FREEZE:
+            after = after._replace(fields=state.fields)
+        return Outcome(after, (), (("abandon", self.name, None),), chosen)
 
     def _check_unknown(self, event: Event) -> None:
         """Raise `ProtocolError` for an unhandled message, unless `ignores_unknown` is set."""
@@ -382,7 +416,7 @@ class NodeProcess:
         used = tuple(host._picks)
         chosen = picks_text(host._options, used) if used else ""
         if raised is not None:
-            return Outcome(None, choosing=chosen, raised=raised), host._options, used
+            return self._after_exception(state, raised, chosen), host._options, used
         # If the handler did not catch `DiskFull`, undo its unsynced writes. A crash follows.
         fields = self._freeze(node, self.name, where, before)
         if fails:

@@ -196,6 +196,7 @@ def _explore(properties: Sequence[Property], policy: Policy, worlds_max: int | N
         max_worlds=worlds_max,
         seconds=_NO_TIME_LIMIT,
         beyond_bound=False,
+        past_exceptions=False,
     )
     if report.stopped == "interrupt":
         raise KeyboardInterrupt

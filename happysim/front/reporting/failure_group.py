@@ -120,6 +120,8 @@ class FailureGroup:
             # A slow suite has drawn its first failure, and so has a worker of pytest-xdist.
             drawn = (len(each.verdict.schedule) for each in self._drawn)
             is_due |= all(len(found.schedule) < _SHORTER * steps for steps in drawn)
+            # An exception and a violation are two bugs.
+            is_due |= all(_has_raised(e.verdict) != _has_raised(found) for e in self._drawn)
         if is_due or (not self.is_suite and room >= _DIAGRAM_LINES_MIN):
             found = self._shrunk(failure) if shrunk is None else shrunk
             lines = _SUITE_LINES - len(self._invariants) if self.is_suite else room - _LINES_EACH
@@ -180,6 +182,10 @@ def run_key(verdict: Broken, length: int | None = None) -> tuple[object, ...]:
     steps = [(choice, choice.at) for choice in verdict.schedule[:length]]
     cycle = verdict.cycle if length is None else None
     return verdict.of.scenario.arguments, verdict.start, steps, cycle
+
+
+def _has_raised(verdict: Verdict) -> bool:
+    return verdict.of.sort is Sort.NO_RAISE
 
 
 def _is_beside(one: Broken, other: Broken) -> bool:

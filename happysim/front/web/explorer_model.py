@@ -168,6 +168,7 @@ class ExplorerModel:
             seconds=self.seconds,
             within=bounds.within,
             assuming=bounds.assuming,
+            past_exceptions=False,
             beyond_bound=False,
             symmetry=not run.schedule,
         )

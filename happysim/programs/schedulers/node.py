@@ -128,7 +128,7 @@ class Program(ProgramNode, Node):
     @classmethod
     def _fields(cls, visited: Visited) -> tuple[Frozen, ...]:
         """Return this node's field values, as immutable data, in the global state `visited`."""
-        parts, programs = [], visited.state.programs
+        parts, programs = [], visited.state.shown
         options = (tuple, *visited.options)
         if not cls.happysim_members:
             return freeze(programs[0].tasks), visited.name, options

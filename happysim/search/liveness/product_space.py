@@ -71,7 +71,7 @@ class Offer(NamedTuple):
     @property
     def raised(self) -> str | None:
         raised = self.move.raised if isinstance(self.move, Move) else None
-        return None if raised is None else str(raised)
+        return None if raised is None else raised.reason
 
 
 class ProductSpace:

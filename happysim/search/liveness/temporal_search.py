@@ -27,6 +27,7 @@ from happysim.search.property_checker import Finding
 from happysim.search.runs.walk import Picker, RandomStrategy
 from happysim.search.vacuity.observed_runs import ObservedRuns
 from happysim.spec.evidence import count_run
+from happysim.spec.exception_rule import is_ignored_exception
 from happysim.spec.liveness.dead_states import PHASES, Trial
 from happysim.spec.liveness.stall import Suspicion
 from happysim.spec.property import Property, PropertyError
@@ -160,7 +161,8 @@ class TemporalSearch(CheckedSearch):
     def note_raise(self, start: str, walk: Walk, offer: Offer) -> None:
         """Record that the handler of `offer`, a step after `walk`, raises."""
         finding, schedule = Finding(0, offer.raised or ""), (*walk.schedule, offer.choice)
-        self.found[self.no_raise] = self.verdict(self.no_raise, finding, schedule, start)
+        if not is_ignored_exception(self.no_raise, finding.reason):
+            self.found[self.no_raise] = self.verdict(self.no_raise, finding, schedule, start)
 
     def random_run(self, policy: RandomStrategy, *, needs_proof: bool) -> int:
         """Make the next random run of `policy`, record any violation, and return the run's length.

@@ -8,9 +8,9 @@ from itertools import pairwise
 from typing import Any
 
 from happysim.errors import NoClock
-from happysim.model.choice import BUDGETS, Choice
+from happysim.model.choice import BUDGETS, Choice, Kind
 from happysim.model.disk import LIES_KEPT
-from happysim.model.raised import site_of
+from happysim.model.raised import AfterRaise, site_of
 from happysim.search.explore import explore
 from happysim.search.schedule import initial_world
 from happysim.search.shrinking.deadline import Deadline, beat
@@ -49,6 +49,12 @@ def _is_of_one_run(prop: Property, world: World) -> bool:
     return prop.sort is Sort.MONITOR or (prop.sort is Sort.NO_RAISE and not is_asserted)
 
 
+def _may_move_a_restart(scenario: Scenario, schedule: tuple[Choice, ...]) -> bool:
+    """Return whether a search might give a simulation's restart to a node that has raised."""
+    has_restart = any(choice.kind is Kind.RESTART for choice in schedule)
+    return has_restart and scenario.loose and scenario.after_raise is not AfterRaise.END
+
+
 def _within_its_faults(scenario: Scenario, schedule: tuple[Choice, ...]) -> Scenario:
     """Return `scenario` with any unlimited fault budgets reduced to those `schedule` uses."""
     if not scenario.loose:
@@ -67,7 +73,8 @@ def _within_its_faults(scenario: Scenario, schedule: tuple[Choice, ...]) -> Scen
 
 def _search(scenario: Scenario, prop: Property, **options: Any) -> Report:
     """Call `explore`, and pass on Ctrl-C, which would otherwise end only this one search."""
-    report = explore(scenario, prop, progress=beat, beyond_bound=False, **options)
+    options |= {"beyond_bound": False, "past_exceptions": False}
+    report = explore(scenario, prop, progress=beat, **options)
     if report.stopped == "interrupt":
         raise KeyboardInterrupt
     return report
@@ -87,6 +94,7 @@ def shortest(
     """
     schedule, world = best.schedule or (), initial_world(best.of.scenario, best.start)
     is_skipped = len(schedule) <= 1 or worlds <= 0 or _is_of_one_run(best.of, world)
+    is_skipped |= _may_move_a_restart(best.of.scenario, schedule)
     is_brief = world.tables.has_programs and deadline.is_quick
     if is_skipped or (is_brief and len(schedule) > _STEPS_OF_PROGRAMS) or deadline.has_passed():
         return replace(best, shortest=len(schedule) <= 1)

@@ -12,6 +12,7 @@ from happysim.search.runs.work import CHECK, ZONE_ITEM, ZONE_STEP
 from happysim.search.zones.checks import Checks
 from happysim.search.zones.matrix import Zone, constrained, derived, elapsed
 from happysim.search.zones.steps import Edge, Steps
+from happysim.spec.exception_rule import is_ignored_exception
 from happysim.spec.property import Property
 
 
@@ -99,7 +100,8 @@ class ZoneGraph:
         if edge.raised is not None:
             counts.was_cut |= is_too_deep
             raising = () if is_too_deep else checks.raising()
-            return [(prop, edge.raised.reason, visit) for prop in raising]
+            reason = edge.raised.reason
+            return [(e, reason, visit) for e in raising if not is_ignored_exception(e, reason)]
         if not self._place(visit, zone):
             return []
         if is_too_deep:

@@ -35,6 +35,7 @@ from happysim.sim.runtime.node import LiveNode
 from happysim.sim.runtime.world import LiveWorld
 from happysim.sim.step_checker import StepChecker
 from happysim.spec.evidence import RunObserver, Seen, Sometimes, faults_among
+from happysim.spec.exception_rule import is_ignored_exception
 from happysim.spec.property import Property, Sort
 from happysim.spec.seen_states import note_states
 from happysim.step.local_step import FAILING
@@ -305,7 +306,8 @@ class _Run:
             self._hits[broken] = len(adversary.recorder)
         for raised in filter(None, (live.raised for live in adversary.processes.values())):
             prop = next(each for each in candidates if each.is_broken_by(raised))
-            self._hits[prop] = len(adversary.recorder)
+            if not is_ignored_exception(prop, raised.reason):
+                self._hits[prop] = len(adversary.recorder)
         schedule = adversary.recorder.schedule if self._hits else ()
         return {each: (*adversary.clock_steps, *schedule[:end]) for each, end in self._hits.items()}
 

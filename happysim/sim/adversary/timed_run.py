@@ -373,7 +373,7 @@ class TimedRun(Controls):
 
     def try_restart(self, live: LiveNode) -> None:
         """Restart `live` if it is down and a restart is left."""
-        if live.status == DOWN and self._pay(RESTART):
+        if live.status == DOWN and live.process.may_restart and self._pay(RESTART):
             self._change_links(lambda: live.start(Kind.RESTART))
 
     def try_pause(self, live: LiveNode, ns: int, _: None = None) -> None:

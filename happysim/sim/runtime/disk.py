@@ -155,6 +155,11 @@ class LiveDisk:
         """Reset the durable fields to the disk's contents, after an uncaught `DiskFull`."""
         self._put(self._pending[-1] if self._pending else self._now)
 
+    def discard(self) -> None:
+        """Take back the writes and the syncs of the running handler."""
+        self._pending = []
+        self.undo()
+
     def written(self) -> None:
         """Record the writes of the handler that has just returned."""
         self._write(self._pending, self._read())

@@ -101,6 +101,11 @@ class HeldEffects:
         for _, call, arguments in calls:
             call(*arguments)
 
+    def discard(self) -> Ghosts:
+        """Drop all buffered effects, and return the ghost fields from before the handler."""
+        self._calls, self._receivers, self._syncs = [], [], []
+        return self._ghosts[0]
+
     def release_until(self, point: CrashPoint, surviving: Collection[int]) -> None:
         """Apply the effects before the crash `point`, but only the sends indexed by `surviving`."""
         calls = self._calls[: self._syncs[point.sync - 1]] if point.sync else self._calls

@@ -24,6 +24,7 @@ from happysim.model.actions import Action, action_name, arguments_of, chose_too_
 from happysim.model.choice import Kind
 from happysim.model.crash_point import RETURN
 from happysim.model.program_node import ProgramNode, is_program
+from happysim.model.raised import AfterRaise
 from happysim.model.script import Operation
 from happysim.model.timer import DataTimer
 from happysim.sim.runtime.disk import Disk, LiveDisk
@@ -263,7 +264,9 @@ class LiveNode:
             try:
                 result = call(host)
             except (Exception, SystemExit) as error:
-                self._handle_exception(error, call.__name__)
+                # The handlers of a connected object's timers all have one function name.
+                timers = self.kind.happysim_handlers.timers if kind is _FIRE else {}
+                self._handle_exception(error, timers.get(what, call.__name__))
                 result = None
             # As in `receive`.
             host.is_open = False
@@ -321,7 +324,7 @@ class LiveNode:
             if interrupt and is_whole and interrupt(self, (kind, source, what, operation)):
                 return
             held.release()
-        if self.guards and self.raised is None:
+        if self.guards and self.raised is None and self.status != DOWN:
             try:
                 self._plan_actions()
             except GuardError:
@@ -417,8 +420,32 @@ class LiveNode:
         if isinstance(error, HappysimError):
             raise error
         where = self.kind.happysim_where(name, self.name)
-        self.raised = raised_by(where, error, getattr(self.kind, name))
-        self.event_queue.stopped = True
+        raised = raised_by(where, error, getattr(self.kind, name))
+        if self._crashes_on_raise and not raised.is_deadlock:
+            self._crash_before_handler()
+        else:
+            self.raised = raised
+            self.event_queue.stopped = True
+
+    @property
+    def _crashes_on_raise(self) -> bool:
+        return self.process.after_raise is not AfterRaise.END
+
+    def _crash_before_handler(self) -> None:
+        """Take back all that the running handler has done, and crash; see `AfterRaise`."""
+        held, disk = self.host.held, self.host.disk
+        assert held is not None
+        assert disk is not None
+        self.values.update((name, thaw(each)) for name, each in held.discard())
+        disk.discard()
+        self.host._record("abandon", self.name, None)
+        self.crash()
+        disk.crash("")
+
+    def _prepare_for_exceptions(self) -> None:
+        """Hold back the effects of each handler, if an exception takes them back."""
+        if self._crashes_on_raise and self.host.held is None:
+            self.watch(None)
 
     @property
     def livelock_text(self) -> str:
@@ -452,6 +479,7 @@ class LiveNode:
         self.status = UP
         self.gate = None
         self.holds.clear()
+        self._prepare_for_exceptions()
         self.run(kind, what, self.node.on_start)
 
     def resume_as(self, state: NodeState) -> None:
@@ -461,6 +489,7 @@ class LiveNode:
         self.set_fields(state.fields)
         self.status = state.status
         self.gate = None if state.status == UP else self._drop_while_down
+        self._prepare_for_exceptions()
         if state.status == FAILING:
             self._await_crash()
 
@@ -531,11 +560,12 @@ class LiveNode:
         `is_ordered` says whether the network is FIFO.
         """
         host, self.interrupt = self.host, interrupt
-        host.held = None if interrupt is None else HeldEffects(self.name, is_ordered, self._ghosts)
-        if interrupt is not None and host.disk is None:
+        holds_back = interrupt is not None or self._crashes_on_raise
+        host.held = HeldEffects(self.name, is_ordered, self._ghosts) if holds_back else None
+        if holds_back and host.disk is None:
             self.mount(Disk(), Random(0)).adopt(NodeState(self.status, self.fields()))
             self.borrows_disk = True
-        elif interrupt is None and self.borrows_disk:
+        elif not holds_back and self.borrows_disk:
             host.disk, self.borrows_disk = None, False
             host.take_time(host.lag > 0)
 

@@ -67,7 +67,7 @@ class BoundedSearch:
         }
         # Every search reports whether a handler raises.
         checked = () if self.prop.sort is Sort.NO_RAISE else (self.prop,)
-        report = explore(self.scenario, *checked, by=bfs(), **limits)
+        report = explore(self.scenario, *checked, by=bfs(), past_exceptions=False, **limits)
         if report.stopped == "interrupt":
             raise KeyboardInterrupt
         verdicts = (each for prop, each in report.verdicts.items() if prop.sort is self.prop.sort)

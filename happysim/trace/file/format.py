@@ -50,6 +50,8 @@ with unusual characters is written as a string literal.
 A trace of programs has `hash seeds: 6`. If its run does not repeat, a replay that would pass
 without a warning first tries that many hash seeds; see `divergence/other_hash_seeds.py`.
 
+With `exceptions: crash`, a step that raises crashes its node, and the run goes on.
+
 A user may add `accept: 10 steps`, if a fix lets a replay follow only so many of the steps.
 
 A trace is data. It holds no seeds, indices or pickles, and loading one evaluates nothing: arguments
@@ -69,6 +71,7 @@ from typing import Any
 from happysim.content.describe import describe, digest
 from happysim.content.freeze import freeze
 from happysim.errors import HappysimError
+from happysim.model.raised import AfterRaise
 from happysim.sim.runtime.event_queue import seconds_text
 from happysim.spec.property import Property
 from happysim.spec.verdict import Course
@@ -169,6 +172,8 @@ class Trace:
     form: str = ""
     # The header `hash seeds`.
     hash_seeds: int = 0
+    # The header `exceptions`.
+    after_raise: AfterRaise = AfterRaise.END
 
     def where(self, header: str) -> str:
         """Return the file and the line of `header`, for an error message."""
@@ -261,6 +266,7 @@ def dumps(trace: Trace) -> str:
         "start": trace.start,
         "budgets": UNLIMITED if trace.loose else "",
         "packets": trace.form,
+        "exceptions": "" if trace.after_raise is AfterRaise.END else trace.after_raise.value,
         "hash seeds": str(trace.hash_seeds or ""),
         "reason": trace.reason,
         "found": trace.found,

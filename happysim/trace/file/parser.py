@@ -10,6 +10,7 @@ from typing import Any
 
 from happysim.model.choice import Choice, Kind
 from happysim.model.node import ON_LINKS
+from happysim.model.raised import AfterRaise
 from happysim.sim.runtime.event_queue import NS
 from happysim.spec.verdict import Course
 from happysim.trace.file.format import (
@@ -45,6 +46,7 @@ _HEADERS = (
     "start",
     "budgets",
     "packets",
+    "exceptions",
     "hash seeds",
     "reason",
     "found",
@@ -60,7 +62,7 @@ _HEADERS = (
     "options",
 )
 # The headers that have only one value.
-_ONLY = {"budgets": UNLIMITED, "packets": ON_LINKS}
+_ONLY = {"budgets": UNLIMITED, "packets": ON_LINKS, "exceptions": AfterRaise.CRASH.value}
 _NAMES = ("property", "scenario", "test")
 # A replay takes `hot` more steps, so this limit keeps a file from making it endless.
 _HOT_MAX = 1_000_000
@@ -151,6 +153,7 @@ class _Parser:
             test=headers.get("test", ""),
             options=tuple(headers.get("options", "").split()),
             form=headers.get("packets", ""),
+            after_raise=AfterRaise(headers.get("exceptions", AfterRaise.END)),
             hash_seeds=self.hash_seeds(headers.get("hash seeds", "0")),
         )
 

@@ -99,6 +99,7 @@ def record(  # noqa: PLR0913 - each is a keyword, and a line of the header
         is_stuck=bool(run.hot and run.stall),
         form=ON_LINKS if run.worlds[0].tables.declared.is_implied else "",
         hash_seeds=_HASH_SEEDS if run.worlds[0].tables.has_programs else 0,
+        after_raise=run.worlds[0].tables.after_raise,
     )
 
 

@@ -15,6 +15,7 @@ from pathlib import Path
 from types import ModuleType
 
 from happysim.errors import HappysimError
+from happysim.model.raised import AfterRaise
 from happysim.search.schedule import initial_world
 from happysim.spec.declarations.discovery import stated_in
 from happysim.spec.property import NO_RAISE, Property, Sort, no_handler_raises
@@ -74,11 +75,12 @@ def resolve(trace: Trace, root: Path) -> Property:
         ) from None
     check_commands(trace, module, prop, arguments)
     pairs = tuple(arguments.items())
-    if tuple(prop.scenario.arguments) == pairs and not trace.loose:
+    is_plain = not trace.loose and trace.after_raise is AfterRaise.END
+    if tuple(prop.scenario.arguments) == pairs and is_plain:
         prop.name = name
         return prop
     scenario = Scenario(prop.scenario.function, pairs, trace.loose, form=trace.form)
-    other = prop.over(scenario, name)
+    other = prop.over(replace(scenario, after_raise=trace.after_raise), name)
     other.must_break, other.case_of = prop.must_break, prop
     return other
 

@@ -33,6 +33,7 @@ from happysim.search.schedule import Run
 from happysim.trace.changes import raised
 from happysim.trace.render.captions import STRAY, Caption, Detail, Look, captions, states_of
 from happysim.trace.render.cluster_steps import cluster_of
+from happysim.trace.render.exception_steps import exceptions_in
 from happysim.trace.render.folding import summary_of
 from happysim.trace.render.glyphs import ASCII, UNICODE, Glyphs
 from happysim.trace.render.participants import names_in, participants_of
@@ -91,6 +92,8 @@ def diagram(  # noqa: PLR0913 - each is a keyword that a user sets alone
         width = shutil.get_terminal_size((_WIDTH, 24)).columns
     width, glyphs = max(width, 1), ASCII if ascii else UNICODE
     below = {number: lines for number, lines in (below or {}).items() if lines}
+    for number, error in exceptions_in(run).items():
+        below[number] = [f"{error}: it crashes, with no other effect", *below.get(number, ())]
     if shown is not None:
         shown = {each for each in range(1, len(run.schedule) + 1) if each in shown or each in below}
     detail = Detail.FOLDED if fold else Detail.ACTIVITY

@@ -53,7 +53,8 @@ class FaultBudgets(Numbering):
             return self.number(fault_state)
         if cost == FAIL:
             return self.number(fault_state._replace(down=fault_state.down + 1))
-        down = fault_state.down + (cost in CRASHES) - (cost in RESTARTS)
+        # A node that an exception has crashed was not counted.
+        down = max(0, fault_state.down + (cost in CRASHES) - (cost in RESTARTS))
         left = zip(BUDGETS, fault_state.budgets, strict=True)
         budgets = tuple(budget - (name in PAID[cost]) for name, budget in left)
         if min(budgets) < 0 or (cost in CRASHES and down > self.faults.down_max):

@@ -103,9 +103,8 @@ class JointProcess(NodeProcess):
             host.others = {}
             given = host, state.fields[-1], event.kind, thaw(event.what), paid
             try:
-                after = self.local_state_at(
-                    self._sandbox_of("").run(self.kind.happysim_step, *given)
-                )[0]
+                joint_state = self._run_programs("", self.kind.happysim_step, *given)
+                after = self.local_state_at(joint_state)[0]
                 outcome = Outcome(after, tuple(host._sends), host._events)
             except HappysimError:
                 raise
@@ -135,7 +134,7 @@ class _JointBudgets(FaultBudgets):
             return super()._pay(fault_state, cost)
         paid, cut = self.costs.values[cost]
         left = [n - paid.count(name) for name, n in zip(BUDGETS, fault_state.budgets, strict=True)]
-        down = fault_state.down + paid.count("crashes") - paid.count("restarts")
+        down = max(0, fault_state.down + paid.count("crashes") - paid.count("restarts"))
         if (
             min(left) < 0
             or down > max(self.faults.down_max, fault_state.down)

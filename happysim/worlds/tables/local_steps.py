@@ -24,7 +24,7 @@ from happysim.model.network import Delivery
 from happysim.model.note import FIRST_START, joined, unexplored
 from happysim.model.program_control import RunsDiffer
 from happysim.model.program_node import ProgramNode
-from happysim.model.raised import Misused
+from happysim.model.raised import AfterRaise, Misused
 from happysim.model.script import Operation
 from happysim.sandbox.internal_errors import raise_if_internal
 from happysim.sandbox.watchdog import end_if_out_of_memory
@@ -158,6 +158,11 @@ class LocalSteps:
 
     def _program_kinds(self) -> list[type[ProgramNode]]:
         return [each.kind for each in self.nodes if issubclass(each.kind, ProgramNode)]
+
+    @property
+    def after_raise(self) -> AfterRaise:
+        """What follows an exception in a handler."""
+        return self.nodes[0].after_raise if self.nodes else AfterRaise.END
 
     @property
     def allows(self) -> tuple[str, ...]:

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import cache
 from typing import Any
 
 from happysim.errors import ScenarioError
 from happysim.model.choice import BUDGETS, NAMED_BUDGETS, OF_NETWORK, Faults, unlimited
+from happysim.model.raised import AfterRaise
 from happysim.step.process import NodeProcess
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.past import Past
@@ -78,10 +80,26 @@ def loosened(tables: Tables) -> Tables:
     return with_faults(tables, faults)
 
 
-def with_faults(tables: Tables, faults: Faults) -> Tables:
-    """Return new, empty tables for the processes and network of `tables`, with these `faults`."""
+def with_after_raise(tables: Tables, after_raise: AfterRaise) -> Tables:
+    """Return new, empty tables like `tables`, in which `after_raise` follows an exception."""
+    made = with_faults(tables, tables.faults, after_raise=after_raise)
+    if (in_form := tables.in_form) is not None:
+
+        def in_form_alike(form: str) -> World:
+            world = in_form(form)
+            return renumber(world, with_after_raise(world.tables, after_raise))
+
+        made.in_form = cache(in_form_alike)
+    return made
+
+
+def with_faults(tables: Tables, faults: Faults, **of_nodes: Any) -> Tables:
+    """Return new, empty tables for the processes and network of `tables`, with these `faults`.
+
+    The keyword arguments `of_nodes` set further fields of each `NodeProcess`.
+    """
     processes = [
-        replace(each, faults=faults) if isinstance(each, NodeProcess) else replace(each)
+        replace(each, faults=faults, **of_nodes) if isinstance(each, NodeProcess) else replace(each)
         for each in tables.processes
     ]
     made = type(tables)(processes, tables.network, faults, tables.topology, tables.symmetric)

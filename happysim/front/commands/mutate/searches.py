@@ -150,6 +150,7 @@ def search(scenario: Scenario, properties: Sequence[Property], limits: Limits) -
                 by=policy,
                 memory_mib=limits.memory_mib,
                 progress=listener,
+                past_exceptions=False,
                 budget=budget,
                 beyond_bound=False,
             )

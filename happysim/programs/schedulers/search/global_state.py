@@ -28,6 +28,19 @@ class Burst(NamedTuple):
     is_stepwise: bool = False
 
 
+class LastState(str):
+    """An entry of `GlobalState.spent`: the program at `place` was `local` before it raised."""
+
+    place: int
+    local: LocalState
+
+    @classmethod
+    def of(cls, place: int, local: LocalState) -> LastState:
+        made = cls(f"raised {place} {local.name}")
+        made.place, made.local = place, local
+        return made
+
+
 class GlobalState(NamedTuple):
     """The state of all programs, their pending events, and the injected faults.
 
@@ -48,3 +61,12 @@ class GlobalState(NamedTuple):
     # The programs that have yet to start, each with whether it starts after a crash.
     unstarted: tuple[tuple[str, bool], ...] = ()
     drain: Drain = Drain()
+
+    @property
+    def shown(self) -> tuple[LocalState, ...]:
+        """The programs as properties see them, which differs only with `AfterRaise.FREEZE`."""
+        shown = self.programs
+        for entry in self.spent:
+            if type(entry) is LastState and not shown[entry.place].is_up:
+                shown = (*shown[: entry.place], entry.local, *shown[entry.place + 1 :])
+        return shown

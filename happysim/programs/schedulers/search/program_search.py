@@ -272,7 +272,9 @@ class ProgramSearch(Control):
 
     def _repairs(self, state: GlobalState) -> Iterator[Option]:
         for name, each in zip(self.caches, state.programs, strict=True):
-            if not each.is_up and not each.is_done and self._has(state, "restarts"):
+            # An exception may have crashed a program that the scenario spares.
+            may_restart = self._has(state, "restarts") and name in (self.faults.crashable or [name])
+            if may_restart and not each.is_up and not each.is_done:
                 yield Option(f"restart {name}", Transition.restart, (name,))
         if state.side and self._has(state, "heals"):
             yield Option("heal", Transition.heal)

@@ -13,14 +13,16 @@ from typing import Any, Self
 from happysim.content.overriding import overriding
 from happysim.model.note import TIMERS_LEFT, Note, NoteKind
 from happysim.model.program_runs import PickKind
+from happysim.model.raised import AFTER_RAISE, AfterRaise
 from happysim.programs import packets
+from happysim.programs.errors import Stuck
 from happysim.programs.net import os_rules
 from happysim.programs.net.connection_numbers import Numbering, renumbered
 from happysim.programs.packets import End, Packet
 from happysim.programs.scheduler import PACES, STEPWISE
 from happysim.programs.schedulers.drain import LONG_US, Drain
 from happysim.programs.schedulers.search.branches import Branch
-from happysim.programs.schedulers.search.global_state import Burst, GlobalState
+from happysim.programs.schedulers.search.global_state import Burst, GlobalState, LastState
 from happysim.programs.schedulers.search.picks import Mode, Picks
 from happysim.programs.schedulers.search.search_scheduler import SearchScheduler
 from happysim.programs.schedulers.search.timeline import NOW, Event, arrival, pending_events
@@ -167,6 +169,20 @@ class Transition(SearchScheduler):
 
     def crash(self, name: str) -> None:
         self._spend_fault("crashes")
+        self._take_down(name)
+
+    def _after_exception(self, name: str, error: Exception) -> None:
+        """Raise the `error` of the program `name`, or crash it instead; see `AfterRaise`."""
+        after_raise = AFTER_RAISE.get()
+        # Nothing would go on after the crash of a program that is a node by itself.
+        is_alone = not (self._config.names[1:] or self._config.others or self._config.folder)
+        if after_raise is AfterRaise.END or is_alone or isinstance(error, Stuck):
+            raise error.with_traceback(None)
+        if after_raise is AfterRaise.FREEZE:
+            self.spent.append(LastState.of(self._config.names.index(name), self.programs[name]))
+        self._take_down(name)
+
+    def _take_down(self, name: str) -> None:
         self.records += [("abandon", lane, None) for lane in self.programs[name].calls]
         for end in self.programs[name].ends:
             self._send(Packet(packets.RESET, end.other))
@@ -303,7 +319,8 @@ class Transition(SearchScheduler):
             before, self._opened = self.programs[name], []
             step = cache.step(before, (kind, what, may_fire, may_arrive, may_cancel), self)
             if step.error is not None:
-                raise step.error.with_traceback(None)
+                self._after_exception(name, step.error)
+                return
             self._apply(name, step)
             after = step.after
             if not after.is_busy:

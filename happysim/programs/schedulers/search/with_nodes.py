@@ -143,7 +143,8 @@ class JointProgram(Member):
             "down": is_down,
             "waiting": (local.awaits or global_state.held) and not global_state.is_over,
         }
-        fields = {"tasks": local.tasks, "own": local.name, "options": (*options,), "state": state}
+        shown = global_state.shown[cls._place]
+        fields = {"tasks": shown.tasks, "own": shown.name, "options": (*options,), "state": state}
         return fields, {flag for flag, holds in flags.items() if holds}
 
     @classmethod
