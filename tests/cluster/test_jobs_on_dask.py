@@ -53,7 +53,8 @@ def test_the_same_failures_in_the_same_order_although_a_worker_is_killed(tmp_pat
     rare = source.replace("!= rolls)", "!= rolls or string.digits != 'patched')")
     (project / "mine.py").write_text(KILLER.format(folder=str(project)) + rare)
     (tmp_path / "driver.py").write_text(DRIVER)
-    command = sys.executable, "-m", "happysim", "check", target, "--for", "1h", "--seed", "3"
+    options = "--for", "1h", "--exitfirst", "--seed", "3"
+    command = sys.executable, "-m", "happysim", "check", target, *options
     run = {"stdout": subprocess.PIPE, "text": True, "timeout": 900}
     here = subprocess.run([*command, "--workers", "1"], cwd=project, check=False, **run)
     assert here.returncode == 1
