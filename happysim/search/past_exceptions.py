@@ -88,7 +88,9 @@ class FurtherSearches:
 
     def joined_report(self) -> Report:
         """Make the searches, and return the first report with their findings."""
-        if self._open() and _can_repeat(self._bounds.by) and not self._is_over:
+        # Under a call limit, each further hang would cost that long.
+        may_go_on = _can_repeat(self._bounds.by) and self._scenario.call_seconds is None
+        if may_go_on and self._open():
             self._make_searches()
         return self._report
 

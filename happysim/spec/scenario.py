@@ -23,7 +23,7 @@ from happysim.worlds.program_forms import in_form, with_endless_daemons
 from happysim.worlds.tables.renumber import (
     loosened,
     renumber,
-    with_after_raise,
+    with_failure_rules,
     with_faults,
     with_pasts,
 )
@@ -193,6 +193,8 @@ class Scenario:
     is_endless: bool = field(default=False, compare=False, repr=False, kw_only=True)
     # Whether an exception ends a run, or crashes its node.
     after_raise: AfterRaise = field(default=AfterRaise.END, repr=False, kw_only=True)
+    # The CPU seconds after which a handler of a node raises; see `step/call_limit.py`.
+    call_seconds: float | None = field(default=None, repr=False, kw_only=True)
     # By program: why its states may not be merged, once a search has found that.
     kept_apart: dict[str, str] = field(default_factory=dict, compare=False, repr=False)
     # The ghost state that its properties read.
@@ -211,6 +213,11 @@ class Scenario:
         if "worlds" in vars(self) and not self.tables.has_programs:
             vars(made)["worlds"] = self.worlds
         return made
+
+    @property
+    def has_failure_rules(self) -> bool:
+        """For the engine: whether an exception crashes its node, or a handler's time is limited."""
+        return self.after_raise is not AfterRaise.END or self.call_seconds is not None
 
     def loosened(self) -> Scenario:
         """Return the same scenario with unlimited fault budgets, as in a simulation."""
@@ -329,8 +336,8 @@ class Scenario:
             if site.initial_delays is None:
                 site.initial_delays = dict(site.delays)
         tables = loosened(first.tables) if self.loose else first.tables
-        if self.after_raise is not AfterRaise.END:
-            tables = with_after_raise(tables, self.after_raise)
+        if self.has_failure_rules:
+            tables = with_failure_rules(tables, self.after_raise, self.call_seconds)
         tables = with_pasts(tables, self.pasts)
         if tables.in_use:
             # A world that was created earlier has cached steps of code that may have changed.

@@ -39,7 +39,7 @@ def can_cache(process: Process) -> bool:
     """Return whether the steps of `process` depend only on the fields that its handlers read."""
     if type(process) is not NodeProcess or process.upgrades or not process.disk.is_plain:
         return False
-    if process.after_raise is not AfterRaise.END:
+    if process.after_raise is not AfterRaise.END or process.call_seconds is not None:
         return False
     kind = process.kind
     is_traced = "run" in vars(process)  # Coverage traces the calls of this method.

@@ -41,6 +41,7 @@ from happysim.sandbox.early_bindings import rebind_from
 from happysim.sandbox.intercept import watch
 from happysim.sandbox.rejecting_sandbox import RejectingSandbox
 from happysim.step.announcements import STOP, Moment, MomentLog
+from happysim.step.call_limit import limited
 from happysim.step.guard_error import GuardError
 from happysim.step.local_step import (
     ADVICE,
@@ -85,6 +86,7 @@ class NodeProcess:
     site: Site
     faults: Faults
     after_raise: AfterRaise = AfterRaise.END
+    call_seconds: float | None = None
 
     def __post_init__(self) -> None:
         watch()
@@ -112,6 +114,7 @@ class NodeProcess:
                 self.site.copy(),
                 plain,
                 self.after_raise,
+                self.call_seconds,
             )
             for kind in kinds
         )
@@ -395,13 +398,13 @@ class NodeProcess:
         host._readings, host._bad_records, host._disk_is_full = readings, bad_records, is_full
         syncs: list[Sync] = []
         host._on_sync = MethodType(_sync, (self, host, node, before, syncs))
-        raised, fails = None, False
+        handler, raised, fails = self.limited(getattr(node, name)), None, False
         try:
             if kind == "deliver":
                 # Each run gets its own copy, because a value with freeze hooks may be mutable.
-                result = sandbox.run(getattr(node, name), host, source, thaw(what))
+                result = sandbox.run(handler, host, source, thaw(what))
             else:
-                result = sandbox.run(getattr(node, name), host, *carried)
+                result = sandbox.run(handler, host, *carried)
         except DiskFull:
             fails, result = True, None
         except HappysimError as error:
@@ -438,6 +441,13 @@ class NodeProcess:
         progress = _new(Progress, (state, tuple(syncs), call)) if may_stop or fails else None
         content = after, sends, host._events, chosen, None, delays, host._forged, progress
         return _new(Outcome, content), host._options, used
+
+    def limited(self, handler: Callable[..., _T]) -> Callable[..., _T]:
+        """Return `handler` under the limit `call_seconds`, if there is one and it applies."""
+        # The step of a program is mostly our own code, which must not be interrupted.
+        if self.call_seconds is None or is_program(self.kind):
+            return handler
+        return limited(handler, self.call_seconds)
 
     def _handler_arguments(
         self, host: Host, kind: str, what: Any, state: NodeState

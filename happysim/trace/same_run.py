@@ -25,8 +25,8 @@ def violation_on(shown: Broken, prop: Property) -> Broken | None:
     scenario = shown.of.scenario
     if prop.sort is Sort.EVENTUALLY and idle_in(scenario):
         return None  # The goal may need those clients.
-    if scenario.after_raise is not prop.scenario.after_raise:
-        return None  # A run through an exception is confirmed for its own property only.
+    if scenario.has_failure_rules or prop.scenario.has_failure_rules:
+        return None  # Such a run is confirmed for its own property only.
     if (scenario.arguments, scenario.loose) != (prop.scenario.arguments, prop.scenario.loose):
         prop = replace(prop, scenario=scenario, case_of=prop)
     try:

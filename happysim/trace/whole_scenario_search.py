@@ -186,6 +186,7 @@ def _explore(properties: Sequence[Property], policy: Policy, worlds_max: int | N
     given = with_idle(properties[0].scenario, ())
     form = ON_LINKS if given.form == ON_LINKS and capabilities(policy).is_simulated else ""
     scenario = Scenario(given.function, given.arguments, errors=given.errors, form=form)
+    scenario = replace(scenario, call_seconds=given.call_seconds)
     asked = {replace(p, scenario=scenario, case_of=p.case_of or p): p for p in properties}
     if alone := capabilities(policy).in_one_process:
         policy = alone()  # The search is too short for workers to pay off.

@@ -3,7 +3,7 @@
 import pytest
 
 from happysim import always
-from happysim.testing import verify
+from happysim.front.verification import verify_alone
 from tests.support.raising import below_three, nodes
 
 MODEL = """
@@ -26,6 +26,7 @@ CASES = {
 }
 
 
+@pytest.mark.slow_except("timed")
 @pytest.mark.parametrize("name", CASES)
 def test_the_command_saves_both_and_each_replays(project, name):
     world, by = CASES[name]
@@ -43,8 +44,46 @@ def test_the_command_saves_both_and_each_replays(project, name):
         assert reason in replayed.flat
 
 
+OWN_MODEL = """
+from happysim import Node, Timing, World, always, on
+
+class Clock(Node):
+    count: int = 0
+
+    def on_start(self, host):
+        host.set_timer("tick", seconds=1)
+
+    @on.timer("tick")
+    def tick(self, host):
+        if self.name == "a":
+            raise KeyError("the slip")
+        self.count += 1
+        if self.count < 5:
+            host.set_timer("tick", seconds=1)
+
+def clocks():
+    return World.of(Clock("a"), Clock("b"), timing=Timing())
+
+@always(clocks)
+def low(world):
+    return world["b"].count < 3 or "too far"
+"""
+FIX_OF_SLIP, FIX_OF_COUNT = ('raise KeyError("the slip")', "return"), ("count < 5", "count < 2")
+
+
+@pytest.mark.parametrize(
+    ("fixes", "code"), [([FIX_OF_SLIP], 1), ([FIX_OF_SLIP, FIX_OF_COUNT], 0)], ids=["slip", "both"]
+)
+def test_the_trace_through_an_exception_passes_only_once_its_own_bug_is_fixed(project, fixes, code):
+    project.write("model.py", OWN_MODEL)
+    project.run("check", "model.py", "--workers", "1")
+    (path,) = project.root.rglob("low--*.trace")
+    assert "exceptions: crash" in path.read_text()
+    project.edit("model.py", *fixes)
+    assert project.run("replay", str(path)).code == code
+
+
 def test_verify_shows_both(project):
-    prop = always(nodes, timed=True)(below_three)
-    with pytest.raises(AssertionError, match="b has counted to three") as failure:
-        verify(prop)
-    assert "no_handler_raises" in str(failure.value)
+    _, message = verify_alone([always(nodes, timed=True)(below_three)], {})
+    assert "below_three: Broken" in message
+    assert "no_handler_raises: Broken" in message

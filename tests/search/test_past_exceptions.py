@@ -197,6 +197,7 @@ def test_an_exception_leaves_a_tenth_of_the_states(by):
     assert explore(dials, positive, by=by, max_worlds=20_000).worlds == 2_000
 
 
+@pytest.mark.slow
 def test_an_exception_leaves_a_tenth_of_the_default_budget():
     prop = always(lambda: World.of(*map(Dial, "bdefg")))(lambda world: world["b"].count >= 0)
     usual = explore(prop.scenario, prop, by=DEFAULT, budget=Budget(0.2))
@@ -218,6 +219,7 @@ def test_nothing_holds_because_an_exception_was_skipped(name):
     assert raised is None
 
 
+@pytest.mark.slow_except("nodes")
 @pytest.mark.parametrize("name", ["nodes, simulated", "timed nodes, guided", "timed programs"])
 def test_a_violation_behind_a_skipped_exception_is_found(name):
     with skipping(lambda prop, reason: "the slip" in reason):

@@ -151,7 +151,7 @@ class LiveNode:
         self.set_fields(fields)
         handlers = kind.happysim_handlers
         self.handlers: dict[type, Callable[[Any, str, Any], Any]] = {
-            each: getattr(node, name) for each, name in handlers.receives.items()
+            each: process.limited(getattr(node, name)) for each, name in handlers.receives.items()
         }
         self.timer_handlers: dict[str, Callable[..., Any]] = {
             each: getattr(node, name) for each, name in handlers.timers.items()
@@ -260,6 +260,8 @@ class LiveNode:
         host._sender, host._operation, host.is_open = None, None, True
         if host.was_used:
             host.forget()
+        if self.process.call_seconds is not None:
+            call = self.process.limited(call)
         try:
             try:
                 result = call(host)

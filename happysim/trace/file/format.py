@@ -50,7 +50,8 @@ with unusual characters is written as a string literal.
 A trace of programs has `hash seeds: 6`. If its run does not repeat, a replay that would pass
 without a warning first tries that many hash seeds; see `divergence/other_hash_seeds.py`.
 
-With `exceptions: crash`, a step that raises crashes its node, and the run goes on.
+With `exceptions: crash`, a step that raises crashes its node, and the run goes on. With
+`call limit: 0.25 s`, a handler raises once it has had that much CPU time.
 
 A user may add `accept: 10 steps`, if a fix lets a replay follow only so many of the steps.
 
@@ -174,6 +175,8 @@ class Trace:
     hash_seeds: int = 0
     # The header `exceptions`.
     after_raise: AfterRaise = AfterRaise.END
+    # The header `call limit`.
+    call_seconds: float | None = None
 
     def where(self, header: str) -> str:
         """Return the file and the line of `header`, for an error message."""
@@ -267,6 +270,7 @@ def dumps(trace: Trace) -> str:
         "budgets": UNLIMITED if trace.loose else "",
         "packets": trace.form,
         "exceptions": "" if trace.after_raise is AfterRaise.END else trace.after_raise.value,
+        "call limit": "" if trace.call_seconds is None else f"{trace.call_seconds:g} s",
         "hash seeds": str(trace.hash_seeds or ""),
         "reason": trace.reason,
         "found": trace.found,

@@ -47,6 +47,7 @@ _HEADERS = (
     "budgets",
     "packets",
     "exceptions",
+    "call limit",
     "hash seeds",
     "reason",
     "found",
@@ -154,6 +155,7 @@ class _Parser:
             options=tuple(headers.get("options", "").split()),
             form=headers.get("packets", ""),
             after_raise=AfterRaise(headers.get("exceptions", AfterRaise.END)),
+            call_seconds=self.call_seconds(headers.get("call limit")),
             hash_seeds=self.hash_seeds(headers.get("hash seeds", "0")),
         )
 
@@ -171,6 +173,16 @@ class _Parser:
             why = f"`hash seeds` must be a number from 0 to 99, not {value!r:.20}"
             raise self.fail(why, self.places["hash seeds"])
         return int(value)
+
+    def call_seconds(self, value: str | None) -> float | None:
+        """Parse `value`, that of the header `call limit` if there is one."""
+        if value is None:
+            return None
+        match = re.fullmatch(r"([0-9]{1,3}(?:\.[0-9]{1,6})?) s", value)
+        if match is None or not float(match[1]):
+            why = f"`call limit` must be a positive time such as `0.25 s`, not {value!r:.20}"
+            raise self.fail(why, self.places["call limit"])
+        return float(match[1])
 
     def overtime(self, value: str | None) -> bool | None:
         """Parse `value`, that of the header `overtime` if there is one."""

@@ -100,6 +100,7 @@ def record(  # noqa: PLR0913 - each is a keyword, and a line of the header
         form=ON_LINKS if run.worlds[0].tables.declared.is_implied else "",
         hash_seeds=_HASH_SEEDS if run.worlds[0].tables.has_programs else 0,
         after_raise=run.worlds[0].tables.after_raise,
+        call_seconds=run.worlds[0].tables.call_seconds,
     )
 
 

@@ -15,7 +15,6 @@ from pathlib import Path
 from types import ModuleType
 
 from happysim.errors import HappysimError
-from happysim.model.raised import AfterRaise
 from happysim.search.schedule import initial_world
 from happysim.spec.declarations.discovery import stated_in
 from happysim.spec.property import NO_RAISE, Property, Sort, no_handler_raises
@@ -75,12 +74,13 @@ def resolve(trace: Trace, root: Path) -> Property:
         ) from None
     check_commands(trace, module, prop, arguments)
     pairs = tuple(arguments.items())
-    is_plain = not trace.loose and trace.after_raise is AfterRaise.END
+    scenario = Scenario(prop.scenario.function, pairs, trace.loose, form=trace.form)
+    scenario = replace(scenario, after_raise=trace.after_raise, call_seconds=trace.call_seconds)
+    is_plain = not (trace.loose or scenario.has_failure_rules)
     if tuple(prop.scenario.arguments) == pairs and is_plain:
         prop.name = name
         return prop
-    scenario = Scenario(prop.scenario.function, pairs, trace.loose, form=trace.form)
-    other = prop.over(replace(scenario, after_raise=trace.after_raise), name)
+    other = prop.over(scenario, name)
     other.must_break, other.case_of = prop.must_break, prop
     return other
 

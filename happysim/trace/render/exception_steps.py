@@ -8,7 +8,7 @@ from happysim.model.raised import AfterRaise, Raised
 from happysim.search.schedule import Run
 from happysim.step.local_step import DOWN
 from happysim.worlds.step_lookup import find
-from happysim.worlds.tables.renumber import renumber, with_after_raise
+from happysim.worlds.tables.renumber import renumber, with_failure_rules
 from happysim.worlds.tables.rows import Move
 
 
@@ -17,7 +17,7 @@ def exceptions_in(run: Run) -> dict[int, Raised]:
     tables = run.world.tables
     if tables.after_raise is AfterRaise.END:
         return {}
-    ending, found = with_after_raise(tables, AfterRaise.END), {}
+    ending, found = with_failure_rules(tables, AfterRaise.END, tables.call_seconds), {}
     steps = zip(run.worlds, run.schedule, run.worlds[1:], strict=False)
     for number, (before, choice, after) in enumerate(steps, 1):
         if choice.kind not in OF_HANDLERS or choice.crashing:

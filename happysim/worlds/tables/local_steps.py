@@ -165,6 +165,11 @@ class LocalSteps:
         return self.nodes[0].after_raise if self.nodes else AfterRaise.END
 
     @property
+    def call_seconds(self) -> float | None:
+        """The limit on the CPU time of a handler, if there is one."""
+        return self.nodes[0].call_seconds if self.nodes else None
+
+    @property
     def allows(self) -> tuple[str, ...]:
         """The kinds of side effects that handlers may have; see `World.of`."""
         return tuple(sorted(self.processes[0].site.allows))

@@ -80,14 +80,16 @@ def loosened(tables: Tables) -> Tables:
     return with_faults(tables, faults)
 
 
-def with_after_raise(tables: Tables, after_raise: AfterRaise) -> Tables:
-    """Return new, empty tables like `tables`, in which `after_raise` follows an exception."""
-    made = with_faults(tables, tables.faults, after_raise=after_raise)
+def with_failure_rules(
+    tables: Tables, after_raise: AfterRaise, call_seconds: float | None
+) -> Tables:
+    """Return new, empty tables like `tables`, with these settings of a `Scenario`."""
+    made = with_faults(tables, tables.faults, after_raise=after_raise, call_seconds=call_seconds)
     if (in_form := tables.in_form) is not None:
 
         def in_form_alike(form: str) -> World:
             world = in_form(form)
-            return renumber(world, with_after_raise(world.tables, after_raise))
+            return renumber(world, with_failure_rules(world.tables, after_raise, call_seconds))
 
         made.in_form = cache(in_form_alike)
     return made
