@@ -10,7 +10,6 @@ again, and skips that kind of failure. No job knows what another has found.
 from __future__ import annotations
 
 import time
-import traceback
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, fields, replace
 from itertools import count
@@ -19,6 +18,7 @@ from typing import Any, NamedTuple
 
 from happysim.content.describe import describe
 from happysim.content.prng import Random
+from happysim.errors import HappysimError, ProtocolError
 from happysim.model.note import NoteKind, RunBeyondBound, SampledBeyondBound, kind_of
 from happysim.runner.worker_searches import ENDED_BY_ITSELF, Search
 from happysim.search.checked_search import Progress
@@ -30,7 +30,7 @@ from happysim.search.vacuity.idle_handlers import Idle
 from happysim.search.vacuity.required import missing_in
 from happysim.spec.failure_kinds import kind_of_failure, skipping
 from happysim.spec.policy import capabilities
-from happysim.spec.property import Property, Sort
+from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario, Turn
 from happysim.spec.seen_states import HASHES, note_states, sample_of
@@ -72,9 +72,18 @@ class JobResult(NamedTuple):
 
 
 class JobError(NamedTuple):
-    """The `text` of an error that a job has met on a worker, from where it cannot be sent."""
+    """An error that a job has met on a worker, from where its traceback cannot be sent."""
 
     text: str
+    kind: type[HappysimError] = HappysimError
+
+    @classmethod
+    def of(cls, error: BaseException) -> JobError:
+        """Describe `error`. Its `kind` is the nearest class that a caller is likely to catch."""
+        for kind in PropertyError, ProtocolError, HappysimError:
+            if isinstance(error, kind):
+                return cls(str(error), kind)
+        return cls(f"{type(error).__name__}: {error}")
 
 
 def failures_in(report: Report) -> list[Failure]:
@@ -149,10 +158,10 @@ class Job:
         try:
             result = self.run()
         except Exception as error:
-            return JobError("".join(traceback.format_exception_only(error)).strip())
+            return JobError.of(error)
         scenarios = (failure.verdict.of.scenario for failure in result.failures)
-        errors = [text for scenario in scenarios for text in scenario.errors or ()]
-        return JobError(errors[0]) if errors else result
+        errors = [error for scenario in scenarios for error in (scenario.errors or {}).values()]
+        return JobError.of(errors[0]) if errors else result
 
     def run(self, progress: Progress | None = None) -> JobResult:
         """Run the job in this process."""

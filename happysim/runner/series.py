@@ -6,7 +6,6 @@ from collections import Counter
 from dataclasses import dataclass, field, replace
 
 from happysim.cluster.job_pool import DIED
-from happysim.errors import HappysimError
 from happysim.model.note import Note, NoteKind, info
 from happysim.runner.seeded_jobs import (
     Failure,
@@ -113,8 +112,10 @@ class Series:
             is_news |= key not in self.findings
             said = f"job {job.number} with the seed {job.seed} {text}"
             self.findings.setdefault(key, Finding(outcome, said, job.number)).count += 1
-            if outcome is JobOutcome.RAISED:
-                self.error = result if isinstance(result, Exception) else HappysimError(said)
+            if isinstance(result, JobError):
+                self.error = result.kind(said)
+            elif isinstance(result, Exception):
+                self.error = result
         self.report = self._with_conclusions(self.report)
         return is_news
 
