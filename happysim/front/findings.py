@@ -23,6 +23,7 @@ from happysim.spec.property import Property, Sort
 from happysim.spec.report import JobOutcome
 from happysim.spec.suite import invariant_of
 from happysim.spec.verdict import Broken
+from happysim.step.call_limit import is_hang
 from happysim.trace.file.apply_renames import renamed
 from happysim.trace.file.storage import read
 from happysim.trace.replay import Replayed, replay
@@ -140,11 +141,10 @@ class Findings:
         verdict = verdict_of(replayed)
         assert isinstance(verdict, Broken)
         saved = _SavedTrace(path, len(verdict.schedule))
-        key = _key_of(
-            group,
-            verdict.of if verdict.of.sort is Sort.NO_RAISE else prop,
-            kind_of_verdict(verdict),
-        )
+        failed = verdict.of if verdict.of.sort is Sort.NO_RAISE else prop
+        key = _key_of(group, failed, kind_of_verdict(verdict))
+        if is_hang(verdict.reason):
+            key = group, JobOutcome.HUNG
         self._known[key] = min(self._known.get(key, saved), saved, key=lambda each: each.steps)
 
     def take(self, series: Series, source: Source, seconds: float | None) -> None:
@@ -206,6 +206,8 @@ class Findings:
     def _shrunk(self, failure: Failure, seconds: float | None) -> Broken:
         """Return the shrunk run of `failure`, which is still of its kind."""
         verdict = failure.verdict
+        if is_hang(verdict.reason):  # Its kind would be the line at which the call was stopped.
+            return self.reporter.shrunk(verdict, seconds)
 
         def is_other(prop: Property, reason: str) -> bool:
             if prop.name != verdict.of.name or prop.sort is Sort.NO_RAISE:

@@ -65,6 +65,10 @@ class SampledBeyondBound:
     """
 
 
+class LostJob:
+    """The `detail` of a note on `Unknown` that a job of a long check has hung or died."""
+
+
 class Note(str):
     """An element of `Verdict.notes`: a sentence, with its meaning in fields.
 

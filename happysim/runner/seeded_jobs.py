@@ -23,6 +23,7 @@ from happysim.model.note import NoteKind, RunBeyondBound, SampledBeyondBound, ki
 from happysim.runner.worker_searches import ENDED_BY_ITSELF, Search
 from happysim.search.checked_search import Progress
 from happysim.search.explore import explore
+from happysim.search.hangs import run_to_hang
 from happysim.search.liveness.lassos import run_of
 from happysim.search.runs.work import GUIDED_STEP, PROGRAM_STEP, SECOND
 from happysim.search.strategies.guided import Guided
@@ -63,12 +64,20 @@ class Failure(NamedTuple):
     verdict: Broken
 
 
+class Part(NamedTuple):
+    """One of the searches of a job: its `seed`, and its `size` in multiples of the usual runs."""
+
+    seed: int
+    size: int
+
+
 class JobResult(NamedTuple):
     """The `report` of a job, the sample of its `states`, and one of its `failures` of each kind."""
 
     report: Report
     states: list[int]
-    failures: tuple[Failure, ...] = ()
+    failures: tuple[Failure, ...]
+    last_part: Part
 
 
 class JobError(NamedTuple):
@@ -170,10 +179,11 @@ class Job:
         failures, restarts = _Failures(), 0
         token = HASHES.set(hashes := set[int]())
         try:
-            for part in count():
-                seed = Random(self.seed, f"job {self.number}, part {part}").below(1 << 31)
+            for number in count():
+                seed = Random(self.seed, f"job {self.number}, part {number}").below(1 << 31)
+                part = Part(seed, size << number - restarts)
                 with skipping(failures.is_known):
-                    report, work = self._explore(seed, size << part - restarts, deadline, progress)
+                    report, work = self._explore(part, deadline, progress)
                 total = report if total is None else with_job(total, report)
                 is_stopped = report.stopped not in ENDED_BY_ITSELF
                 if failures.take(report):
@@ -190,22 +200,31 @@ class Job:
             HASHES.reset(token)
         assert total is not None
         total = replace(total, stopped=report.stopped)
-        return JobResult(total, sample_of(hashes), tuple(failures.distinct))
+        return JobResult(total, sample_of(hashes), tuple(failures.distinct), part)
+
+    def steps_to_hang(self, part: Part, seconds: float) -> Broken | None:
+        """Repeat the `part` of this job that hung, and return the run to that call, if it can."""
+        # A search computes the steps of a state before it takes one, so it may hang on a step that
+        # only a later run takes.
+        scenario, options = self._arguments(part._replace(size=_SIZE_MAX**2 * part.size), seconds)
+        return run_to_hang(scenario, *self.search.properties, **options)
+
+    def _arguments(self, part: Part, seconds: float) -> tuple[Scenario, dict[str, Any]]:
+        """Return the scenario and the options of `explore` for `part`, which gets `seconds`."""
+        search = self.search
+        scenario = search.scenario_copy().afresh()
+        policy, states = _sized(search, scenario, part.size)
+        policy = replace(policy, seed=part.seed)
+        policy = policy.for_each_property() if hasattr(policy, "for_each_property") else policy
+        limit = Turn(max(1e-9, seconds)) if seconds < inf else None
+        return scenario, {**search.options, "by": policy, "max_worlds": states, "seconds": limit}
 
     def _explore(
-        self, seed: int, size: int, deadline: float, progress: Progress | None
+        self, part: Part, deadline: float, progress: Progress | None
     ) -> tuple[Report, int]:
-        """Search with `seed` and `size`. Return the report, and an estimate of its work."""
-        search = self.search
-        scenario = search.scenario
-        scenario = replace(scenario, errors=None if scenario.errors is None else {})
-        policy, states = _sized(search, scenario, size)
-        policy = replace(policy, seed=seed)
-        policy = policy.for_each_property() if hasattr(policy, "for_each_property") else policy
-        left = deadline - time.perf_counter()
-        seconds = Turn(max(1e-9, left)) if left < inf else None
-        options = {**search.options, "max_worlds": states, "seconds": seconds}
-        report = explore(scenario, *search.properties, by=policy, progress=progress, **options)
+        """Make the search `part`. Return its report, and an estimate of its work."""
+        scenario, options = self._arguments(part, deadline - time.perf_counter())
+        report = explore(scenario, *self.search.properties, progress=progress, **options)
         is_built = "worlds" in vars(report.scenario)
         note_states(_local_states(report.scenario) if is_built else ())
         has_programs = is_built and report.scenario.tables.has_programs

@@ -6,7 +6,7 @@ from collections import Counter
 from dataclasses import dataclass, field, replace
 
 from happysim.cluster.job_pool import DIED
-from happysim.model.note import Note, NoteKind, info
+from happysim.model.note import LostJob, Note, NoteKind, info
 from happysim.runner.seeded_jobs import (
     Failure,
     Job,
@@ -30,6 +30,8 @@ KINDS_MAX = 10
 # A call that has taken half of its job's time when that is up is taken for an endless loop. These
 # are the least and the most seconds for that.
 _HANG_SECONDS_MIN, _HANG_SECONDS_MAX = 1.0, 5.0
+# The time for repeating the first job that hangs, to find the steps to that call.
+_SECONDS_FOR_STEPS = 5.0
 # A search gets no more jobs once so many in a row have hung or died.
 _LOST_IN_A_ROW_MAX = 10
 # The `detail` of the warning that most jobs were cut or lost.
@@ -44,9 +46,9 @@ class Finding:
         outcome: That of the jobs in which it occurs.
         text: Its first description.
         job: The number of the first job in which it occurred, or 0 for the ordinary check.
-        prop: The violated property, if it has a counterexample.
+        prop: The violated property, if its outcome is `FOUND`.
         kind: Its kind among the failures of that.
-        verdict: Its shortest counterexample so far, as it was found.
+        verdict: Its shortest counterexample so far, as it was found, or the run to a hang.
         count: The number of jobs in which it has occurred. The ordinary check counts as one.
     """
 
@@ -108,10 +110,13 @@ class Series:
         self._lost_in_a_row = self._lost_in_a_row + 1 if is_lost else 0
         is_news = isinstance(result, JobResult) and self._add_result(job, result)
         if text:
-            key = outcome, "", ""
-            is_news |= key not in self.findings
-            said = f"job {job.number} with the seed {job.seed} {text}"
-            self.findings.setdefault(key, Finding(outcome, said, job.number)).count += 1
+            key, said = (outcome, "", ""), f"job {job.number} with the seed {job.seed} {text}"
+            if key not in self.findings:
+                self.findings[key], is_news = Finding(outcome, said, job.number), True
+                if isinstance(result, JobResult) and self.goes_on:
+                    steps = job.steps_to_hang(result.last_part, _SECONDS_FOR_STEPS)
+                    self.findings[key].verdict = steps
+            self.findings[key].count += 1
             if isinstance(result, JobError):
                 self.error = result.kind(said)
             elif isinstance(result, Exception):
@@ -162,7 +167,10 @@ class Series:
         totals, verdicts = self.totals, dict(report.verdicts)
         lost = [each for each in self.findings.values() if each.prop is None]
         if lost:
-            notes = (Note(NoteKind.INFO, "a job has not ended as it should", detail=INCONCLUSIVE),)
+            notes = (
+                info("a job has not ended as it should", detail=LostJob()),
+                info("its runs were not checked", detail=INCONCLUSIVE),
+            )
             for prop in open_in(report):
                 verdicts[prop] = Unknown(prop, reason=lost[0].text, notes=notes)
         elif totals.runs:

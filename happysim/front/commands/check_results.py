@@ -41,6 +41,7 @@ from happysim.front.reporting.summary import Summary
 from happysim.front.reporting.totals import Outcome
 from happysim.front.unused_code_warnings import UnusedCodeWarnings
 from happysim.kernel.switch import kernel, slower_kernel
+from happysim.model.note import LostJob
 from happysim.runner.observer import Observer
 from happysim.runner.runner import Runner, Stage
 from happysim.search.runs.work import SECOND, work_of
@@ -411,6 +412,7 @@ class CheckResults(Observer):
         verdict = result.verdict
         is_finding = isinstance(verdict, Broken) and verdict.schedule is not None
         is_finding &= result.status is ResultStatus.FAILED and not result.is_marked
+        is_finding |= any(isinstance(note.detail, LostJob) for note in verdict.notes)
         return bool(self.options.new_only and self.runner.series) and is_finding
 
     def _skipped_lines(self) -> Iterator[str]:

@@ -67,7 +67,8 @@ def commands_in(read: Accessors, role: str, node: Any) -> dict[Any, Any]:
         if entry is not None and not (_serial(entry) or all(map(_serial, _batch(entry)))):
             raise ScenarioError(
                 f"{read.invariant}: {role}= gave the entry {shown(entry)} for {node.name}, which "
-                f"is not a command of a client; {advice}"
+                f"is not a command of a client. Either the server has corrupted a command, or the "
+                f"accessor is wrong: {advice}"
             )
     return found
 
@@ -330,9 +331,13 @@ def leader_lasts(read: Accessors) -> Goal:
         leading = leaders(read, world)
         if len(leading) == 1:
             return True
-        return f"{' and '.join(leading)} all lead" if leading else "there is no leader"
+        return f"the cluster never settles on one leader; at one time {_not_one(leading)}"
 
     return leader_lasts
+
+
+def _not_one(leading: list[str]) -> str:
+    return f"{' and '.join(leading)} all lead" if leading else "there is no leader"
 
 
 def counting_elections(read: Accessors, goal: Goal) -> tuple[Goal, Sometimes]:
@@ -373,7 +378,7 @@ def election_goals(read: Accessors) -> tuple[Goal, Goal]:
         """Once all faults have ended, one server leads, and the others follow it."""
         leading = leaders(read, world)
         if len(leading) != 1:
-            return leader_lasts(read)(world)
+            return _not_one(leading)
         for each in (e for e in world.nodes() if e.is_up and e.name not in leading):
             followed = read.read("leader", each) if read.has("leader", each) else None
             if followed is not None and followed not in [e.name for e in world.nodes()]:

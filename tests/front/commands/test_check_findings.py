@@ -112,6 +112,16 @@ def test_a_job_that_dies_is_a_finding_with_its_command(project):
     assert document["results"][0]["details"]["jobs"]["outcomes"]["died"] == finding["count"]
 
 
+@pytest.mark.slow
+@pytest.mark.skipif(sys.platform != "linux", reason="needs signals")
+def test_a_hang_gets_a_trace_and_is_then_known(project):
+    options = {"verdict": "a >= 0", "hook": "while self.count == 6: pass"}
+    said, document = night(project, "--seconds", "3", **options)
+    (finding,) = document["findings"]
+    assert (said.code, finding["outcome"], finding["steps"]) == (3, "hung", 6)
+    assert night(project, "--seconds", "3", "--new-only", **options)[0].code == 0
+
+
 def test_jobs_that_are_mostly_cut_do_not_pass_in_strict_mode(project, monkeypatch):
     monkeypatch.setattr(seeded_jobs, "_WORK_MIN", 10**12)
     monkeypatch.setattr(long_check, "_JOB_SECONDS_MAX", 0.05)
