@@ -37,7 +37,7 @@ class Source(NamedTuple):
     Attributes:
         group: Equal for the searches of one suite, or else of one scenario.
         repeat: Returns the command that repeats the job of a number.
-        expected: The properties whose violations are no findings, because of an `xfail` mark.
+        expected: The properties whose violations are no findings, as with an `xfail` mark.
         shown: The counterexamples that it has saved itself.
         origin: What a replay of their traces must set up.
     """
@@ -150,10 +150,8 @@ class Findings:
     def take(self, series: Series, source: Source, seconds: float | None) -> None:
         """Add the findings of `series`, and save those without a trace. Shrink for `seconds`."""
         shown = [each for each in source.shown if isinstance(each.verdict, Broken) and each.trace]
-        is_expected = all(prop in source.expected for prop in series.search.properties)
+        series.disregard(source.expected)
         for finding in series.findings.values():
-            if finding.prop in source.expected or (finding.prop is not None and is_expected):
-                continue
             entry = self._entry(finding, series, source)
             if finding.verdict is None or entry.is_known:
                 continue

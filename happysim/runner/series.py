@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Collection
 from dataclasses import dataclass, field, replace
 
 from happysim.cluster.job_pool import DIED
@@ -19,7 +20,7 @@ from happysim.runner.seeded_jobs import (
 )
 from happysim.runner.worker_searches import Search
 from happysim.sandbox.watchdog import Hang
-from happysim.spec.property import Property, Sort
+from happysim.spec.property import NO_RAISE, Property, Sort
 from happysim.spec.report import JobOutcome, JobTotals, Report
 from happysim.spec.seen_states import sample_of
 from happysim.spec.verdict import Broken, Unknown
@@ -78,6 +79,7 @@ class Series:
     totals: JobTotals = field(default_factory=JobTotals)
     findings: dict[tuple[JobOutcome, str, str], Finding] = field(default_factory=dict)
     _states: list[int] = field(default_factory=list)
+    _disregarded: set[str] = field(default_factory=set)
     _has_runs: bool = True
     # Whether a run has led to an error of the model itself, such as a property that raises.
     _has_misuse: bool = False
@@ -96,6 +98,14 @@ class Series:
             return not self.findings and bool(open_in(self.report))
         is_lost = self._lost_in_a_row >= _LOST_IN_A_ROW_MAX
         return not is_lost and bool(self.findings or open_in(self.report))
+
+    def disregard(self, properties: Collection[Property]) -> None:
+        """Make no findings of the violations of `properties`, or of exceptions if those are all."""
+        self._disregarded = {prop.name for prop in self.search.properties if prop in properties}
+        if len(self._disregarded) == len(self.search.properties):
+            self._disregarded.add(NO_RAISE)
+        kept = (key for key in self.findings if key[1] not in self._disregarded)
+        self.findings = {key: self.findings[key] for key in kept}
 
     def take(self, job: Job, result: JobResult | JobError | Exception | str) -> bool:
         """Record how `job` has ended, which is `DIED` if it has no `result`.
@@ -151,6 +161,8 @@ class Series:
         prop, kind, verdict = failure
         self._has_misuse |= verdict.reason in (verdict.of.scenario.errors or ())
         key = JobOutcome.FOUND, prop.name, kind
+        if prop.name in self._disregarded:
+            return False
         if key not in self.findings:
             if sum(name == prop.name for _, name, _ in self.findings) >= KINDS_MAX:
                 return False

@@ -355,7 +355,7 @@ class SharedSearches(Observer):
         source = Source(
             key_of(queued.items[0]),
             lambda number: quoted(words_of(number)),
-            [item.prop for item in queued.items if _may_fail(item)],
+            [item.prop for item in queued.items if _may_fail(item) or item.has_borrowed_values],
             [self._shown_by_jobs[each] for each in ids if each in self._shown_by_jobs],
             origin_of(queued.items[0]),
         )
