@@ -65,26 +65,17 @@ def search(
     bounds: Bounds,
     properties: Sequence[Property],
     progress: Progress | None = None,
-) -> Report:
-    """Check `properties` over `scenario` with the strategy `bounds.by`, and return one report."""
-    if not may_oversleep(scenario):
-        return _search(scenario, bounds, properties, progress)
-    # A violation is not announced before it is confirmed.
-    quiet = FilteredProgress(progress, lambda _: True) if hasattr(progress, "found") else progress
-    report = _search(scenario, bounds, properties, quiet)
-    again = partial(_search, properties=properties, progress=quiet, may_go_on=False)
-    return with_exact_sleeps(report, again, bounds)
-
-
-def _search(
-    scenario: Scenario,
-    bounds: Bounds,
-    properties: Sequence[Property],
-    progress: Progress | None,
     *,
     may_go_on: bool = True,
 ) -> Report:
-    """See `search`. If it `may_go_on`, a suite's scenario that lacks evidence gets more work."""
+    """Check `properties` over `scenario` with the strategy `bounds.by`, and return one report.
+
+    If it `may_go_on`, a suite's scenario that lacks evidence gets more work, and a violation that
+    may be due to oversleeping must be found again with exact sleeps.
+    """
+    needs_confirmation = may_go_on and may_oversleep(scenario)
+    if needs_confirmation and hasattr(progress, "found"):
+        progress = FilteredProgress(progress, lambda _: True)
     began, given, bounds = time.perf_counter(), bounds, as_asked(bounds)
     if engine_for(scenario, bounds.by) is ADVERSARY:
         bounds = adversarial(bounds)
@@ -95,8 +86,11 @@ def _search(
             timed = under_timing(scenario, job, bounds.by)
             reports.append(run_job(scenario, timed, planned.witnesses.hidden_from(progress)))
         report = with_work_required(finish(planned, reports))
-    again = partial(_search, scenario, properties=properties, progress=progress, may_go_on=False)
-    return with_more_work(report, again, given, began) if may_go_on else report
+    if not may_go_on:
+        return report
+    again = partial(search, properties=properties, progress=progress, may_go_on=False)
+    report = with_more_work(report, partial(again, scenario), given, began)
+    return with_exact_sleeps(report, again, given) if needs_confirmation else report
 
 
 def plan(scenario: Scenario, properties: Sequence[Property], bounds: Bounds) -> JobPlan:

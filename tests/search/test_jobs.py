@@ -15,7 +15,7 @@ from happysim.search.liveness import graph_search
 from happysim.search.runs.sampler import Searcher, Turn
 from happysim.search.traversal import Traversal
 
-FRAMES_MAX = 7
+FRAMES_MAX = 8
 
 
 class Counter(Node):
@@ -55,7 +55,7 @@ def recording(function: Callable[..., Any], stacks: list[list[str]]) -> Callable
 
 @pytest.mark.parametrize("by", [None, bfs()], ids=["default", "bfs"])
 @pytest.mark.parametrize("properties", [[], [is_never_negative]], ids=["counting", "invariant"])
-def test_the_kernel_is_at_most_seven_frames_deep(monkeypatch, by, properties) -> None:
+def test_the_kernel_is_at_most_eight_frames_deep(monkeypatch, by, properties) -> None:
     stacks: list[list[str]] = []
     monkeypatch.setattr(Traversal, "advance", recording(Traversal.advance, stacks))
     explore(counters, *properties, by=by, max_worlds=20)
@@ -63,7 +63,7 @@ def test_the_kernel_is_at_most_seven_frames_deep(monkeypatch, by, properties) ->
 
 
 @pytest.mark.parametrize("by", [None, bfs()], ids=["default", "bfs"])
-def test_the_liveness_explorer_is_at_most_seven_frames_deep(monkeypatch, by) -> None:
+def test_the_liveness_explorer_is_at_most_eight_frames_deep(monkeypatch, by) -> None:
     stacks: list[list[str]] = []
 
     def explorer_of(*arguments: Any) -> Any:

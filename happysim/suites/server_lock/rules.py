@@ -1,6 +1,6 @@
 """The invariants of `server_lock`. They read the contenders only through two accessors."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from itertools import pairwise, permutations
 from operator import attrgetter
 from typing import Any, NamedTuple
@@ -155,7 +155,8 @@ class Rules:
         ]
         if _count(world[TIMER], "passed") < 2 or not waiting or self._was_held(world, 1):
             return True
-        return self._stuck(waiting[0], _NEVER_GETS)
+        servers = (each for each in world.nodes() if each.name not in NAMES)
+        return _is_any_down(servers) or self._stuck(waiting[0], _NEVER_GETS)
 
     def _takes_turns(self, world: World) -> bool | str:
         """Without faults, the lock is taken again after each release, until nobody wants it."""
@@ -169,13 +170,14 @@ class Rules:
             or sum(_count(each, "grants") for each in contenders) >= passed
         ):
             return True
-        return self._stuck(waiting[0], "is stuck in acquire= or release=, without any fault")
+        problem = "is stuck in acquire= or release=, without any fault"
+        return _is_any_down(world.nodes()) or self._stuck(waiting[0], problem)
 
     def _elects(self, world: World) -> bool | str:
         """Without faults, some worker gets the lock."""
         if _count(world[TIMER], "passed") < 2 or self._was_held(world):
             return True
-        return self._stuck(_contenders(world)[0], _NEVER_GETS)
+        return _is_any_down(world.nodes()) or self._stuck(_contenders(world)[0], _NEVER_GETS)
 
     def _stuck(self, waiter: Any, problem: str) -> str:
         if waiter.is_up:
@@ -203,6 +205,14 @@ def _has_finished(contender: Any) -> bool:
 
 def _lingers(contender: Any) -> bool:
     return getattr(contender.app, "lingers", False)  # A worker does not say.
+
+
+def _is_any_down(programs: Iterable[Any]) -> bool:
+    """Return whether an exception has ended one of `programs`, which no fault of the suite hits.
+
+    That is reported by itself, and excuses any lack of progress.
+    """
+    return any(map(_has_crashed, programs))
 
 
 def _has_crashed(contender: Any) -> bool:

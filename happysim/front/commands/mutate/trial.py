@@ -54,6 +54,8 @@ _SHARES_MAX = 5
 _OWN_PART = 0.6
 # A search that counts its work may take this many times its nominal CPU time.
 _SLOWNESS = 3
+# The least CPU time of a search that counts its work, because its start is not counted.
+_SECONDS_MIN = 3.0
 # The parts of `--seconds` for counted work, and for all searches. The import needs the rest.
 _COUNTED_PART, _SEARCHED_PART = 0.5, 0.8
 # A goal is lost if the original reaches it in this part of a sample, and a mutant not in all of it.
@@ -98,7 +100,7 @@ class Project(NamedTuple):
             budget = self.budget
             if has_default_budget(scenario):
                 budget *= _OWN_PART / shares
-            seconds = _SLOWNESS * budget if counts_work(scenario) else budget
+            seconds = max(_SECONDS_MIN, _SLOWNESS * budget) if counts_work(scenario) else budget
             if self.seconds is not None:
                 budget = min(budget, _COUNTED_PART * self.seconds / len(scenarios))
                 seconds = min(seconds, _SEARCHED_PART * self.seconds / len(scenarios))
