@@ -18,6 +18,7 @@ from happysim.front.reporting.trace_commands import Origin
 from happysim.runner.seeded_jobs import Failure, fails_first_as, kind_of_verdict
 from happysim.runner.series import Finding, Series
 from happysim.runner.worker_searches import Search
+from happysim.sandbox.watchdog import Watchdog, interruptible
 from happysim.spec.failure_kinds import skipping
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import JobOutcome
@@ -116,23 +117,44 @@ class Findings:
         return any(not entry.is_known for entry in self.entries.values())
 
     def replay_saved(
-        self, paths: Iterable[Path], root: Path, searches: Sequence[tuple[Search, Hashable]]
+        self,
+        paths: Iterable[Path],
+        root: Path,
+        searches: Sequence[tuple[Search, Hashable]],
+        seconds: float,
     ) -> None:
-        """Replay those of the traces at `paths` that belong to `searches`, each with its group."""
-        modules = {search.home.__name__ for search, _ in searches if search.home}
-        for path in paths:
-            try:
-                trace = read(path)
-                if trace.test or renamed(trace, root).prop.partition(":")[0] not in modules:
-                    continue
-                replayed = replay(trace, root)
-            except HappysimError as error:
-                self.reporter.write([f"{path} was not replayed, so its bug is not known: {error}"])
-                continue
-            for search, group in searches:
-                if (prop := _property_of(replayed, search)) is not None:
-                    self._add_saved(path, replayed, prop, group)
-                    break
+        """Replay those of the traces at `paths` that belong to `searches`, each with its group.
+
+        Stop after `seconds`.
+        """
+        watchdog = Watchdog(seconds, None)
+        try:
+            with watchdog, interruptible():
+                for path in paths:
+                    self._replay(path, root, searches)
+        except KeyboardInterrupt:
+            if watchdog.ended is None:
+                raise
+            self.reporter.write(
+                ["the time for the saved traces ran out, so a new finding may be old"]
+            )
+
+    def _replay(self, path: Path, root: Path, searches: Sequence[tuple[Search, Hashable]]) -> None:
+        try:
+            trace = read(path)
+            current = renamed(trace, root)
+            place = current.prop.partition(":")[0], current.scenario
+            searches = [(search, group) for search, group in searches if _place_of(search) == place]
+            if trace.test or not searches:
+                return
+            replayed = replay(trace, root)
+        except HappysimError as error:
+            self.reporter.write([f"{path} was not replayed, so its bug is not known: {error}"])
+            return
+        for search, group in searches:
+            if (prop := _property_of(replayed, search)) is not None:
+                self._add_saved(path, replayed, prop, group)
+                return
 
     def _add_saved(self, path: Path, replayed: Replayed, prop: Property, group: Hashable) -> None:
         if not replayed.broken:
@@ -258,6 +280,11 @@ def _details(entry: Entry) -> str:
 
 def _key_of(group: Hashable, prop: Property, kind: str) -> Hashable:
     return group, JobOutcome.FOUND, invariant_of(prop.name), kind
+
+
+def _place_of(search: Search) -> tuple[str, str]:
+    """Return the module of the properties of `search`, and its scenario, as a trace names them."""
+    return search.home.__name__ if search.home else "", search.scenario.name
 
 
 def _property_of(replayed: Replayed, search: Search) -> Property | None:

@@ -20,6 +20,8 @@ from happysim.spec.property import Property
 
 # The folder of the traces that a project keeps as tests.
 _KEPT_FOLDER = "traces"
+# The replays of saved traces get this part of the check's time, and at least so many seconds.
+_SHARE, _SECONDS_MIN = 0.25, 1.0
 
 
 class CheckFindings:
@@ -36,7 +38,9 @@ class CheckFindings:
             paths = (path for folder in folders if folder.is_dir() for path in trace_files(folder))
             unique = {path.resolve(): path for path in paths}.values()
             groups = [(each.search, each.group) for each in searches]
-            self._findings.replay_saved(unique, Path.cwd(), groups)
+            self._findings.replay_saved(
+                unique, Path.cwd(), groups, max(_SECONDS_MIN, _SHARE * options.duration)
+            )
 
     @property
     def has_new(self) -> bool:

@@ -17,6 +17,8 @@ from happysim.suites.crdts.shrinking import Shrinker, only, replicas_in
 
 # The default number of runs on plain objects, and of exact runs.
 RUNS, _EXACT_RUNS = 4000, 500
+# The most exact runs that look for a change by an update function that has made none.
+_RUNS_FOR_IDLE = 100
 # The runs between two reports of progress, and those of a job for a worker.
 _BATCH, _JOB = 50, 2000
 # Workers start only for a sample of more runs than this.
@@ -80,6 +82,21 @@ class Sample:
                         return
                     left, batch = left[batch.runs.total() :], None
                     tick()
+
+    def idle_updates(self, effective: Collection[int]) -> set[int]:
+        """Return the update functions that never change a replica, and are not known `effective`.
+
+        Only an exact run sees a change, so a few more of those are made while one seems idle.
+        """
+        sampler = self.sampler
+        idle = set(range(sampler.shape.functions)).difference(self.effective, effective)
+        for steps in filter(sampler.suits_exact_run, map(sampler.execution, range(_RUNS_FOR_IDLE))):
+            if not idle:
+                break
+            run = ExactRun(sampler.subject, steps)
+            in_sandbox(run.to_end)
+            idle -= run.effective
+        return idle
 
     def _jobs(self, runs: int, workers: int | None, executor: Any, tick: Callable[[], None]) -> Any:
         """Yield ranges of the numbers of `runs`, each with a worker's `Batch` for it, or None."""

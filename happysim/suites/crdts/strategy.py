@@ -319,13 +319,13 @@ class _Search:
         """Warn of each update function that has changed no replica, in any part of the search."""
         if self._sample is None or self._has_violation or self._beyond_bound:
             return []
-        effective = self._sample.effective | (self._closure.effective if self._closure else set())
+        idle = self._sample.idle_updates(self._closure.effective if self._closure else ())
         return [
             vacuous(f"{prop.name} is vacuous: {witness.lack}", witness.lack, prop.name)
             for prop in self._laws
             if not prop.must_break
             for index, witness in enumerate(witnesses_of(prop.function))
-            if index not in effective
+            if index in idle
         ]
 
     # -- verdicts ----------------------------------------------------------------------------------

@@ -78,6 +78,15 @@ def test_a_trace_that_passes_is_listed_as_gone(project):
     assert "no longer fail" in said.err
 
 
+def test_the_traces_of_other_scenarios_take_no_time(project, monkeypatch):
+    night(project)
+    monkeypatch.setattr("happysim.front.findings.replay", None)
+    other = "True\n\nother = sane.over(lambda: dials())"
+    project.write("dials.py", MODEL.replace("VERDICT", other).replace("HOOK", "pass"))
+    said = project.run("check", "dials.py::other", "--for", "1h", "--by", "bfs", "--max-depth", "2")
+    assert said.code == 0, said
+
+
 def test_a_failure_that_only_follows_another_is_no_finding(project):
     _, document = night(project, verdict="{2: 'the cause', 3: 'its effect'}.get(a, True)")
     assert [each["text"] for each in document["findings"]] == ["the cause"]
