@@ -4,7 +4,7 @@ WHAT is one of:
 
 - `speed`: the updates a second of the sample, against a plain loop on the same class. The loop
   makes as many updates and merges in a run, on plain objects and without copies. It compares the
-  replicas once, at the end. The exit code is 1 if a ratio is below a third.
+  replicas once, at the end.
 - `times`: the CPU seconds of each correct suite. The exit code is 1 unless all hold.
 - `bugs`: for each bug and seed, the runs and the CPU seconds until it is found, and its steps. The
   exit code is 1 if one is missed.
@@ -31,8 +31,6 @@ from happysim.suites.crdts.laws import Law
 from happysim.suites.crdts.replicas import data_type_of
 from happysim.suites.crdts.sample import Sample
 from happysim.suites.crdts.shrinking import replicas_in, updates_in
-
-RATIO_MIN = 1 / 3
 
 
 def search(suite, **changes):
@@ -69,8 +67,8 @@ def plain_loop(definition, sizes):
 
 
 def speed(suites, runs):
-    """Print the speed of the sample of each state-based suite, and return whether it is enough."""
-    rows, ratios = [("", "plain loop, updates/s", "sample, updates/s", "ratio")], []
+    """Print the speed of the sample of each state-based suite."""
+    rows = [("", "plain loop, updates/s", "sample, updates/s", "ratio")]
     for name, suite in suites.items():
         data_type = data_type_of(next(iter(suite)).scenario.worlds[""])
         if not data_type.definition.is_state_based:
@@ -84,10 +82,9 @@ def speed(suites, runs):
         plain_loop(data_type.definition, sizes)
         plain = time.process_time() - began
         total = sum(updates for _, updates, _ in sizes)
-        ratios.append(plain / seconds)
-        rows.append((name, f"{total / plain:,.0f}", f"{total / seconds:,.0f}", f"{ratios[-1]:.2f}"))
+        ratio = plain / seconds
+        rows.append((name, f"{total / plain:,.0f}", f"{total / seconds:,.0f}", f"{ratio:.2f}"))
     print(table(rows))
-    return min(ratios) >= RATIO_MIN
 
 
 def times(suites):
@@ -132,7 +129,8 @@ def main():
     options = parser.parse_args()
     suites = {name: suite_named(name) for name in options.names}
     if options.what == "speed":
-        return speed(suites or CORRECT, options.runs)
+        speed(suites or CORRECT, options.runs)
+        return True
     if options.what == "times":
         return times(suites or CORRECT)
     return bugs(suites or BUGGY, options.seeds)

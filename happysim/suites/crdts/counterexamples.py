@@ -10,7 +10,8 @@ from happysim.errors import HandlerRaised
 from happysim.model.adopted import Saved
 from happysim.model.choice import Choice, Kind
 from happysim.search.schedule import follow
-from happysim.search.shrinking.shrink import shrink
+from happysim.search.shrinking.deadline import Deadline
+from happysim.search.shrinking.delta_debugger import DeltaDebugger
 from happysim.spec.property import Property
 from happysim.spec.verdict import Broken
 from happysim.suites.crdts.execution_runs import ExactRun, Subject
@@ -19,6 +20,9 @@ from happysim.suites.crdts.laws import Law
 from happysim.suites.crdts.replicas import Replica, data_type_of, few_operations
 from happysim.suites.crdts.sampler import in_sandbox
 from happysim.worlds.world import World
+
+# The most steps that are replayed to make sure that no step of a counterexample can be removed.
+_REPLAYED_MAX = 20_000
 
 
 class _Effect(NamedTuple):
@@ -57,7 +61,8 @@ def counterexample(prop: Property, subject: Subject, steps: list[Step]) -> Broke
     run = follow(start, schedule, prop)
     if run.wrong is None:
         return None
-    return shrink(Broken(prop, run.wrong, run.schedule, within=few_operations), prove_worlds=0)
+    broken = Broken(prop, run.wrong, run.schedule, within=few_operations)
+    return DeltaDebugger(broken, None, _REPLAYED_MAX, Deadline(None)).shrunk(reorders=False)
 
 
 def _effects(subject: Subject, steps: list[Step]) -> Iterator[_Effect]:

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.model.adopted_outside import AdoptedSandbox, Outside
 from happysim.model.latency import NS_PER_S
-from happysim.sandbox.intercept import sandboxed
+from happysim.sandbox.intercept import here
 from happysim.suites.crdts.data_type import (
     is_replica_class,
     options_in_order,
@@ -36,7 +36,11 @@ class _Sandbox(AdoptedSandbox):
     def call(self, seconds: int, function: Callable[..., Any], *arguments: Any) -> Any:
         """Return `function(*arguments)`, while the clock shows `seconds`."""
         self.now_ns, self._readings = seconds * NS_PER_S, 0
-        return sandboxed(self, function, *arguments)
+        here.sandbox = self  # `sandboxed`, inlined because this runs at every step.
+        try:
+            return function(*arguments)
+        finally:
+            here.sandbox = self._outer
 
     def block(self, wait: str) -> None:
         """Do nothing. Separate calls would look like one loop, and exact runs detect real ones."""

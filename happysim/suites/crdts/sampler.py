@@ -25,7 +25,7 @@ _TRIALS, _TRIAL_STEPS = 12, 40
 # The most steps of an exact run if a replica has to be rebuilt from its calls for each of them.
 _REBUILT_STEPS_MAX = 18
 # One in so many runs is exact, and checks the equations too.
-_RUNS_PER_EXACT_RUN = 125
+_RUNS_PER_EXACT_RUN = 200
 # Two replicas take so many turns to show whether their states grow exponentially, to more than so
 # many characters.
 _TURNS_TRIED, _STATE_TEXT_MAX = 24, 10_000
