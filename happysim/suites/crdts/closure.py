@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import cache, partial
-from itertools import combinations, product
+from itertools import combinations, islice, product
 from typing import Any, NamedTuple, TypeVar
 
 from happysim.content.snapshots.snapshot import Snapshot
@@ -29,6 +29,8 @@ _T = TypeVar("_T")
 _CALL, _REPEATED_CALL, _DELIVERY, _EQUATION = 50, 500, 1, 5
 # A call also costs one unit for so many characters of its replica's state.
 _CHARACTERS_PER_UNIT = 4
+# The search can stop after each state of a replica. A step takes so many of those parts.
+_PARTS_PER_STEP = 20
 # The equations of `merge`, each with the most replicas that it takes.
 _MERGE_LAWS = (
     (Law.COMMUTATIVE, equations.commutativity, 2),
@@ -192,7 +194,8 @@ class Closure:
     def step(self) -> None:
         """Do a little more work. If the user's code raises, all laws are suspected."""
         try:
-            next(self._steps, None)
+            for _ in islice(self._steps, _PARTS_PER_STEP):
+                pass
         except Exception:  # The state may be unreachable. If not, the other search reports this.
             self.suspected |= self.laws
             self.laws.clear()

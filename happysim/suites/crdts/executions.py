@@ -16,7 +16,7 @@ from typing import Any, NamedTuple, TypeVar
 _T = TypeVar("_T")
 UPDATES_MAX = 60
 # An execution draws one of each of these. First, the least and the most of its updates.
-_UPDATES = (4, 8), (6, 10), (6, 10), *[(8, 14)] * 6, (12, 24), (12, 24), (24, UPDATES_MAX)
+_UPDATES = (4, 8), (4, 8), *[(6, 10)] * 5, *[(8, 14)] * 14, (12, 24), (12, 24), (24, UPDATES_MAX)
 # The updates that all replicas get at the start.
 _COMMON_UPDATES = 0, 1, 1, 1, 2
 # The deliveries for each update and each other replica.

@@ -38,7 +38,7 @@ from happysim.suites.crdts.sample import RUNS, Sample
 from happysim.suites.crdts.sampler import in_sandbox
 
 # The states of the first search, and of those for suspected laws before and after the sample.
-_FIRST_STATES, _QUICK_STATES, _STATES_MAX = 200, 2000, 200_000
+_FIRST_STATES, _QUICK_STATES, _STATES_MAX = 100, 2000, 200_000
 # In nominal microseconds: the work of the proof before the sample, and its limit.
 _FIRST_WORK, _WORK_MAX = 5_000_000, 30_000_000
 # If the user's code is far slower than its price, these CPU seconds end the proof and the sample.
