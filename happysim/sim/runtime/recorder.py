@@ -54,6 +54,8 @@ class Recorder:
 
         For a delivery, `what` is the message itself, and `operation` its client call, if any.
         """
+        if self._copies:
+            self._record_earlier_copies()
         node = process.name
         picks: tuple[str, ...] = ()
         readings: tuple[int | str, ...] = ()
@@ -89,8 +91,15 @@ class Recorder:
             self._steps += self._copies
             self._copies = []
 
+    def _record_earlier_copies(self) -> None:
+        """Record those of an earlier time. The end of a fault may release messages that it held."""
+        now = self.event_queue.now
+        self._steps += [copy for copy in self._copies if copy[0] < now]
+        self._copies = [copy for copy in self._copies if copy[0] >= now]
+
     def note(self, kind: Kind, node: str = "", what: str = "") -> None:
         """Record the start or the end of a fault."""
+        self._record_earlier_copies()
         self._steps.append((self.event_queue.now, kind, node, "", what, None, (), (), ""))
 
     def lost_or_copied(
