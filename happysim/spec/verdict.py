@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from happysim.model.link import Link
     from happysim.spec.liveness.stall import Stall
     from happysim.spec.property import Property
+    from happysim.spec.search_size import SearchSize
     from happysim.worlds.world import World
 
 
@@ -188,6 +189,8 @@ class Broken(Verdict):
             without reaching the goal.
         stall: If `schedule` ends in a state from which no timed run recovers, the evidence for that
             and its explanation; see `happysim.spec.liveness.stall.Stall`. Otherwise None.
+        search_size: How much the search had done when it found this, if that is known. A trace
+            saves it.
     """
 
     reason: str = ""
@@ -200,6 +203,7 @@ class Broken(Verdict):
     cycle: int | None = None
     hot: int = 0
     stall: Stall | None = field(default=None, kw_only=True)
+    search_size: SearchSize | None = field(default=None, compare=False, kw_only=True)
 
     def __str__(self) -> str:
         if self.schedule is None:

@@ -53,6 +53,10 @@ without a warning first tries that many hash seeds; see `divergence/other_hash_s
 With `exceptions: crash`, a step that raises crashes its node, and the run goes on. With
 `call limit: 0.25 s`, a handler raises once it has had that much CPU time.
 
+`search: 5400 steps` is the size of the search that found the bug (`spec/search_size.py`), and
+`setup` has digests of the scenario (`setup.py`). They decide whether a pass gets a warning. They do
+not count for the file's name, so the same run is saved once, however it was found.
+
 A user may add `accept: 10 steps`, if a fix lets a replay follow only so many of the steps.
 
 A trace is data. It holds no seeds, indices or pickles, and loading one evaluates nothing: arguments
@@ -75,6 +79,7 @@ from happysim.errors import HappysimError
 from happysim.model.raised import AfterRaise
 from happysim.sim.runtime.event_queue import seconds_text
 from happysim.spec.property import Property
+from happysim.spec.search_size import SearchSize
 from happysim.spec.verdict import Course
 from happysim.trace.file.project_settings import project_of
 
@@ -166,6 +171,9 @@ class Trace:
     is_stuck: bool = False
     # The header `accept`: a pass that follows at least this many steps gets no warning.
     accepted: int | None = field(default=None, compare=False)
+    # The headers `search` and `setup`. The latter has a digest for each part of the scenario.
+    search_size: SearchSize | None = field(default=None, compare=False, kw_only=True)
+    setup: Mapping[str, str] = field(default_factory=dict, compare=False, kw_only=True)
     # The headers `test` and `options`.
     test: str = ""
     options: tuple[str, ...] = ()
@@ -195,16 +203,21 @@ class Trace:
     @property
     def name(self) -> str:
         """The path of the trace below a folder of traces. It includes a digest of the text."""
-        return file_name(self.prop, digest(dumps(replace(self, accepted=None)))[:DIGITS])
+        return file_name(self.prop, digest(self.text_of_run)[:DIGITS])
+
+    @property
+    def text_of_run(self) -> str:
+        """The text without the headers that only decide on a warning."""
+        return dumps(replace(self, accepted=None, search_size=None, setup={}))
 
     @cached_property
     def is_as_saved(self) -> bool:
         """True if the file is unedited: its name still holds the digest of its text.
 
-        The header `accept` does not count.
+        The headers `accept`, `search` and `setup` do not count.
         """
         try:
-            text = dumps(replace(self, accepted=None))
+            text = self.text_of_run
         except TraceError:
             return False
         versions = (text.replace(f"{MAGIC}{VERSION}", f"{MAGIC}{each}", 1) for each in VERSIONS)
@@ -274,6 +287,8 @@ def dumps(trace: Trace) -> str:
         "hash seeds": str(trace.hash_seeds or ""),
         "reason": trace.reason,
         "found": trace.found,
+        "search": str(trace.search_size or ""),
+        "setup": ", ".join(f"{part} {digits}" for part, digits in trace.setup.items()),
         "cycle": "" if trace.cycle is None or trace.hot else str(trace.cycle),
         "stuck" if trace.is_stuck else "hot": str(trace.hot or ""),
         "accept": "" if trace.accepted is None else accept_text(trace.accepted),

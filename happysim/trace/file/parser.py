@@ -12,6 +12,7 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.node import ON_LINKS
 from happysim.model.raised import AfterRaise
 from happysim.sim.runtime.event_queue import NS
+from happysim.spec.search_size import SearchSize, Unit
 from happysim.spec.verdict import Course
 from happysim.trace.file.format import (
     HEADER,
@@ -51,6 +52,8 @@ _HEADERS = (
     "hash seeds",
     "reason",
     "found",
+    "search",
+    "setup",
     "until",
     "calm",
     "overtime",
@@ -151,6 +154,8 @@ class _Parser:
             *self.lasso(headers, len(steps)),
             is_stuck="stuck" in headers,
             accepted=self.accepted(headers.get("accept")),
+            search_size=self.search_size(headers.get("search")),
+            setup=self.setup(headers.get("setup")),
             test=headers.get("test", ""),
             options=tuple(headers.get("options", "").split()),
             form=headers.get("packets", ""),
@@ -166,6 +171,27 @@ class _Parser:
             why = f"expected a number of steps, such as `accept: 10 steps`, not {value!r:.20}"
             raise self.fail(why, self.places["accept"])
         return int(match[1]) if match else None
+
+    def search_size(self, value: str | None) -> SearchSize | None:
+        """Parse `value`, that of the header `search` if there is one."""
+        if value is None:
+            return None
+        match = re.fullmatch(r"([0-9]{1,18}) (level|state|step|run)s?", value)
+        if match is None:
+            why = f"expected a size such as `search: 5400 steps`, not {value!r:.20}"
+            raise self.fail(why, self.places["search"])
+        return SearchSize(int(match[1]), Unit(f"{match[2]}s"))
+
+    def setup(self, value: str | None) -> dict[str, str]:
+        """Parse `value`, that of the header `setup` if there is one."""
+        digests = {}
+        for entry in value.split(", ") if value else ():
+            match = re.fullmatch(r"([a-z]{1,20}) ([0-9a-f]{4})", entry)
+            if match is None:
+                why = f"expected a digest such as `setup: faults 5f0c`, not {entry!r:.20}"
+                raise self.fail(f"{why}; correct the line, or delete it", self.places["setup"])
+            digests[match[1]] = match[2]
+        return digests
 
     def hash_seeds(self, value: str) -> int:
         """Parse `value`, that of the header `hash seeds`."""

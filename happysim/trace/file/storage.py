@@ -8,6 +8,7 @@ import os
 import re
 from collections.abc import Iterable
 from contextlib import suppress
+from dataclasses import replace
 from itertools import takewhile
 from pathlib import Path
 
@@ -111,8 +112,24 @@ def save(trace: Trace, folder: Path) -> Path:
 
     The name includes a digest of the text. Raises `TraceError` if a file of that name has other
     text (it was edited by hand), or if the folder is not writable.
+
+    A file that has the same run stays as it is, unless it lacks the present `setup`.
     """
-    return _write(folder / trace.name, dumps(trace), may_replace=False)
+    path = folder / trace.name
+    saved = _with_same_run(path, trace)
+    if saved is not None and (saved.setup == trace.setup or not trace.setup):
+        return path
+    return _write(path, dumps(trace), may_replace=saved is not None)
+
+
+def _with_same_run(path: Path, trace: Trace) -> Trace | None:
+    """Return the trace at `path`, if it is what another search would have saved for `trace`."""
+    with suppress(TraceError, OSError):
+        saved = read(path)
+        expected = replace(trace, search_size=saved.search_size, setup=saved.setup)
+        if path.read_bytes() == dumps(expected).encode():
+            return saved
+    return None
 
 
 def overwrite(path: Path, old: Trace, new: Trace) -> Path:
