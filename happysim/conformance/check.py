@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterator
-from inspect import signature
 from typing import Any
 
 from happysim.conformance.mapping import (
@@ -23,6 +22,7 @@ from happysim.conformance.values import differences
 from happysim.conformance.verdict import LogVerdict, shown
 from happysim.content.garbage_collection import rare_collection
 from happysim.model.external_control import children_stopped
+from happysim.sandbox.annotations import signature
 from happysim.sandbox.intercept import patched
 from happysim.search.run_checker import checker_of
 from happysim.spec.declarations.discovery import stated_in

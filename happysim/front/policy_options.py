@@ -6,13 +6,14 @@ import argparse
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, fields, is_dataclass, replace
 from functools import cache
-from inspect import Parameter, signature
+from inspect import Parameter
 from math import inf
 from typing import Any, get_args
 
 from happysim._lazy import imported
 from happysim.front.options import UsageError, count, positive
 from happysim.runner.worker_searches import Search
+from happysim.sandbox.annotations import signature
 from happysim.search.check import group_by_scenario
 from happysim.search.engines import with_ignored
 from happysim.search.exhaustive import Memory

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from copy import copy
 from enum import Enum
-from inspect import signature
 from types import CoroutineType, MethodType
 from typing import Any
 
@@ -15,6 +14,7 @@ from happysim.errors import FreezeError, HappysimError, ScenarioError
 from happysim.invariants.shipped import default_accessor
 from happysim.model.node import Node
 from happysim.model.program_node import is_program
+from happysim.sandbox.annotations import signature
 from happysim.sandbox.cpython import EXACT_ATOMS
 from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.spec.property import Property, Sort

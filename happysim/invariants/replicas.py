@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from inspect import signature
 from typing import Any
 
 from happysim.errors import ScenarioError
 from happysim.invariants.accessors import Accessor, make_property, same, shown
 from happysim.invariants.subjects import Subjects
 from happysim.model.node import Node
+from happysim.sandbox.annotations import signature
 from happysim.spec.liveness.divergence import Divergence
 from happysim.spec.liveness.updates import Update, Updates
 from happysim.spec.property import Property, Sort

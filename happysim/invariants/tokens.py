@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import fields, is_dataclass
-from inspect import signature
 from itertools import combinations
 from typing import Any, NamedTuple
 
@@ -20,6 +19,7 @@ from happysim.invariants.accessors import (
 from happysim.invariants.shipped import is_shipped_grant
 from happysim.invariants.subjects import Subjects
 from happysim.model.node import Node
+from happysim.sandbox.annotations import signature
 from happysim.spec.property import Property
 from happysim.spec.scenario import ScenarioLike
 from happysim.spec.witness import Witness

@@ -7,7 +7,6 @@ as an action of its own.
 
 from __future__ import annotations
 
-import inspect
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
 from typing import Any
@@ -17,6 +16,7 @@ from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.content.plain_text import count_of
 from happysim.errors import ProtocolError
 from happysim.model.host import listed
+from happysim.sandbox.annotations import signature
 
 
 class BoundAction(str):
@@ -170,7 +170,7 @@ def _arity(method: Any) -> int:
     """Count the parameters after `self` and `host` that `over=` supplies."""
     parameters = [
         each
-        for each in inspect.signature(method).parameters.values()
+        for each in signature(method).parameters.values()
         if each.kind not in (each.KEYWORD_ONLY, each.VAR_KEYWORD)
     ][2:]
     return sum(each.default is each.empty for each in parameters) or min(1, len(parameters))
@@ -182,7 +182,7 @@ def accepts(function: Callable[..., object], count: int, unknown: bool = True) -
     Some built-in callables, such as an `attrgetter`, have no signature. They give `unknown`.
     """
     try:
-        inspect.signature(function).bind(*range(count))
+        signature(function).bind(*range(count))
     except TypeError:
         return False
     except ValueError:

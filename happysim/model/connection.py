@@ -13,6 +13,7 @@ from typing import Any
 
 from happysim.errors import HappysimError, ProtocolError
 from happysim.model.host import Delay, seconds_pair
+from happysim.sandbox.annotations import signature
 
 # The dotted name of a method or an attribute, or a function whose first parameter is the object.
 Member = str | Callable[..., Any]
@@ -206,7 +207,7 @@ def parameters_of(construct: Any, problems: Problems) -> tuple[tuple[inspect.Par
     """Return each parameter of `construct` that gets a value, with the name of that value."""
     remedy = "write connect(lambda name, peers: YourClass(...), ...)"
     try:
-        declared = inspect.signature(construct).parameters.values()
+        declared = signature(construct).parameters.values()
     except (TypeError, ValueError):
         raise ProtocolError(f"connect({construct!r:.60}): not a constructor; {remedy}") from None
     found, unknown = [], []
@@ -316,7 +317,7 @@ def _required(option: str, made: Any, member: Member) -> tuple[str, ...]:
 
 def _positional(function: Any) -> tuple[str, ...]:
     try:
-        declared = inspect.signature(function).parameters.values()
+        declared = signature(function).parameters.values()
     except ValueError:  # Some built-in callables have no signature.
         return ()
     return tuple(e.name for e in declared if e.kind in _POSITIONAL and e.default is e.empty)

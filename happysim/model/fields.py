@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import dataclasses
-import inspect
 from collections.abc import Callable
 from dataclasses import field
 from typing import Any, ClassVar, TypeVar, get_origin, overload
 
 from happysim.content.freeze import freeze, thaw
 from happysim.errors import ProtocolError
+from happysim.sandbox.annotations import annotations_of
 
 _T = TypeVar("_T")
 
@@ -117,7 +117,7 @@ def copy_mutable_defaults(cls: type) -> None:
 
 def _declared(cls: type) -> set[str]:
     """Return the names that `cls` itself annotates, except ClassVars."""
-    annotations = inspect.get_annotations(cls)
+    annotations = annotations_of(cls)
     return {name for name, kind in annotations.items() if not _is_class_var(kind)}
 
 

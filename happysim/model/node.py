@@ -7,7 +7,6 @@ nothing about worlds, or about when a handler runs.
 from __future__ import annotations
 
 import dataclasses
-import inspect
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar, dataclass_transform
@@ -19,6 +18,7 @@ from happysim.model.foreign import Foreign, unwrapping
 from happysim.model.handlers import Handlers, action, handlers_of, on
 from happysim.model.host_ping import HostPing, HostPong
 from happysim.model.program_node import is_program
+from happysim.sandbox.annotations import annotations_of
 
 if TYPE_CHECKING:
     from happysim.model.host import Host
@@ -135,13 +135,13 @@ class Node:
 
     def __init_subclass__(cls, **kwargs: Any) -> None:
         super().__init_subclass__(**kwargs)
-        for taken in sorted(_RESERVED_FIELDS.keys() & inspect.get_annotations(cls).keys()):
+        for taken in sorted(_RESERVED_FIELDS.keys() & annotations_of(cls).keys()):
             raise ProtocolError(f"{cls.__name__}.{taken}: {_RESERVED_FIELDS[taken]}")
         copy_mutable_defaults(cls)
         if is_program(cls):
             cls.happysim_cached = {}
         # Each check makes a class for its programs, which mostly inherits all fields.
-        if not is_program(cls) or inspect.get_annotations(cls):
+        if not is_program(cls) or annotations_of(cls):
             dataclass(eq=False)(cls)
         declared = dataclasses.fields(cls)
         cls.happysim_fields = tuple(each.name for each in declared if each.name != "name")

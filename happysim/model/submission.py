@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from inspect import signature
 from operator import attrgetter
 from typing import Any
 
@@ -13,6 +12,7 @@ from happysim.model.commands import error_text
 from happysim.model.connection import Member
 from happysim.model.foreign import Foreign
 from happysim.model.message import message
+from happysim.sandbox.annotations import signature
 
 
 @message

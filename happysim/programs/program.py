@@ -25,6 +25,7 @@ from happysim.programs.schedulers.node import Program
 from happysim.programs.shims.files.install import install_file_shims
 from happysim.programs.shims.table import install_shims
 from happysim.programs.shims.time_and_random import ProgramSandbox
+from happysim.sandbox.annotations import signature
 from happysim.sandbox.cpython import dict_of
 from happysim.sandbox.early_bindings import intercepted
 from happysim.sandbox.intercept import here, patched, sandboxed
@@ -248,9 +249,9 @@ def _imported(name: str, where: str) -> Any:
 
 def _is_app(target: Any) -> bool:
     if inspect.isroutine(target):
-        return list(inspect.signature(target).parameters) == ["scope", "receive", "send"]
+        return list(signature(target).parameters) == ["scope", "receive", "send"]
     is_async = callable(target) and inspect.iscoroutinefunction(type(target).__call__)
-    return is_async and len(inspect.signature(target).parameters) == 3
+    return is_async and len(signature(target).parameters) == 3
 
 
 def _main_of(target: Any, arguments: tuple[Any, ...], where: str) -> Any:
@@ -270,7 +271,7 @@ def _main_of(target: Any, arguments: tuple[Any, ...], where: str) -> Any:
         )
     try:
         with suppress(ValueError):  # Some functions in C have no signature.
-            inspect.signature(main, follow_wrapped=False).bind(*arguments)
+            signature(main, follow_wrapped=False).bind(*arguments)
     except TypeError as error:
         raise ProtocolError(
             f"{where}: {error}; write program(name, function, *arguments)"

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import replace
-from inspect import signature
 from typing import Any, NamedTuple
 
 from happysim.model.note import Note, NoteKind, assumption
+from happysim.sandbox.annotations import signature
 from happysim.spec.constraint import parts_of
 from happysim.spec.policy import POLICIES, capabilities
 from happysim.spec.property import Property

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from inspect import Parameter, signature
+from inspect import Parameter
 from typing import Any
 
 from happysim.cluster.executors import check_executor
@@ -25,6 +25,7 @@ from happysim.model.declared import Declared
 from happysim.model.latency import Latency, lognormal, uniform_latency
 from happysim.model.link import Link
 from happysim.model.timing import exact
+from happysim.sandbox.annotations import signature
 from happysim.sim.declared_faults import within_timing
 from happysim.sim.error_counterexample import noted_errors
 from happysim.sim.faults import Fault

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import inspect
 import sys
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
+from happysim.sandbox.annotations import signature
 from happysim.spec.declarations.call_sites import warn_if_dropped
 from happysim.spec.liveness.fairness import Liveness
 from happysim.spec.property import Answer, Property, PropertyError, Sort, check_property
@@ -23,7 +23,7 @@ def _decorator(
     liveness = Liveness()
     if sort.is_of_runs and (given := arguments.keys() & {"fair", "view"}):
         # A parameter of the scenario keeps its name.
-        ours = given - inspect.signature(scenario_of(scenario).function).parameters.keys()
+        ours = given - signature(scenario_of(scenario).function).parameters.keys()
         liveness = Liveness.of(**{name: arguments.pop(name) for name in ours})
     made = scenario_of(scenario, arguments)
     # Only if the user calls the decorator: `no_deadlock` and others return a complete property.

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import importlib
-import inspect
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
@@ -15,6 +14,7 @@ from happysim.model.external_control import one_scenario
 from happysim.model.node import TIMED
 from happysim.model.raised import AfterRaise
 from happysim.model.site import OLD_CLOCKS, OLD_PACE
+from happysim.sandbox.annotations import signature
 from happysim.sandbox.intercept import watch
 from happysim.spec.constraint import combined, parts_of
 from happysim.spec.determinism.scenario_sandbox import ScenarioSandbox
@@ -275,8 +275,8 @@ class Scenario:
         With `more_may_come`, missing arguments are allowed.
         """
         try:
-            signature = inspect.signature(self.function)
-            (signature.bind_partial if more_may_come else signature.bind)(**dict(self.arguments))
+            declared = signature(self.function)
+            (declared.bind_partial if more_may_come else declared.bind)(**dict(self.arguments))
         except TypeError as error:
             raise ScenarioError(
                 f"{self}: wrong arguments for the scenario: {error}; pass them to the property, "

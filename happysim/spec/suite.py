@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import inspect
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import is_dataclass, replace
 from typing import Any, NamedTuple
 
+from happysim.sandbox.annotations import signature
 from happysim.spec.declarations.call_sites import guarded_truth
 from happysim.spec.declarations.records import declare_suite
 from happysim.spec.property import Property, PropertyError, check_property
@@ -185,7 +185,7 @@ def is_of_suite(scenario: Scenario) -> bool:
 
 
 def _takes_idle(scenario: Scenario) -> bool:
-    found = is_of_suite(scenario) and inspect.signature(scenario.function).parameters.get(IDLE)
+    found = is_of_suite(scenario) and signature(scenario.function).parameters.get(IDLE)
     return getattr(found, "default", None) == ()
 
 

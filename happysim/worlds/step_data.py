@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import dataclasses
-import inspect
 from functools import cache, cached_property
 from typing import Any
 
@@ -14,6 +13,7 @@ from happysim.model.foreign import Foreign
 from happysim.model.message_class import message_class
 from happysim.model.program_node import is_program
 from happysim.model.timer import DataTimer, name_of
+from happysim.sandbox.annotations import signature
 from happysim.step.local_step import is_response, response_parts
 from happysim.step.process import NodeProcess
 from happysim.step.script_process import ScriptProcess
@@ -165,4 +165,4 @@ def fields_of(message: Any) -> dict[str, Any]:
 @cache
 def parameters_of(method: Any) -> list[str]:
     """Return the names of the parameters of a handler `method` that follow `self` and `host`."""
-    return list(inspect.signature(method).parameters)[2:]
+    return list(signature(method).parameters)[2:]

@@ -6,7 +6,6 @@ The cases have pytest's order and ids, so a test id is also a valid command-line
 from __future__ import annotations
 
 import enum
-import inspect
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -16,6 +15,7 @@ from typing import Any
 
 from happysim.errors import ScenarioError
 from happysim.front.discovery.marks import marks_of
+from happysim.sandbox.annotations import signature
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario, scenario_of
 
@@ -28,7 +28,7 @@ def with_arguments(prop: Property, arguments: Mapping[str, Any]) -> Property:
 def missing_arguments(scenario: Scenario) -> list[str]:
     """Return the parameters of `scenario` that get no argument, default or drawn value."""
     try:
-        parameters = inspect.signature(scenario.function).parameters.values()
+        parameters = signature(scenario.function).parameters.values()
     except (TypeError, ValueError):  # Its search reports that.
         return []
     drawn = dict(getattr(scenario.bounds.by, "arguments", None) or ())

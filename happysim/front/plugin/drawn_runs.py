@@ -27,6 +27,7 @@ from happysim.front.plugin.every_order.replay_host import ReplayHost
 from happysim.front.plugin.every_order.traces import Traces, id_of
 from happysim.front.reporting.counterexamples import show
 from happysim.model.choice import Faults
+from happysim.sandbox.annotations import signature
 from happysim.spec.property import no_handler_raises
 from happysim.spec.verdict import Course
 from happysim.trace.file.external_commands import check_commands
@@ -39,7 +40,7 @@ from happysim.trace.replay import followed_run
 def report_failure(item: Any, error: BaseException) -> None:
     """Add to `error`, the failure of the Hypothesis test `item`, the trace of each of its runs."""
     test = inspect.unwrap(item.obj.hypothesis.inner_test)
-    names = inspect.signature(test).parameters.keys() - {"self", *item.funcargs}
+    names = signature(test).parameters.keys() - {"self", *item.funcargs}
     code = getattr(test, "__code__", None)
     frames = (each for each, _ in walk_tb(error.__traceback__) if each.f_code is code)
     values = next((each.f_locals for each in frames), {})

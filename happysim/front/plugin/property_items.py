@@ -27,6 +27,7 @@ from happysim.front.plugin.shared_searches import searches_of
 from happysim.front.pytest_plugin import FAILURE, ROW
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.property_locations import line_of
+from happysim.sandbox.annotations import signature
 from happysim.sandbox.ownership import is_installed
 from happysim.spec.property import Property
 from happysim.trace.file.record import supplied_by_test
@@ -91,7 +92,7 @@ def items_of(prop: Property, parent: pytest.Module | pytest.Class) -> Iterator[P
     marks = [*own, *parent.iter_markers("parametrize")]
     parametrized = [name for mark in marks for name in _names(mark)]
     indirect = {name for mark in marks for name in indirect_names(mark)}
-    parameters = inspect.signature(prop.scenario.function).parameters
+    parameters = signature(prop.scenario.function).parameters
     of_scenario = {*parametrized} - indirect
     if not isinstance(parent, PropertyFile):
         # The marks of a test module may be meant for its tests alone.

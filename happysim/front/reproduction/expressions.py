@@ -33,6 +33,7 @@ from happysim.model.adopted import Adopted, Saved
 from happysim.model.host import Host
 from happysim.model.message import message
 from happysim.model.node import Node
+from happysim.sandbox.annotations import signature
 from happysim.sandbox.cpython import attributes_of, base_in_c, closure_of
 from happysim.sandbox.intercept import _Interceptor
 from happysim.sandbox.ownership import Owner, owner_of_file
@@ -190,7 +191,7 @@ class Expressions:
         """Return a call of `value`'s class with its attributes `held`, if that gives an equal."""
         kind: Any = type(value)
         try:
-            names = inspect.signature(kind).parameters
+            names = signature(kind).parameters
             given = {it: held[at] for it in names for at in (f"_{it}", it) if at in held}
             made = Saved.made_by(partial(kind, **Snapshot.of(given).copy())).snapshot
         except Exception:  # It is only a guess that the parameters are named like the attributes.
@@ -359,12 +360,12 @@ class Expressions:
         if type(function) is not FunctionType or function.__name__ != "<lambda>":
             return ""
         body: Any = self._source(function).body
-        signature = inspect.signature(function)
-        given = signature.bind(*arguments, **keywords).arguments
+        declared = signature(function)
+        given = declared.bind(*arguments, **keywords).arguments
         scopes = (ast.Lambda, ast.comprehension, ast.NamedExpr, ast.Yield)
         is_flat = not any(isinstance(it, scopes) for it in ast.walk(body))
         uses = syntax.names_in(body)
-        if len(given) != len(signature.parameters) or not all(
+        if len(given) != len(declared.parameters) or not all(
             type(each) is str
             and (
                 isinstance(syntax.parsed(each), ast.Name | ast.Constant)

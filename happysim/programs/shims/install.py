@@ -12,6 +12,7 @@ from typing import Any
 
 from happysim.programs.shims.shim_errors import reject_if_accident
 from happysim.programs.shims.time_and_random import ProgramSandbox
+from happysim.sandbox.annotations import signature
 from happysim.sandbox.early_bindings import METHOD_SHIMS
 from happysim.sandbox.intercept import by_name, here
 from happysim.sandbox.patching import PATCHES, SHIMS, Patch, register
@@ -86,7 +87,7 @@ def _membership(able: set[Any], shim: Any) -> Patch:
 def _accepts(function: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
     """Return False if the signature of `function` is known to reject these arguments."""
     try:
-        inspect.signature(function).bind(*args, **kwargs)
+        signature(function).bind(*args, **kwargs)
     except TypeError:
         return False
     except ValueError:  # It is written in C, and has no signature.

@@ -6,13 +6,13 @@ fire a timeout which covers those sleeps, and which no real server would miss.
 
 from __future__ import annotations
 
-import inspect
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
 from happysim.content.plain_text import count_of
 from happysim.model.note import LATE_POLLS, Note, NoteKind
+from happysim.sandbox.annotations import signature
 from happysim.search.strategies.guided import as_asked
 from happysim.search.vacuity.required import is_vacuous
 from happysim.spec.property import Sort
@@ -33,7 +33,7 @@ def may_oversleep(scenario: Scenario) -> bool:
     startup = getattr(scenario.function, STARTUP, None)
     if startup is None or not startup.poll_seconds or dict(scenario.arguments).get(EXACT_SLEEPS):
         return False
-    return EXACT_SLEEPS in inspect.signature(scenario.function).parameters
+    return EXACT_SLEEPS in signature(scenario.function).parameters
 
 
 def with_exact_sleeps(

@@ -9,9 +9,10 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from copy import copy
 from dataclasses import replace
-from inspect import Parameter, signature
+from inspect import Parameter
 from typing import Any
 
+from happysim.sandbox.annotations import signature
 from happysim.suites.implementations.clients import Client, ClientOperation
 from happysim.suites.implementations.long_runs import Load
 from happysim.suites.implementations.subject import Subject

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import cache
-from inspect import signature
 from typing import Any
 
 from happysim.errors import HappysimError, ScenarioError
@@ -17,6 +16,7 @@ from happysim.model.host import Host
 from happysim.model.node import Node, on
 from happysim.model.script import Operation
 from happysim.model.submission import Submit, as_response
+from happysim.sandbox.annotations import signature
 
 # A node class, or a function of a name, or of a name and the names of the peers.
 Factory = Callable[..., Node]

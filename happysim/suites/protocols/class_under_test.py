@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from inspect import Parameter, signature
+from inspect import Parameter
 from typing import Any, Generic, TypeVar
 
 from happysim.errors import ScenarioError
+from happysim.sandbox.annotations import signature
 from happysim.suites.protocols.environment import Environment
 
 _T = TypeVar("_T")

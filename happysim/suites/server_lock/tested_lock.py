@@ -4,7 +4,6 @@ A server is either real, such as Redis, or an ordinary program. A program needs 
 no fault crashes it, because a lock in memory need not survive that.
 """
 
-import inspect
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -14,6 +13,7 @@ from typing import Any
 from happysim.errors import ScenarioError
 from happysim.programs.config import US_PER_S
 from happysim.programs.program import Program, program
+from happysim.sandbox.annotations import signature
 from happysim.suites.server_lock.contenders import (
     Limits,
     Turn,
@@ -135,7 +135,7 @@ def _microseconds(least: float, most: float) -> tuple[int, int]:
 
 def _name_for(function: Any, name: str) -> list[str]:
     """Return the arguments for `function`: the contender's `name` if it needs one."""
-    wanted = inspect.signature(function).parameters.values() if callable(function) else ()
+    wanted = signature(function).parameters.values() if callable(function) else ()
     return [name] if any(e.default is e.empty and e.kind < e.VAR_POSITIONAL for e in wanted) else []
 
 

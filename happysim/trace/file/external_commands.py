@@ -16,6 +16,7 @@ from types import ModuleType
 from typing import Any
 
 from happysim.model.external_control import children_stopped, one_scenario
+from happysim.sandbox.annotations import signature
 from happysim.spec.property import Property
 from happysim.trace.file.format import Trace, TraceError
 
@@ -74,7 +75,7 @@ def _is_among(value: Any, values: list[Any]) -> bool:
 def _declared(key: str, module: ModuleType, prop: Property) -> Iterator[Any]:
     """Yield the values that `module` gives the scenario argument `key`, those of `prop` first."""
     function = prop.scenario.function
-    parameter = inspect.signature(function).parameters.get(key)
+    parameter = signature(function).parameters.get(key)
     default = [] if parameter is None else [parameter.default]
     yield from (value for name, value in prop.scenario.arguments if name == key)
     yield from (each for each in default if each is not inspect.Parameter.empty)

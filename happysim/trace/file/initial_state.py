@@ -8,7 +8,6 @@ checksums, from which a replay finds the changed field without knowing its old v
 from __future__ import annotations
 
 import dataclasses
-import inspect
 from collections.abc import Collection, Iterable
 from contextlib import suppress
 from typing import NamedTuple
@@ -17,6 +16,7 @@ from happysim.content.describe import describe, digest
 from happysim.content.freeze import freeze
 from happysim.errors import FreezeError
 from happysim.model.node import Node
+from happysim.sandbox.annotations import annotations_of
 from happysim.step.process import NodeProcess
 from happysim.trace.file.format import Trace
 from happysim.worlds.tables.rows import DAMAGE, DISK, STATUS
@@ -69,7 +69,7 @@ def _declared(kind: type[Node]) -> dict[str, tuple[str, str | None]]:
     found = {}
     for each in dataclasses.fields(kind):
         default, factory = each.default, each.default_factory
-        home = next(base for base in kind.__mro__ if each.name in inspect.get_annotations(base))
+        home = next(base for base in kind.__mro__ if each.name in annotations_of(base))
         text = None
         # A default that cannot be frozen is unusable, so every node must be given a value.
         with suppress(FreezeError):

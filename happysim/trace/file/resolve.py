@@ -7,7 +7,6 @@ that define a class among its arguments. Only that property's scenario is run.
 
 from __future__ import annotations
 
-import inspect
 import sys
 from contextlib import suppress
 from dataclasses import replace
@@ -15,6 +14,7 @@ from pathlib import Path
 from types import ModuleType
 
 from happysim.errors import HappysimError
+from happysim.sandbox.annotations import signature
 from happysim.search.schedule import initial_world
 from happysim.spec.declarations.discovery import stated_in
 from happysim.spec.property import NO_RAISE, Property, Sort, no_handler_raises
@@ -66,7 +66,7 @@ def resolve(trace: Trace, root: Path) -> Property:
         if isinstance(value, ClassName):
             arguments[key] = class_of(key, value, root, trace.where(f"argument {key}"))
     try:
-        inspect.signature(prop.scenario.function).bind(**arguments)
+        signature(prop.scenario.function).bind(**arguments)
     except TypeError as error:
         raise TraceError(
             f"{trace.where('scenario')}: the arguments do not match the scenario "

@@ -7,7 +7,6 @@ that method. The scenarios of a suite are not varied, because the suite has chos
 from __future__ import annotations
 
 import enum
-import inspect
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -20,6 +19,7 @@ from happysim.model.choice import Faults, unlimited
 from happysim.model.network import is_delivery, unordered
 from happysim.model.node import Node
 from happysim.model.program_node import is_program
+from happysim.sandbox.annotations import signature
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
@@ -200,7 +200,7 @@ def _network_faults(setup: Setup, properties: Sequence[Property]) -> Iterator[Ch
 
 def _larger_arguments(scenario: Scenario) -> Iterator[Change]:
     given = dict(scenario.arguments)
-    for name, parameter in inspect.signature(scenario.function).parameters.items():
+    for name, parameter in signature(scenario.function).parameters.items():
         value = given.get(name, parameter.default)
         if type(value) is int and name != "seed":
             yield Change(ChangeKind.ARGUMENT, f"a larger size, {name}={value + 1}", name, value + 1)

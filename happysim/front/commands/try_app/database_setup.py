@@ -36,6 +36,7 @@ from happysim.programs.servers.relay import relay_of
 from happysim.programs.shims.sqlite.database_file import BESIDE, committed
 from happysim.programs.states.instance import TURNS_MAX, Instance
 from happysim.programs.states.isolation import Isolation
+from happysim.sandbox.annotations import signature
 from happysim.sandbox.intercept import sandboxed
 
 _FUNCTION = re.compile(r"[\w./-]+:[\w.]+")
@@ -91,7 +92,7 @@ def _function(text: str) -> Callable[[], Any]:
     module, _, name = text.partition(":")
     try:
         function = pkgutil.resolve_name(f"{module.removesuffix('.py').replace('/', '.')}:{name}")
-        inspect.signature(function).bind()
+        signature(function).bind()
     except (ImportError, AttributeError, ValueError, TypeError) as error:
         raise UsageError(f"--setup {text}: {error}; name a function without parameters") from None
     return function  # type: ignore[no-any-return]

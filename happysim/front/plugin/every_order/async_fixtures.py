@@ -26,6 +26,7 @@ from happysim.front.plugin.every_order.captured_output import capture_bytes, cap
 from happysim.front.plugin.every_order.inside_runs import Call, Subtests, mentions
 from happysim.front.pytest_plugin import DECLARED
 from happysim.programs.threads.thread import is_pooled
+from happysim.sandbox.annotations import signature
 from happysim.sandbox.ownership import Owner, Ownership
 
 # Fixtures of pytest that would capture all runs together, and their per-run replacements.
@@ -133,7 +134,7 @@ def _declared(definition: Any, request: Any) -> tuple[Callable[..., Any], list[s
         function = MethodType(function.__func__, request.instance)
     if function is definition.func:
         return function, [*definition.argnames]
-    parameters = inspect.signature(function).parameters
+    parameters = signature(function).parameters
     return function, [name for name in definition.argnames if name in parameters]
 
 
