@@ -17,7 +17,7 @@ from happysim.sandbox.ownership import Owner, owner_of_file
 
 # Deeper values are compared only by their class.
 _DEPTH = 5
-_PLAIN = (type(None), int, float, complex, str, bytes, range)
+_PLAIN = (type(None), int, float, complex, str, bytes, range, slice)
 
 
 def modules_under_test() -> list[str]:

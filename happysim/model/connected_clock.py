@@ -25,6 +25,7 @@ from happysim.model.adopted_outside import MOMENT_NS
 from happysim.model.connected_calls import Effects
 from happysim.model.connected_loop import ClockLoop
 from happysim.model.note import unexplored
+from happysim.sandbox.annotations import methods_of
 from happysim.sandbox.cpython import names_in
 from happysim.sandbox.intercept import FUNCTIONS
 from happysim.sandbox.ownership import Owner, owner_of_file
@@ -51,15 +52,14 @@ def may_read_clock(kind: Any, snapshot: Snapshot) -> bool:
 @lru_cache(maxsize=256)
 def _reaches_clock(kind: Any, held: frozenset[Any]) -> bool:
     """Follow the code of `kind`, and of the classes and functions that its object has `held`."""
-    own = [each for base in kind.__mro__ for each in vars(base).values()]
-    own = [each for each in own if type(each) is FunctionType]
+    own: list[Any] = [method for _, method in methods_of(kind)]
     # The handlers that a suite adds hold the user's functions, or the names of methods.
     own += gc.get_referents(*(cell for each in own for cell in each.__closure__ or ()))
     given = [*filter(_is_users, own), *kind.connected_functions]
     options = [*own, *vars(kind.connection).values()]
     options += [timeout.call for timeout, _ in kind.connection.timers.values()]
     classes = [each for each in held if isinstance(each, type)]
-    members = [each for it in classes for base in it.__mro__ for each in vars(base).items()]
+    members = [each for it in classes for each in methods_of(it)]
     members = [(name, each) for name, each in members if _is_users(each)]
     roots = {each for each in held if not is_free_module(getattr(each, "__module__", ""))}
     while True:

@@ -9,16 +9,12 @@ from __future__ import annotations
 
 import inspect
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator
+from types import CodeType, FunctionType
 from typing import Any, ForwardRef
 
 if sys.version_info >= (3, 14):
     from annotationlib import Format
-
-# The attributes in which Python 3.14 keeps the function that evaluates annotations, and its result.
-_LAZY_ANNOTATIONS = frozenset(
-    {"__annotate__", "__annotate_func__", "__annotations_cache__", "__conditional_annotations__"}
-)
 
 
 def signature(function: Callable[..., Any], *, follow_wrapped: bool = True) -> inspect.Signature:
@@ -41,13 +37,19 @@ def annotations_of(kind: type) -> dict[str, Any]:
     }
 
 
-def members_of(owner: Any) -> Mapping[str, Any]:
-    """Return `vars(owner)` without what Python keeps there for lazy annotations.
+def is_annotation_code(code: CodeType) -> bool:
+    """Return whether `code` evaluates the annotations of a class, a function or a module.
 
-    The function that evaluates them looks like a method, but is not code that the user runs. Its
-    closure holds the class's own `__dict__`.
+    Its function looks like a method, but is not code that the user runs. A walk must not enter it,
+    because it names other globals than the user's code does, and its closure holds the class's own
+    `__dict__`.
     """
-    members: Mapping[str, Any] = vars(owner)
-    if _LAZY_ANNOTATIONS.isdisjoint(members):
-        return members
-    return {name: member for name, member in members.items() if name not in _LAZY_ANNOTATIONS}
+    return code.co_name == "__annotate__"
+
+
+def methods_of(kind: type) -> Iterator[tuple[str, FunctionType]]:
+    """Yield the name and the function of each plain method of `kind`, and of its base classes."""
+    for base in kind.__mro__:
+        for name, member in vars(base).items():
+            if type(member) is FunctionType and not is_annotation_code(member.__code__):
+                yield name, member

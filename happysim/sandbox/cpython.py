@@ -19,6 +19,8 @@ from functools import lru_cache
 from itertools import count
 from typing import Any
 
+from happysim.sandbox.annotations import is_annotation_code
+
 # Atoms are immutable and hold no other objects. The three sets differ on purpose.
 # Equal values of these types are indistinguishable, so each is its own canonical form. That rules
 # out bool and float, because 1 == True == 1.0 and 0.0 == -0.0.
@@ -123,8 +125,32 @@ def nested_code(code: types.CodeType) -> Iterator[types.CodeType]:
     """Yield `code` and the code of every function, class and comprehension inside it."""
     yield code
     for each in code.co_consts:
-        if isinstance(each, types.CodeType):
+        if isinstance(each, types.CodeType) and not is_annotation_code(each):
             yield from nested_code(each)
+
+
+def instructions(code: types.CodeType) -> Iterator[dis.Instruction]:
+    """Yield the instructions of `code`, with the `opname` and `argval` that they have before 3.14.
+
+    That concerns subscripts, constants and `assert`. The `opcode` and the `arg` stay as they are.
+    """
+    for step in dis.get_instructions(code):
+        if step.opname == "BINARY_OP" and step.argrepr == "[]":
+            yield step._replace(opname="BINARY_SUBSCR")
+        elif step.opname == "LOAD_SMALL_INT":
+            yield step._replace(opname="LOAD_CONST")
+        elif step.opname != "LOAD_COMMON_CONSTANT":
+            yield step
+        elif step.argrepr == "AssertionError":
+            yield step._replace(opname="LOAD_ASSERTION_ERROR", argval=None)
+        else:
+            yield step._replace(opname="LOAD_CONST", argval=dis._common_constants[step.arg])  # type: ignore[attr-defined]
+
+
+def constants_in(code: types.CodeType) -> list[Any]:
+    """Return the constants that `code` loads. From Python 3.14 on, `co_consts` lacks small ones."""
+    steps = instructions(code)
+    return [step.argval for step in steps if step.opname in ("LOAD_CONST", "RETURN_CONST")]
 
 
 @lru_cache(maxsize=8192)

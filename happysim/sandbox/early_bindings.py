@@ -18,6 +18,7 @@ from types import BuiltinFunctionType, FunctionType, MethodType, ModuleType, Sim
 from typing import Any
 from weakref import WeakSet
 
+from happysim.sandbox.annotations import is_annotation_code
 from happysim.sandbox.cpython import ATOMS, dict_of, is_in_c, names_in, slot_values
 from happysim.sandbox.intercept import (
     DEFINITIONS,
@@ -196,7 +197,7 @@ def _rebind_in(value: Any) -> Iterable[Any]:
     if id(value) in ORIGINALS:
         return ()
     if kind is FunctionType:
-        return _rebind_in_function(value)
+        return () if is_annotation_code(value.__code__) else _rebind_in_function(value)
     if issubclass(kind, type):
         if is_exempt(value.__module__) or is_in_c(value):
             return ()

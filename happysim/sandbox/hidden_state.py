@@ -29,6 +29,7 @@ from types import (
 )
 from typing import Any
 
+from happysim.sandbox.annotations import is_annotation_code
 from happysim.sandbox.class_cache import cache_by_node_class
 from happysim.sandbox.cpython import ATOMS, attributes_of, names_in
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
@@ -132,6 +133,8 @@ def _is_stateless(function: type | FunctionType) -> bool:
     """Return whether `function` is stateless: happysim's (a test checks that) or generated."""
     if isinstance(function, type):
         return False
+    if is_annotation_code(function.__code__):
+        return True
     file = function.__code__.co_filename
     owner = owner_of_file(file)
     is_generated = owner is Owner.GENERATED and function.__name__.startswith("__")

@@ -16,6 +16,7 @@ from importlib.util import find_spec, resolve_name
 from types import CodeType, FunctionType, MethodType, ModuleType
 from typing import Any
 
+from happysim.sandbox.annotations import is_annotation_code
 from happysim.sandbox.cpython import closure_of, imports_in, names_in
 from happysim.sandbox.ownership import Owner, Ownership
 
@@ -58,7 +59,7 @@ class ReachableCode:
     def _held_by(self, value: Any) -> Iterable[object]:
         kind = type(value)
         if kind is FunctionType:
-            return self._of_function(value)
+            return () if is_annotation_code(value.__code__) else self._of_function(value)
         if kind is MethodType:
             return value.__func__, value.__self__
         if issubclass(kind, partial):

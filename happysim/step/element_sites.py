@@ -12,6 +12,7 @@ import dis
 from types import FrameType
 from typing import Any
 
+from happysim.sandbox.cpython import instructions
 from happysim.step.element_stub import DICT, FROZENSET, LIST, SET, TUPLE
 
 _SETS, _ALL = SET | FROZENSET, TUPLE | LIST | DICT | SET | FROZENSET
@@ -21,7 +22,7 @@ _ATTRIBUTES, _VARIABLES = ("LOAD_ATTR", "LOAD_METHOD"), ("LOAD_FAST", "LOAD_DERE
 # The prefixes of the instructions that compute a key. Each only pushes values, or replaces its
 # operands by one result. Those of `_ATTRIBUTES` replace one operand.
 _OPERANDS = (
-    *(*_ATTRIBUTES, *_VARIABLES, "LOAD_CONST", "LOAD_SMALL_INT", "LOAD_GLOBAL", "BINARY_", "CALL"),
+    *(*_ATTRIBUTES, *_VARIABLES, "LOAD_CONST", "LOAD_GLOBAL", "BINARY_", "CALL"),
     *("UNARY_", "BUILD_", "COMPARE_OP", "PUSH_NULL", "KW_NAMES", "PRECALL", "LIST_", "SET_UPDATE"),
 )
 
@@ -31,7 +32,7 @@ class Sites(dict[Any, Any]):
 
     def add(self, address: int, frame: FrameType) -> dict[Any, Any]:
         """Find, store and return the sites in the code of `frame`, which has that `address`."""
-        code = list(dis.get_instructions(frame.f_code))
+        code = list(instructions(frame.f_code))
         has_len = frame.f_globals.get("len", frame.f_builtins.get("len")) is len
         # The entry for None keeps the address from being reused.
         found: dict[Any, Any] = self.setdefault(address, {None: frame.f_code})

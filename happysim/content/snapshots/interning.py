@@ -6,7 +6,6 @@ not separate ones, so that `is` stays true where it was, and a graph of values k
 
 from __future__ import annotations
 
-import dis
 import sys
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
@@ -18,7 +17,7 @@ from weakref import WeakSet
 
 from happysim.content.snapshots.tree import address_of
 from happysim.content.stable_set import StableFrozenSet
-from happysim.sandbox.cpython import EXACT_ATOMS, nested_code
+from happysim.sandbox.cpython import EXACT_ATOMS, instructions, nested_code
 
 _T = TypeVar("_T")
 _Readers = Mapping[type, Callable[[Any], tuple[Any, ...]]]
@@ -119,7 +118,7 @@ def _depends_on_identity(kind: type) -> bool:
 def _compares_identities(code: CodeType) -> bool:
     """Return whether `code` uses `id`, or `is` other than with a constant or a global."""
     is_after_global = False
-    for step in dis.get_instructions(code):
+    for step in instructions(code):
         if step.opname == "LOAD_GLOBAL" and step.argval == "id":
             return True
         if step.opname == "IS_OP" and not is_after_global:

@@ -56,7 +56,7 @@ def _of_class(kind: type) -> Any:
     home = sys.modules.get(kind.__module__)
     if "<locals>" not in name and (not is_made or hasattr(home, kind.__qualname__.split(".")[0])):
         return name
-    held = vars(kind).items()
+    held = [(key, each) for key, each in vars(kind).items() if key != "__annotate_func__"]
     return name, [
         (key, each)
         for key, each in held
@@ -183,6 +183,7 @@ def register_all_rules() -> None:
             "builtins.getset_descriptor": repr,
             "builtins.member_descriptor": repr,
             "types.UnionType": repr,
+            "typing.Union": repr,  # the same class from Python 3.14 on
             "itertools.count": repr,
             "pathlib.PurePath": str,
             "pathlib._local.PurePath": str,

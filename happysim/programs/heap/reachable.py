@@ -55,6 +55,7 @@ from happysim.programs.heap.places import (
     Place,
     Slots,
 )
+from happysim.sandbox.annotations import is_annotation_code
 from happysim.sandbox.cpython import (
     ATOMS,
     behind_proxy,
@@ -176,7 +177,9 @@ class Reachable:
         if kind in ATOMS or (address := id(value)) in self.names or address in self._searched:
             return
         if kind is types.FunctionType:
-            waiting += self._in_function(self._named(name, value, address), value)
+            name = self._named(name, value, address)
+            if not is_annotation_code(value.__code__):
+                waiting += self._in_function(name, value)
         elif walk_schema := orm.schema_walker(kind):
             self._searched[address] = value
             waiting += _numbered(name, walk_schema(value))

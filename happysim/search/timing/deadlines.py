@@ -8,13 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from functools import cache
-from types import FunctionType
 from typing import Any
 
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.content.snapshots.tree import FLOAT, INSTANCE
 from happysim.model.clock import Clock
 from happysim.model.latency import NS_PER_S
+from happysim.sandbox.annotations import methods_of
+from happysim.sandbox.cpython import constants_in
 from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.sandbox.virtual_system import UPTIME_NS, WALL_START_NS
 from happysim.search.timing.steps import Moment, Steps
@@ -64,10 +65,9 @@ def _parts(fields: Any) -> tuple[list[int], list[type]]:
 def _in(kind: type) -> list[int]:
     """Return the numbers that the methods of `kind` name, taken as seconds, in nanoseconds."""
     found: list[Any] = []
-    for method in (each for base in kind.__mro__ for each in vars(base).values()):
-        if type(method) is FunctionType:
-            code = method.__code__
-            if owner_of_file(code.co_filename) is not Owner.ENGINE:
-                found += [*code.co_consts, *map(method.__globals__.get, code.co_names)]
+    for _, method in methods_of(kind):
+        code = method.__code__
+        if owner_of_file(code.co_filename) is not Owner.ENGINE:
+            found += [*constants_in(code), *map(method.__globals__.get, code.co_names)]
     numbers = {each for each in found if type(each) in (int, float) and 0 < each < _SECONDS_MAX}
     return sorted(round(each * NS_PER_S) for each in numbers - {1})

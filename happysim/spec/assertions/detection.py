@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import ast
-import dis
 import inspect
 import sys
 from collections.abc import Iterable
@@ -12,7 +11,7 @@ from itertools import pairwise
 from types import CodeType
 from typing import Any
 
-from happysim.sandbox.cpython import nested_code
+from happysim.sandbox.cpython import instructions, nested_code
 from happysim.sandbox.internal_errors import entries_of
 from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.sandbox.reachable_code import ReachableCode
@@ -55,10 +54,11 @@ def only_asserts(function: Any) -> bool:
 def _returns_nothing(code: CodeType) -> bool:
     returned = [
         before if each.opname == "RETURN_VALUE" else each
-        for before, each in pairwise(dis.get_instructions(code))
+        for before, each in pairwise(instructions(code))
         if each.opname in ("RETURN_VALUE", "RETURN_CONST")
     ]
-    return all(each.opcode in dis.hasconst and each.argval in (None, True) for each in returned)
+    constants = "LOAD_CONST", "RETURN_CONST"
+    return all(each.opname in constants and each.argval in (None, True) for each in returned)
 
 
 def _code_of(function: Any) -> CodeType | None:
@@ -69,8 +69,7 @@ def _code_of(function: Any) -> CodeType | None:
 def _has_assert(code: CodeType) -> bool:
     # pytest rewrites `assert` to `raise AssertionError(...)`.
     return "AssertionError" in code.co_names or any(
-        each.opname == "LOAD_ASSERTION_ERROR" or each.argval is AssertionError
-        for each in dis.get_instructions(code)
+        each.opname == "LOAD_ASSERTION_ERROR" for each in instructions(code)
     )
 
 

@@ -8,6 +8,7 @@ import warnings
 from functools import lru_cache
 from types import CodeType, FrameType
 
+from happysim.sandbox.cpython import instructions
 from happysim.sandbox.ownership import Owner, owner_of_file
 
 _MAY_DROP = frozenset(dis.opmap[name] for name in ("POP_TOP", "STORE_FAST", "LOAD_ATTR"))
@@ -81,13 +82,11 @@ def _drops(code: CodeType, offset: int) -> bool:
 @lru_cache(maxsize=256)
 def _wants_answer(code: CodeType, line: int) -> bool:
     """Return whether `line` of `code` is in an `assert`, even a rewritten one, or calls `bool`."""
-    for step in dis.get_instructions(code):
+    for step in instructions(code):
         first, last, *_ = step.positions or (None, None)
         if first is not None and first <= line <= (last or first):
-            is_named = step.argval is AssertionError or (
-                step.opname in ("LOAD_GLOBAL", "LOAD_NAME")
-                and step.argval in ("AssertionError", "bool")
-            )
+            is_global = step.opname in ("LOAD_GLOBAL", "LOAD_NAME")
+            is_named = is_global and step.argval in ("AssertionError", "bool")
             if is_named or step.opname == "LOAD_ASSERTION_ERROR":
                 return True
     return False

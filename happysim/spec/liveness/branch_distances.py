@@ -32,6 +32,7 @@ from types import CodeType, CoroutineType, FrameType, GeneratorType
 from typing import Any, NamedTuple
 
 from happysim.model.adopted import repeat_calls
+from happysim.sandbox.cpython import instructions
 from happysim.sandbox.determinism import run_shifted
 from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.sandbox.stacks import is_supported, operands
@@ -420,7 +421,7 @@ def _conditions(code: CodeType) -> dict[int, tuple[int, _Measure]]:
     """Map the offset of each condition in `code` to its number of operands and its measure."""
     found: dict[int, tuple[int, _Measure]] = {}
     begin = None
-    for step in dis.get_instructions(code):
+    for step in instructions(code):
         # A trace function is called before the prefix of a long instruction.
         name, begin = step.opname, step.offset if begin is None else begin
         if name == "EXTENDED_ARG":

@@ -8,7 +8,6 @@ that turns out to open a socket or to start a thread.
 from __future__ import annotations
 
 import asyncio
-import dis
 import inspect
 import threading
 from collections.abc import Callable, Generator, Iterable
@@ -27,6 +26,7 @@ from happysim.front.plugin.every_order.inside_runs import Call, Subtests, mentio
 from happysim.front.pytest_plugin import DECLARED
 from happysim.programs.threads.thread import is_pooled
 from happysim.sandbox.annotations import signature
+from happysim.sandbox.cpython import instructions
 from happysim.sandbox.ownership import Owner, Ownership
 
 # Fixtures of pytest that would capture all runs together, and their per-run replacements.
@@ -162,7 +162,7 @@ def _asserts_at_its_end(function: Any) -> bool:
 
 @lru_cache(maxsize=1024)
 def _asserts_after_yield(code: CodeType) -> bool:
-    steps = dropwhile(lambda step: step.opname != "YIELD_VALUE", dis.get_instructions(code))
+    steps = dropwhile(lambda step: step.opname != "YIELD_VALUE", instructions(code))
     return any(
         step.argval == "fail" or "assert" in f"{step.opname} {step.argrepr}".lower()
         for step in steps
