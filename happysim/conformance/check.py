@@ -17,6 +17,7 @@ from happysim.conformance.mapping import (
 )
 from happysim.conformance.matching import arguments_of, handled_by
 from happysim.conformance.names import Names
+from happysim.conformance.ordering import Chain, decide_in_order
 from happysim.conformance.search import Candidate, Search
 from happysim.conformance.values import differences
 from happysim.conformance.verdict import LogVerdict, shown
@@ -65,7 +66,7 @@ def check_log(
         model: A `log_mapping`. If the lines have the keys of `Event`, it can also be a scenario, or
             one property.
         logs: Files of JSON lines, which may have prefixes and other text and be compressed with
-            gzip, or lists of dicts. Only the order within each is known.
+            gzip, or lists of dicts. Only the order within each file and container is known.
         max_states: The most states that may explain the same events.
         seconds: The limit on wall-clock time.
         memory_mib: The limit on memory.
@@ -91,27 +92,28 @@ def check_log(
     except LimitReached:
         return LogVerdict("unknown", f"the log was not read: {limits.over()}", scenario)
     _require_events(files, mapping)
-    found = free = Search(files, mapping, checked).run(worlds, max_states, limits)
-    if found.violations and not found.is_complete:
-        free = Search(files, mapping, [])
-        free.reads = found.reads
-        free.run(worlds, max_states, limits)
-    if not found.is_complete:
-        verdict = _failed(found, free, known, scenario)
-    elif unread := ", ".join(log.name for log in files if log.is_text and not log.mapped):
+
+    def decide(chains: list[Chain]) -> LogVerdict:
+        found = free = Search(chains, mapping, checked).run(worlds, max_states, limits)
+        if found.is_complete:
+            return _accepted(found, sum(log.mapped for log in files), scenario)
+        if found.violations:
+            free = Search(chains, mapping, [])
+            free.reads = found.reads
+            free.run(worlds, max_states, limits)
+        return _failed(found, free, known, scenario)
+
+    verdict = decide_in_order(files, mapping, decide)
+    unread = ", ".join(log.name for log in files if log.is_text and not log.mapped)
+    if verdict.holds and unread:
         verdict = LogVerdict("unknown", f"{unread} has no JSON; leave it out, or {_TEXT}", scenario)
-    else:
-        verdict = _accepted(found, scenario)
     if mapping.function is not own_format:
         verdict._module = mapping.function.__module__
     _note_skipped_lines(verdict, files)
     skipped = [each.name for each in stated if each not in checked]
     if worlds[0].tables.declared.timing is not None:
         skipped.append("the Timing")
-    if skipped:
-        verdict.notes.append(f"not checked on a log: {', '.join(skipped)}")
-    if names := ", ".join(dict.fromkeys(each.name for each in others)):
-        verdict.notes.append(f"not checked, being over other arguments: {names}; pass properties=")
+    _note_unchecked(verdict, skipped, others)
     return verdict
 
 
@@ -154,6 +156,13 @@ def _note_skipped_lines(verdict: LogVerdict, files: list[Log]) -> None:
             verdict.warnings.append(f"{log.name} has {more:,} more such lines")
 
 
+def _note_unchecked(verdict: LogVerdict, skipped: list[str], others: list[Property]) -> None:
+    if skipped:
+        verdict.notes.append(f"not checked on a log: {', '.join(skipped)}")
+    if names := ", ".join(dict.fromkeys(each.name for each in others)):
+        verdict.notes.append(f"not checked, being over other arguments: {names}; pass properties=")
+
+
 def _stated(mapping: LogMapping) -> tuple[list[Property], list[Property]]:
     """Return the properties of `mapping`, and those that its scenario has with other arguments."""
     if mapping.properties is not None:
@@ -171,9 +180,9 @@ def _arguments(scenario: Scenario) -> dict[str, Any]:
     return {name: each.default for name, each in parameters.items()} | dict(scenario.arguments)
 
 
-def _accepted(search: Search, scenario: Scenario) -> LogVerdict:
+def _accepted(search: Search, events: int, scenario: Scenario) -> LogVerdict:
     names = ", ".join(each.name for each in search.properties)
-    count = f"{sum(log.mapped for log in search.logs):,} events"
+    count = f"{events:,} events"
     made = LogVerdict(
         "holds", f"{count} are a run of {scenario}; checked {names or 'no property'}", scenario
     )
@@ -200,9 +209,9 @@ def _accepted(search: Search, scenario: Scenario) -> LogVerdict:
 
 def _failed(search: Search, free: Search, known: Names, scenario: Scenario) -> LogVerdict:
     """Report why `search` is not complete. Raises `LogError` if a typo may be the cause."""
-    for number, log in enumerate(free.logs):
+    for number, chain in enumerate(free.chains):
         reached = max((each.positions[number] for each in free.furthest), default=0)
-        for entry in log.entries[: reached + 1]:
+        for entry in chain.entries[: reached + 1]:
             known.check_entry(entry)
     is_violation, matcher = free.level > search.level, free.matcher
     made = _violation(search, free, scenario) if is_violation else _mismatch(free, scenario)
@@ -235,9 +244,9 @@ def _violation(search: Search, free: Search, scenario: Scenario) -> LogVerdict:
 
 def _mismatch(search: Search, scenario: Scenario) -> LogVerdict:
     found = (miss for each in search.furthest[:_COMPARED] for miss in _misses(search, each))
-    best: dict[str, Any] = {}
+    best: dict[object, Any] = {}
     for rank, *miss in sorted(found, key=lambda miss: miss[0]):
-        best.setdefault(miss[0].file, (rank[2] == 0, *miss))
+        best.setdefault((miss[0].file, miss[0].writer), (rank[2] == 0, *miss))
     (has_step, entry, candidate, reason, wrong, possible), *others = best.values()
     doubt = _doubt(search)
     made = LogVerdict("unknown" if doubt else "broken", doubt or reason, scenario)
@@ -252,7 +261,7 @@ def _mismatch(search: Search, scenario: Scenario) -> LogVerdict:
         fields = (f"{name}={shown(getattr(view, name))}" for name in view.happysim_fields)
         if view.happysim_fields:
             made.notes.append(f"{entry.node} has {', '.join(fields)}")
-    is_allowed = any({"crash"} < each.names for log in search.logs for each in log.entries)
+    is_allowed = any({"crash"} < each.names for chain in search.chains for each in chain.entries)
     if "restart" in entry.names | entry.previous and not is_allowed:
         made.notes.append(_LOST_LINE)
     if not entry.previous and search.level < _EARLY:
@@ -260,7 +269,9 @@ def _mismatch(search: Search, scenario: Scenario) -> LogVerdict:
             f"no earlier step of {entry.node or 'the model'} is logged; if the log starts in "
             "mid-run, use a whole one, or a scenario that starts in that state"
         )
-    made.notes += [f"{each.place} is the next in its file: {why}" for _, each, _, why, *_ in others]
+    for _, waiting, _, why, *_ in others:
+        home = waiting.writer.container or "its file"
+        made.notes.append(f"{waiting.place} is the next in {home}: {why}")
     while others and made._path[1:] and getattr(made._path[-1].step, "node", "") != entry.node:
         made._path.pop()
     return made
@@ -313,11 +324,13 @@ def _guard_text(world: World, entry: Entry, has_other_values: bool) -> str:
 
 def _doubt(search: Search) -> str:
     """Return why `search` may have missed an explanation, or ""."""
-    is_one_sequence = len(search.logs) == 1 and not search.matcher.mapping.order
-    for log in search.logs:
-        for line in log.doubts[:1]:
+    logs = dict.fromkeys(log for chain in search.chains for log in chain.logs)
+    entries = search.chains[0].entries
+    is_one_sequence = len(logs) == len(search.chains) == 1 and search.chains[0].is_in_file_order
+    for log in logs:
+        for line in [*log.doubts][:1]:
             if not search.stopped and (
-                not is_one_sequence or line <= log.entries[max(search.level, 0)].line
+                not is_one_sequence or line <= entries[max(search.level, 0)].line
             ):
                 return f"line {line} of {log.name} may have been misread; repair or remove it"
     limits = " and ".join(sorted(search.matcher.limits))

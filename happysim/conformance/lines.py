@@ -1,6 +1,6 @@
 """Finds the JSON objects in the lines of a log, among prefixes, banners and tracebacks.
 
-No format of prefix is built in. Events have the *shape* of prefix that is common in their file.
+A prefix may have any format. Events have the *shape* of prefix that is common in their file.
 An object behind any other text may be a mere quotation, as in `received {"put": 1}`.
 """
 
@@ -12,6 +12,8 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from typing import Any, NamedTuple
+
+from happysim.conformance.containers import Line, Writer
 
 _DECODER = json.JSONDecoder()
 _START = re.compile(r'\{\s*"|\{\}$')
@@ -27,13 +29,17 @@ _COMMON = 0.25
 
 
 class Part(NamedTuple):
-    """A JSON object `value` behind the prefix `text` in `line`. If `value` is None, only text."""
+    """A JSON object `value` behind the prefix `text` in `line`. If `value` is None, only text.
+
+    `written` has what a container runtime says about the line.
+    """
 
     number: int
     value: Any
     line: str = ""
     text: str = ""
     is_in_traceback: bool = False
+    written: Line = Line(0, "")
 
     @property
     def shape(self) -> str:
@@ -73,17 +79,18 @@ class Layout:
         return not self._keys.isdisjoint(part.value or keys) or (bool(keys) and lacks_start)
 
 
-def parts_of(lines: Iterable[str]) -> Iterator[Part]:
+def parts_of(lines: Iterable[Line]) -> Iterator[Part]:
     """Yield the objects in `lines`, and the text that is more than a prefix or a suffix."""
-    is_in_traceback = False
-    for number, raw in enumerate(lines, 1):
-        # Files that were concatenated may each begin with a byte order mark.
-        line = raw.replace("\ufeff", "").rstrip()
+    in_traceback: dict[Writer, bool] = {}
+    for written in lines:
+        line = written.text.rstrip()
+        is_in_traceback = in_traceback.get(written.writer, False)
         for value, text in _split(line):
-            yield Part(number, value, line, text, is_in_traceback)
+            yield Part(written.number, value, line, text, is_in_traceback, written)
         # A frame is followed by indented source, and the last one by the exception.
         is_indented = "    " in line.rpartition("| ")[2]
-        is_in_traceback = bool(_FRAME.search(line)) or (is_in_traceback and is_indented)
+        is_frame = bool(_FRAME.search(line))
+        in_traceback[written.writer] = is_frame or (is_in_traceback and is_indented)
 
 
 def _split(line: str) -> Iterator[tuple[Any, str]]:

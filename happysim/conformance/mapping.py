@@ -6,8 +6,9 @@ import os
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field, replace
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal, get_args
 
+from happysim.conformance.containers import Writer, reads_records, written_lines
 from happysim.conformance.lines import Layout, Part, parts_of
 from happysim.errors import HappysimError
 from happysim.histories.formats.encoding import lines_of, text_of
@@ -18,6 +19,7 @@ from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario, ScenarioLike, scenario_of
 
 Source = str | os.PathLike[str] | Iterable[dict[str, Any]]
+NamedOrder = Literal["timestamps", "file", "containers"]
 
 
 class LogError(HappysimError):
@@ -79,7 +81,7 @@ class LogMapping:
     scenario: Scenario
     unlogged: frozenset[str]
     derived: Mapping[str, Callable[[Any], Any]]
-    order: Callable[[Any], Any] | None
+    order: Callable[[Any], Any] | NamedOrder | None
     properties: Sequence[Property] | None
     function: Callable[[Any], Any] = own_format
     text_key: str | None = None
@@ -93,7 +95,7 @@ def log_mapping(
     scenario: ScenarioLike,
     unlogged: str | Collection[str] = (),
     derived: Mapping[str, Callable[[Any], Any]] | None = None,
-    order: Callable[[Any], Any] | None = None,
+    order: Callable[[Any], Any] | NamedOrder | None = None,
     properties: Sequence[Property] | None = None,
     text_key: str | None = None,
     **arguments: Any,
@@ -109,13 +111,21 @@ def log_mapping(
         unlogged: The steps that may happen at any time without a line, by their names, their kinds
             or their nodes: `("tick", "drop", "client")`.
         derived: Further fields for events to name, each as a function of the node.
-        order: A sort key for the mapped lines of each file, if they are not in order.
+        order: The order of the events. `"timestamps"`: that of the container runtime's timestamps,
+            across all files. `"file"`: that of each file. A function: a sort key for the mapped
+            lines of each file. `"containers"`: only that within each container. The default relies
+            on the last, but is `Unknown` if the likely order shows a violation.
         properties: The invariants and monitors to check. The default is those over the same
             scenario and arguments, in the modules of the scenario and of the decorated function.
         text_key: A key under which each line also has its text: the prefix of its JSON object, or
             all of it if it has none. Without this, the function sees only the objects.
         arguments: Keyword arguments for the scenario.
     """
+    if not (order is None or callable(order) or order in get_args(NamedOrder)):
+        known = ", ".join(map(repr, get_args(NamedOrder)))
+        raise LogError(
+            f"log_mapping(order={order!r}): pass a function of a line, or one of {known}"
+        )
     names = frozenset([unlogged] if isinstance(unlogged, str) else unlogged)
     model = scenario_of(scenario, arguments)
     return LogMapping(model, names, derived or {}, order, properties, text_key=text_key)
@@ -126,7 +136,8 @@ class Entry:
 
     `names` are those of its step, and empty for an observation. `remarks` are the later
     observations about this step. `may_crash` says that the node's next step is a crash or a
-    restart, and `previous` has the names of its last one.
+    restart, and `previous` has the names of its last one. `writer` and `time` are those of its
+    `Line`.
     """
 
     def __init__(self, event: Event, file: str, part: Part, known: Sequence[str]) -> None:
@@ -137,6 +148,7 @@ class Entry:
                 raise LogError(f"expected an object with named values, not {each!r:.60}")
         self.file, self.line, self.place = file, part.number, f"{file}, line {part.number}"
         self.written = part.line or part.value
+        self.writer, self.time = part.written.writer, part.written.time
         self.choice = choice = Choice.parse(event.choice or "")
         if choice is not None:
             bare: Any = {"source": choice.source or None, "arguments": {}, "chosen": None}
@@ -158,32 +170,36 @@ class Log:
 
     Attributes:
         warnings: For each line that may have been misread, by its number, what is wrong with it.
-        doubts: Those of the numbers at which the mapping does not allow for a lost line.
+        doubts: Those of the numbers at which the mapping does not allow for a lost line, each with
+            the writer of the line.
         damaged: The number of skipped lines that look like events.
         is_text: True if there are lines, but none has a JSON object.
     """
 
     def __init__(self, source: Source, name: str) -> None:
         self.source, self.name = source, str(source) if _is_file(source) else name
-        self.entries, self.unmapped, self.doubts = list[Entry](), list[int](), list[int]()
+        self.entries, self.unmapped, self.doubts = list[Entry](), list[int](), dict[int, Writer]()
         self.warnings, self.is_text = dict[int, str](), False
         self.mapped = self.damaged = self._line = self._cut = 0
 
     def read(self, mapping: LogMapping, known: Sequence[str], limits: Limits) -> None:
         """Read and map the lines, for a model with the processes `known`. Raises `LogError`."""
-        found, last = list[tuple[Any, list[Entry]]](), dict[str, Entry]()
+        found: list[tuple[Any, list[Entry]]] = []
+        # By container: the number of its last line that has an event.
+        previous: dict[str, int] = {}
         shown = ""
         try:
-            parts, previous = self._parts(limits), 0
+            parts = self._parts(mapping, limits)
             layout, self.is_text = Layout(parts), {e.value is None for e in parts} == {True}
             for part in limits.each(parts):
                 self._line, shown, key = part.number, part.line, mapping.text_key
                 line = {**(part.value or {}), key: part.text} if key else part.value
                 if entries := self._entries(part, line, layout, mapping, known):
-                    found.append((mapping.order(line) if mapping.order else 0, entries))
-                    if {"crash"} < entries[0].names and self.doubts and self.doubts[-1] > previous:
-                        self.doubts.pop()
-                    previous = part.number
+                    found.append((mapping.order(line) if callable(mapping.order) else 0, entries))
+                    container = entries[0].writer.container
+                    if {"crash"} < entries[0].names:
+                        self._allow_lost_line(container, previous.get(container, 0))
+                    previous[container] = part.number
                 else:
                     self.unmapped.append(part.number)
         except LimitReached:
@@ -196,10 +212,26 @@ class Log:
             raise LogError(f"{self.name}{place}: {why}") from error
         self.mapped = len(found)
         self.entries = [each for _, some in sorted(found, key=lambda e: e[0]) for each in some]
-        for entry in self.entries:
-            earlier = last.get(entry.node)
+        self._link_entries()
+
+    def _allow_lost_line(self, container: str, after: int) -> None:
+        """Remove the last doubt about a line of `container`, if it comes `after` that number."""
+        # A line that is torn inside its prefix names no container.
+        own = [line for line, writer in self.doubts.items() if writer.container in (container, "")]
+        if own and own[-1] > after:
+            del self.doubts[own[-1]]
+
+    def _link_entries(self) -> None:
+        """Link each entry with the last step of its node, from the same container if possible."""
+        of_node: dict[str, Entry] = {}
+        of_container: dict[tuple[str, str], Entry] = {}
+        # If a pod has replaced another, their lines may be in either order.
+        starts = {entry.writer.container: entry.time or 0 for entry in reversed(self.entries)}
+        for entry in sorted(self.entries, key=lambda entry: starts[entry.writer.container]):
+            key = entry.writer.container, entry.node
+            earlier = of_container.get(key) or of_node.get(entry.node)
             if entry.names:
-                last[entry.node] = entry
+                of_container[key] = of_node[entry.node] = entry
             if entry.names and earlier:
                 entry.previous = earlier.names
                 earlier.may_crash = bool(entry.names & {"crash", "restart"})
@@ -208,12 +240,15 @@ class Log:
                     raise LogError(f"{entry.place}: during and sent need an earlier logged step")
                 earlier.remarks.append(entry)
 
-    def _parts(self, limits: Limits) -> list[Part]:
+    def _parts(self, mapping: LogMapping, limits: Limits) -> list[Part]:
         source: Any = self.source
         if _is_file(source):
             text = text_of(load(Path(source), limits))[0]
             self._cut = text.count("\n") + 1
-            return [*parts_of(limits.each(lines_of(text)))]
+            texts = limits.each(lines_of(text))
+            unwraps = not reads_records(mapping.function, texts, mapping.text_key or "")
+            lines = written_lines(limits.each(lines_of(text)), unwraps)
+            return [*parts_of(limits.each(lines))]
         parts = [Part(number, each) for number, each in enumerate(limits.each(source), 1)]
         for self._line, value, *_ in parts:
             if not isinstance(value, dict):
@@ -238,6 +273,8 @@ class Log:
                 is_read = not is_guess
         if entries and is_guess:
             self._warn(part, "has an unusual prefix, but was read as an event")
+        elif entries and part.written.is_garbled:
+            self._warn(part, "has lost a character where Docker split it")
         elif not entries and not is_read and layout.resembles_event(part):
             self.damaged += part.number not in self.warnings
             why = "is cut off" if part.number == self._cut else "looks like a damaged event"
@@ -248,7 +285,7 @@ class Log:
         if part.number not in self.warnings:
             text = f"{self.name}, line {part.number} {problem}: {part.line:.100}"
             self.warnings[part.number] = text
-            self.doubts.append(part.number)
+            self.doubts[part.number] = part.written.writer
 
 
 def _is_file(source: Source) -> bool:

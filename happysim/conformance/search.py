@@ -3,6 +3,7 @@
 A *candidate* is a state of the model with a position in each file and the states of the monitors.
 Its *level* is the number of events that it has explained. The highest level goes first, but loses
 priority as it grows, so an endless series of unlogged steps cannot hide a wrong guess just before.
+Here a *file* is a `Chain`, so the lines of each container count as one.
 
 Two reductions keep the time for each event constant:
 
@@ -22,8 +23,9 @@ from collections.abc import Sequence
 from copy import copy
 from typing import Any, NamedTuple
 
-from happysim.conformance.mapping import Entry, Log, LogMapping
+from happysim.conformance.mapping import Entry, LogMapping
 from happysim.conformance.matching import Matcher, handled_by
+from happysim.conformance.ordering import Chain, is_timed
 from happysim.content.json_form import json_form
 from happysim.model.choice import OF_MESSAGES, unlimited
 from happysim.search.run_checker import checker_of, snapshot_of
@@ -59,7 +61,7 @@ class Candidate(NamedTuple):
 
 
 class Search:
-    """A search for an explanation of `logs` that violates none of `properties`.
+    """A search for an explanation of `chains` that violates none of `properties`.
 
     Attributes:
         furthest: The candidates of the highest `level`.
@@ -69,23 +71,26 @@ class Search:
         reads: "history" and "messages", if a property reads those.
     """
 
-    def __init__(self, logs: list[Log], mapping: LogMapping, properties: list[Property]) -> None:
-        self.logs, self.matcher, self.properties = logs, Matcher(mapping), properties
+    def __init__(
+        self, chains: list[Chain], mapping: LogMapping, properties: list[Property]
+    ) -> None:
+        self.chains, self.matcher, self.properties = chains, Matcher(mapping), properties
+        self._is_timed = is_timed(chains)
         self.violations: dict[Property, tuple[str, Candidate]] = {}
         self.level, self.furthest, self.stopped = -1, list[Candidate](), ""
         self.is_ambiguous, self.reads = False, set[str]()
         # By node and name, by the paths of some arguments and by their values: the last position
         # of such an event in each file.
         self._wanted: Any = defaultdict(lambda: defaultdict(lambda: defaultdict(dict)))
-        for number, log in enumerate(logs):
-            for at, entry in enumerate(log.entries):
+        for number, chain in enumerate(chains):
+            for at, entry in enumerate(chain.entries):
                 given = {} if entry.names & {"drop", "duplicate"} else _atoms(entry.event.arguments)
                 for name in [entry.choice.what] if entry.choice else entry.names:
                     self._wanted[entry.node, name][*given,][*given.values(),][number] = at
 
     @property
     def is_complete(self) -> bool:
-        return self.level == sum(len(log.entries) for log in self.logs)
+        return self.level == sum(len(chain.entries) for chain in self.chains)
 
     def run(self, worlds: Sequence[World], max_states: int, limits: Limits) -> Search:
         """Search from `worlds`, with less reduction each time, until the result is exact."""
@@ -111,7 +116,7 @@ class Search:
         for each in worlds:
             history = each.history_number if "history" in self.reads else -1
             world = World(each.tables, each.cells, each.ledger, history)
-            first = Candidate(world, (0,) * len(self.logs), [*map(checker_of, self.properties)])
+            first = Candidate(world, (0,) * len(self.chains), [*map(checker_of, self.properties)])
             if self.passes(first):
                 found.append(first)
         while True:
@@ -136,9 +141,16 @@ class Search:
             found = self._successors(heapq.heappop(queue)[2], reduce)
 
     def next_entries(self, candidate: Candidate) -> list[tuple[int, Entry]]:
-        """Return the index and the next entry of each file, the least advanced first."""
-        ends = enumerate(zip(candidate.positions, (log.entries for log in self.logs), strict=True))
-        left = [(at / len(e), number, e[at]) for number, (at, e) in ends if at < len(e)]
+        """Return the index and the next entry of each file, the most likely first.
+
+        That is the one with the earliest timestamp, or else that of the least advanced file.
+        """
+        left: list[tuple[Any, int, Entry]] = []
+        for number, (at, chain) in enumerate(zip(candidate.positions, self.chains, strict=True)):
+            if at < len(chain.entries):
+                entry = chain.entries[at]
+                rank = entry.time if self._is_timed else at / len(chain.entries)
+                left.append((rank, number, entry))
         return [each[1:] for each in sorted(left)]
 
     def _successors(self, parent: Candidate, reduce: str) -> list[Candidate]:
@@ -187,8 +199,8 @@ class Search:
 
     def _steps_commute(self, world: World) -> bool:
         """Return whether no event of one file can disable or change a step for another file."""
-        owners = [{each.node for each in log.entries} for log in self.logs]
-        names = {name for log in self.logs for each in log.entries for name in each.names}
+        owners = [{each.node for each in chain.entries} for chain in self.chains]
+        names = {name for chain in self.chains for each in chain.entries for name in each.names}
         network, is_limited = world.tables.network.kind, world.tables.faults.down_max < unlimited
         is_apart = sum(map(len, owners)) == len({""}.union(*owners)) - 1
         by_crashes = names & {"crash", "restart"} and (network == "ordered" or is_limited)

@@ -41,13 +41,27 @@ class LogVerdict:
 
     def __init__(self, kind: str, reason: str, scenario: Scenario) -> None:
         self.kind, self.reason, self._scenario = kind, reason, scenario
-        self.holds, self.broken, self.unknown = (kind == e for e in ("holds", "broken", "unknown"))
         self.events, self.unmapped, self.file, self.line = 0, 0, "", 0
         self.differences = list[Difference]()
         self.violated: Property | None = None
         self.warnings, self._written = list[str](), ""
         self.possible, self.unexercised, self.notes = list[str](), list[str](), list[str]()
         self._path, self._module, self._node = list[Any](), scenario.function.__module__, ""
+
+    @property
+    def holds(self) -> bool:
+        """True if `kind` is `holds`."""
+        return self.kind == "holds"
+
+    @property
+    def broken(self) -> bool:
+        """True if `kind` is `broken`."""
+        return self.kind == "broken"
+
+    @property
+    def unknown(self) -> bool:
+        """True if `kind` is `unknown`."""
+        return self.kind == "unknown"
 
     def __bool__(self) -> bool:
         raise TypeError("a verdict is not true or false; write `verdict.holds`, or use assert_log")

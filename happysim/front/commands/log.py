@@ -25,7 +25,12 @@ def add_arguments(command: argparse.ArgumentParser) -> None:
     command.description = "Check that the log of a real system is a run of its model."
     add, most = command.add_argument, "the most states for the same events (default: %(default)s)"
     add("model", metavar="FILE::NAME", help=_MODEL)
-    add("logs", nargs="+", metavar="LOG", help="JSON lines; only the order in each file is known")
+    add(
+        "logs",
+        nargs="+",
+        metavar="LOG",
+        help="JSON lines; only the order in each file and container is known",
+    )
     add("--save", type=Path, metavar="FOLDER", help="save the matched steps as a trace")
     add("--max-states", type=count, default=MAX_STATES, metavar="N", help=most)
     add("--seconds", type=positive, help="the limit on wall-clock time")

@@ -1,0 +1,192 @@
+"""Reads the log formats of Docker and Kubernetes: who wrote each line, when, and where it ends.
+
+- The CRI format, in `/var/log/pods`: `TIME STREAM TAG TEXT`. A long line is split into records with
+  the tag `P` and a last one with `F` (Kubernetes design proposal "kubelet-cri-logging").
+- Docker's json-file driver: `{"log": TEXT, "stream": STREAM, "time": TIME}`. A long line is split
+  too, and only its last record ends in a newline.
+- `docker compose logs` and `docker service logs` put `NAME | ` before each line, and
+  `kubectl logs --prefix` puts `[pod/POD/CONTAINER] `. With `--timestamps` the time is there too.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from datetime import datetime
+from typing import Any, NamedTuple
+
+_TIME = r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)"
+_FRACTION = re.compile(r"\.(\d+)")
+# Without a container's name, only the nanoseconds distinguish a runtime's time from a logger's.
+_RUNTIME_TIME = re.compile(rf"(?=\S+\.\d{{9}}\D)(?P<time>{_TIME}) ")
+_CRI = re.compile(rf"(?P<time>{_TIME}) (?P<stream>stdout|stderr) (?P<tag>[PF])(?::\S+)?(?: |$)")
+# A logger may write `INFO | ` or `1714557600.5 | `.
+_NOT_A_NAME = (
+    r"(?i:trace|debug|info|notice|success|warn|warning|error|critical|fatal|\d[\dTZ._-]*) "
+)
+_NAMED = re.compile(
+    rf"(?:(?P<early>{_TIME}) (?=\S+@))?"
+    rf"(?:\[(?P<pod>pod/[^\s\]]+)\] |(?!{_NOT_A_NAME})(?P<service>\w[\w.@-]*) +\|(?: |$))"
+    rf"(?:(?P<time>{_TIME}) )?"
+)
+_RECORD_KEYS = frozenset({"log", "stream", "time", "attrs"})
+# `docker logs --timestamps` repeats the time before each piece of a long line.
+_PIECE_BYTES = 16 * 1024
+_REPEATED_TIME = re.compile(f"{_TIME} ".encode())
+_STRAY_BYTE = re.compile("[\udc80-\udcff]")
+
+
+class Writer(NamedTuple):
+    """A stream of a container, whose lines are in order. A part that the log omits is ""."""
+
+    container: str = ""
+    stream: str = ""
+
+
+class Line(NamedTuple):
+    """A line as a process wrote it, with any prefix. It begins in line `number` of its file.
+
+    Attributes:
+        time: When the runtime read it, in nanoseconds since 1970, if the log says so.
+        is_garbled: True if the runtime has destroyed a character by splitting the line.
+    """
+
+    number: int
+    text: str
+    writer: Writer = Writer()
+    time: int | None = None
+    is_garbled: bool = False
+
+
+class _Record(NamedTuple):
+    """A `line` of a file. If it `is_partial`, the `content` of its writer's next one follows it."""
+
+    line: Line
+    content: str = ""
+    is_partial: bool = False
+
+
+def written_lines(texts: Iterable[str], unwraps: bool = True) -> list[Line]:
+    """Return the lines that the processes wrote, given the `texts` of the lines of a file.
+
+    If `unwraps` is false, the records of the json-file driver stay as they are.
+    """
+    lines: list[Line] = []
+    # The index in `lines` of each writer's unfinished line.
+    unfinished: dict[Writer, int] = {}
+    for number, text in enumerate(texts, 1):
+        # Files that were concatenated may each begin with a byte order mark.
+        line, content, is_partial = _record(number, text.replace("\ufeff", ""), unwraps)
+        index = unfinished.pop(line.writer, None)
+        if index is None:
+            index = len(lines)
+            lines.append(line)
+        else:
+            lines[index] = _continued(lines[index], content)
+        if is_partial:
+            unfinished[line.writer] = index
+    return lines
+
+
+def reads_records(function: Callable[[Any], Any], texts: Iterable[str], text_key: str) -> bool:
+    """Return whether the mapping `function` unwraps the json-file records among `texts` itself.
+
+    It does if it reads the key `log` of a record, and no key that records lack but `text_key`.
+    """
+    for record in filter(None, map(_json_record, texts)):
+        watched = _WatchedRecord({**record, text_key: ""})
+        with suppress(Exception):  # It is raised again, with its place, when the line is mapped.
+            function(watched)
+        if not watched.read <= {*_RECORD_KEYS, text_key}:
+            return False
+        if "log" in watched.read:
+            return True
+    return False
+
+
+class _WatchedRecord(dict[str, Any]):
+    """A record that notes which keys are `read`."""
+
+    def __init__(self, record: dict[str, Any]) -> None:
+        super().__init__(record)
+        self.read: set[object] = set()
+
+    def __getitem__(self, key: str) -> Any:
+        self.read.add(key)
+        return super().__getitem__(key)
+
+    def get(self, key: str, default: Any = None) -> Any:
+        self.read.add(key)
+        return super().get(key, default)
+
+
+def _record(number: int, text: str, unwraps: bool) -> _Record:
+    if unwraps and (record := _json_record(text)):
+        content = record["log"].removesuffix("\n")
+        # The driver's options `tag` and `labels` name the container here.
+        container = json.dumps(record["attrs"]) if record.get("attrs") else ""
+        writer = Writer(container, record["stream"])
+        line = Line(number, content, writer, _nanoseconds(record["time"]))
+        return _Record(line, content, is_partial=content == record["log"])
+    if found := _CRI.match(text):
+        line = Line(number, text, Writer("", found["stream"]), _nanoseconds(found["time"]))
+        return _Record(line, text[found.end() :], is_partial=found["tag"] == "P")
+    if found := _NAMED.match(text):
+        writer, time = Writer(found["pod"] or found["service"]), found["early"] or found["time"]
+    elif found := _RUNTIME_TIME.match(text):
+        writer, time = Writer(), found["time"]
+    else:
+        return _Record(Line(number, text))
+    if time is None:
+        return _Record(Line(number, text, writer))
+    text = found[0] + _without_repeated_times(text[found.end() :])
+    return _Record(Line(number, text, writer, _nanoseconds(time)))
+
+
+def _json_record(text: str) -> dict[str, Any] | None:
+    """Return the record of the json-file driver that `text` is, or None."""
+    if '"stream"' not in text:
+        return None
+    try:
+        record = json.loads(text)
+    except (ValueError, RecursionError):
+        return None
+    if not isinstance(record, dict) or not record.keys() <= _RECORD_KEYS:
+        return None
+    has_texts = isinstance(record.get("log"), str) and isinstance(record.get("time"), str)
+    return record if has_texts and record.get("stream") in ("stdout", "stderr") else None
+
+
+def _nanoseconds(time: str) -> int | None:
+    """Return the RFC 3339 `time` in nanoseconds since 1970, or None if it is not valid."""
+    try:
+        seconds = datetime.fromisoformat(_FRACTION.sub("", time)).timestamp()
+    except (ValueError, OverflowError):
+        return None
+    fraction = _FRACTION.search(time)
+    digits = fraction[1][:9] if fraction else ""
+    return int(seconds) * 10**9 + int(digits.ljust(9, "0"))
+
+
+def _continued(line: Line, content: str) -> Line:
+    """Return `line` with `content` appended. Runtimes split lines also inside a character."""
+    text, seam = line.text + content, line.text[-1:] + content[:1]
+    if _STRAY_BYTE.search(seam):
+        text = text.encode(errors="surrogateescape").decode(errors="surrogateescape")
+    elif not any(map(str.isascii, seam)):
+        # A file whose only other characters are ASCII was taken for one in a code page.
+        for code_page in ("cp1252", "latin-1"):
+            with suppress(UnicodeError):
+                return line._replace(text=text.encode(code_page).decode())
+    return line._replace(text=text, is_garbled=line.is_garbled or seam == "\ufffd\ufffd")
+
+
+def _without_repeated_times(content: str) -> str:
+    data = content.encode(errors="surrogateescape")
+    end = _PIECE_BYTES
+    while found := _REPEATED_TIME.match(data, end):
+        data = data[:end] + data[found.end() :]
+        end += _PIECE_BYTES
+    return data.decode(errors="surrogateescape")
