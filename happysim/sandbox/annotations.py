@@ -28,9 +28,10 @@ def signature(function: Callable[..., Any], *, follow_wrapped: bool = True) -> i
 
 def annotations_of(kind: type) -> dict[str, Any]:
     """Return the annotations in the body of the class `kind`, with text for an unresolved one."""
-    if sys.version_info < (3, 14):
-        return inspect.get_annotations(kind)  # noqa: TID251
-    found = inspect.get_annotations(kind, format=Format.FORWARDREF)  # noqa: TID251
+    if sys.version_info >= (3, 14):
+        found = inspect.get_annotations(kind, format=Format.FORWARDREF)  # noqa: TID251
+    else:
+        found = inspect.get_annotations(kind)  # noqa: TID251
     return {
         name: hint.__forward_arg__ if isinstance(hint, ForwardRef) else hint
         for name, hint in found.items()
