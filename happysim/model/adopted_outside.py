@@ -111,6 +111,7 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
         "processes": "pass the value to the adopted object's constructor",
         "threads": "create the adopted object without its thread, and do that work from a timer, "
         "such as tick= or timeouts= of happysim.sans_io.connect",
+        "state": "open that database in the adopted object's constructor",
     }
 
     def __init__(

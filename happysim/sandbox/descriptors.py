@@ -6,7 +6,9 @@ import importlib
 import io
 import os
 import stat
+import sys
 from contextlib import suppress
+from types import ModuleType
 from typing import Any
 
 # The functions of the system, without our shims or a test's mocks.
@@ -17,6 +19,9 @@ with suppress(ImportError):  # Windows lacks it.
 _WRITES = os.O_WRONLY | os.O_RDWR
 # The folders that hold the copies of virtual disks.
 SCRATCH: set[str] = set()
+_SQLITE_HEADER = b"SQLite format 3\0"
+# A process id and a line break fit into this many bytes.
+_LOCK_SIZE_MAX = 12
 
 
 def is_real_file(descriptor: int) -> bool:
@@ -28,12 +33,35 @@ def is_real_file(descriptor: int) -> bool:
     return False
 
 
+def is_sqlite_database(descriptor: int) -> bool:
+    """Return whether the file behind `descriptor` begins as a SQLite database does."""
+    with suppress(OSError):
+        return bool(_SYSTEM.pread(descriptor, len(_SQLITE_HEADER), 0) == _SQLITE_HEADER)
+    return False
+
+
+def is_only_a_lock(descriptor: int) -> bool:
+    """Return whether `descriptor` locks a file that is empty or holds just a process id.
+
+    Only Linux shows the locks.
+    """
+    with suppress(OSError), io.FileIO(f"/proc/self/fdinfo/{descriptor}") as details:
+        size = _SYSTEM.fstat(descriptor).st_size
+        if size <= _LOCK_SIZE_MAX and b"\nlock:" in details.readall():
+            return not size or _SYSTEM.pread(descriptor, size, 0).strip().isdigit()
+    return False
+
+
 def installed_libraries() -> list[range]:
-    """Return the addresses of the binaries of installed packages. Only Linux shows them."""
+    """Return the addresses of the extension modules of other packages. Only Linux shows them."""
+    own = {*sys.stdlib_module_names, "happysim"}
+    modules = [module for name, module in [*sys.modules.items()] if name.split(".")[0] not in own]
+    files = [str(vars(module).get("__file__")) for module in modules if type(module) is ModuleType]
+    binaries = tuple(os.path.realpath(file) for file in files if file.endswith(".so"))
     found = []
     with suppress(OSError), io.FileIO("/proc/self/maps") as file:
         for line in os.fsdecode(file.readall()).splitlines():
-            if "-packages/" in line:
+            if "-packages/" in line or line.endswith(binaries):
                 start, end = (int(each, 16) for each in line.split()[0].split("-"))
                 found.append(range(start, end))
     return found

@@ -3,45 +3,59 @@
 A write to such an object raises no audit event, so its methods are covered during checks, and after
 one that may have left finalizers. They ask `intercept.permit_change`. Finding the objects takes a
 scan of the heap, so the process's descriptors first show whether there is such a file at all.
+`sqlite_guard.py` covers databases.
 """
 
 from __future__ import annotations
 
 import gc
 import io
+import logging
 import mmap
-import re
 import sys
 import weakref
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from functools import partial
-from itertools import compress, repeat
+from functools import cache, partial
+from itertools import chain, compress, repeat
 from types import BuiltinMethodType, FrameType, FunctionType, ModuleType
 from typing import Any
 
 from happysim.sandbox.cpython import base_in_c, deallocator_of
-from happysim.sandbox.descriptors import OUTPUT_PATHS, installed_libraries, path_of, real_files
-from happysim.sandbox.intercept import permit_change, sandboxed
-from happysim.sandbox.patching import CALLS, PATCHES, Patch
+from happysim.sandbox.descriptors import (
+    OUTPUT_PATHS,
+    installed_libraries,
+    is_only_a_lock,
+    is_sqlite_database,
+    path_of,
+    real_files,
+)
+from happysim.sandbox.intercept import LISTENERS, here, permit_change, sandboxed
+from happysim.sandbox.patching import CALLS, PATCHES, Patch, Replacement
+from happysim.sandbox.sqlite_guard import (
+    OLDER_CONNECTIONS,
+    SQLITE_GUARD,
+    bypassing_method,
+    files_of,
+    is_real_connection,
+)
 
 _BINARY = (io.FileIO, io.BufferedWriter, io.BufferedRandom)
 _LAYERS = (io.TextIOWrapper, *_BINARY)
 # These write without calling anything in Python.
 _IN_C = frozenset({"_gdbm.gdbm", "_dbm.dbm", "sqlite3.Blob"})
-_NOT_HOLDERS = (*_LAYERS, type, ModuleType, FunctionType, FrameType)
+# These keep what is written in memory, and their owner's `close` puts it in the file.
+_COMPRESSED = frozenset({"gzip.GzipFile", "bz2.BZ2File", "lzma.LZMAFile"})
+_NOT_HOLDERS = (*_LAYERS, type, ModuleType, FunctionType, FrameType, logging.Logger)
 _HOLDER_DEPTH = 6
-_NO_DATA = re.compile(r"(-shm|-wal|-journal|lock[^/]*|\.sqlite3?|\.coverage[^/]*)$", re.IGNORECASE)
-# The paths of the SQLite databases that were found open.
-_DATABASES: set[str] = set()
-# From sqlite3.h: the actions PRAGMA, and READ, SELECT, TRANSACTION, FUNCTION, SAVEPOINT, RECURSIVE.
-_SQL_PRAGMA, _SQL_READS = 19, (20, 21, 22, 31, 32, 33)
 
 
 class _OpenFiles:
     def __init__(self) -> None:
         self.descriptors: dict[int, str] = {}
         self._layers: list[weakref.ref[Any]] = []
+        # The paths of the files that `sqlite3` has had open.
+        self._databases: set[str] = set()
         self._is_patched = self._is_kept = False
         self._undo: list[Callable[[], object]] = []
 
@@ -50,28 +64,40 @@ class _OpenFiles:
         now, layers = real_files(), [each() for each in self._layers]
         is_same = now.items() <= self.descriptors.items() and all(map(_is_guardable, layers))
         self.descriptors = now
-        if not is_same or self.without_objects():  # One may have been opened again, as an object.
-            sqlite = sys.modules.get("sqlite3")
-            kinds = (*_LAYERS, sqlite.Connection) if sqlite else _LAYERS
+        # A file without an object may have been opened again, as an object.
+        if not is_same or self.without_objects() - self._sqlite_files():
             # The collector does not list the objects that `gc.freeze` has moved since.
             objects = layers + (gc.get_objects() if now else [])
-            are_found = map(issubclass, map(type, objects), repeat(kinds))
+            are_found = map(issubclass, map(type, objects), repeat(_LAYERS))
             found = {id(each): each for each in compress(objects, are_found)}.values()
             self._layers = [weakref.ref(each) for each in found if _is_guardable(each)]
-            for each in found:
-                if not issubclass(type(each), _LAYERS) and not hasattr(each, "happysim_database"):
-                    sandboxed(None, _guard_connection, each)
         if self._is_patched:
             self._cover()
 
-    def without_objects(self) -> list[str]:
-        """Return the paths of the open files that are neither Python's, nor SQLite's, nor locks."""
-        paths = set(self.descriptors.values())
+    def without_objects(self) -> set[str]:
+        """Return the paths of the open files that hold data, and have no known, guarded object."""
         known = {self.descriptors.get(_descriptor_of(e()) or 0) for e in self._layers}
         known |= {path_of(_descriptor_of(each) or 1) for each in (sys.stdout, sys.stderr)}
-        return sorted(
-            e for e in paths - known - _DATABASES - OUTPUT_PATHS if e and not _NO_DATA.search(e)
-        )
+        known |= {"", *self._databases, *OUTPUT_PATHS}
+        others = ((number, path) for number, path in self.descriptors.items() if path not in known)
+        return {path for number, path in others if not sandboxed(None, is_only_a_lock, number)}
+
+    def find_databases(self) -> None:
+        """Ask the connections of `sqlite3` for their files. Other bindings have no guard."""
+        if not (sqlite := sys.modules.get("_sqlite3")):
+            return
+        objects = gc.get_objects()
+        are_found = map(issubclass, map(type, objects), repeat(sqlite.Connection))
+        for connection in filter(is_real_connection, compress(objects, are_found)):
+            files = files_of(connection)
+            if files is not None:
+                self._databases |= _with_side_files(files)
+            else:  # It is another thread's, or closed while a cursor keeps its file open.
+                self._databases |= self._sqlite_files()
+
+    def _sqlite_files(self) -> set[str]:
+        found = (path for number, path in self.descriptors.items() if is_sqlite_database(number))
+        return _with_side_files(found)
 
     def keep(self) -> None:
         """Guard the files that checks find between checks too, when finalizers may run."""
@@ -80,10 +106,13 @@ class _OpenFiles:
     def _set_patched(self, is_patched: bool) -> None:
         self._is_patched = is_patched
         if is_patched:
+            SQLITE_GUARD.apply()
             self.refresh()
-        elif not self._is_kept:
-            while self._undo:
-                self._undo.pop()()
+            return
+        if not (self._is_kept and self._sqlite_files()):
+            SQLITE_GUARD.undo()
+        while self._undo and not self._is_kept:
+            self._undo.pop()()
 
     def _cover(self) -> None:
         for layer in filter(_is_guardable, (each() for each in self._layers)):
@@ -138,36 +167,46 @@ def _change(layer: Any, name: str, *args: Any) -> Any:
     return result
 
 
-def _guard_connection(connection: Any) -> None:
-    """Make a SQLite `connection` to a file ask before it writes. That cannot be undone."""
-    sqlite = sys.modules["sqlite3"]
-    with suppress(sqlite.Error):  # It is closed, or another thread's.
-        if path := sqlite.Cursor(connection).execute("pragma database_list").fetchone()[2]:
-            _DATABASES.add(path)
-            sqlite.Connection.set_authorizer(connection, authorize)
+def _with_side_files(databases: Iterable[str]) -> set[str]:
+    """Return the paths of the SQLite `databases`, and of the files that belong to them."""
+    return {path + ending for path in databases for ending in ("", "-wal", "-shm", "-journal")}
 
 
-def authorize(action: int, name: object, value: object, *details: object) -> int:
-    """Return `SQLITE_OK` if the SQL `action` only reads or is permitted. An exception denies it."""
-    if action not in _SQL_READS and (action != _SQL_PRAGMA or value is not None):
-        permit_change("Connection.execute")
-    return 0
+def _ask_before_deleting(delete: Callable[[Any, Any], None]) -> Callable[[Any, Any], None]:
+    """Wrap `__delitem__` of `dbm.dumb`, which changes its index before it touches a file."""
+
+    def checked_delete(database: Any, key: Any) -> None:
+        if not hasattr(here.sandbox, "disk"):  # A program's run has its own index.
+            permit_change("dbm.__delitem__")
+        delete(database, key)
+
+    return checked_delete
+
+
+def guard_in_memory_databases(finder: object, roots: Iterable[tuple[str, Any]]) -> None:
+    """Guard the SQLite databases that the named `roots` hold, for as long as `finder` lives."""
+    if sys.modules.get("_sqlite3"):
+        held = chain.from_iterable(_held_by(root) for _, root in roots)
+        OLDER_CONNECTIONS[finder] = [*filter(is_real_connection, held)]
 
 
 def reject_unguarded(roots: Iterable[tuple[str, Any]], user: str, error: type[Exception]) -> None:
     """Raise `error` if one of the named `roots` lets `user` change a real file unnoticed."""
     OPEN_FILES.refresh()
-    if not OPEN_FILES.descriptors:
+    if not OPEN_FILES.descriptors and "shelve" not in sys.modules:
         return
     # A library in C may write to a file of its own later, on another thread, or through a map.
-    unowned = OPEN_FILES.without_objects()
-    libraries = sandboxed(None, installed_libraries) if unowned else []
+    libraries = sandboxed(None, installed_libraries) if OPEN_FILES.without_objects() else []
     for name, root in roots:
         held = list(_held_by(root))
         what = next(filter(None, map(_unguarded, held)), "")
         code = (deallocator_of(base_in_c(kind)) for kind in set(map(type, held)))
         if not what and libraries and any(at in each for at in code for each in libraries):
-            what = f"an object in C that may have opened {unowned[0]}"
+            OPEN_FILES.find_databases()
+            if unowned := OPEN_FILES.without_objects():
+                what = f"an object in C that may have opened {min(unowned)}"
+            else:
+                libraries = []
         if what:
             raise error(
                 f"{user} could change a real file through {name}, which holds {what} from before "
@@ -189,6 +228,8 @@ def _held_by(root: Any) -> Iterator[Any]:
 def _unguarded(value: Any) -> str:
     """Describe `value` if it writes to a real file without a call that is covered, or return ""."""
     kind = type(value)
+    if method := bypassing_method(value):
+        return method
     if kind is BuiltinMethodType and issubclass(type(value.__self__), _BINARY):
         is_write = value.__name__ == "write" and _is_guardable(value.__self__)
         return f"the bound method `write` of {value.__self__.name}" if is_write else ""
@@ -197,10 +238,27 @@ def _unguarded(value: Any) -> str:
             if not view.readonly and value.size() and "ACCESS_COPY" not in repr(value):
                 return "a memory map"
     name = f"{kind.__module__}.{kind.__name__}"
+    if name in _COMPRESSED and not value.closed and value.writable():
+        return f"a {name}" if _descriptor_of(value) in OPEN_FILES.descriptors else ""
+    if name == "shelve.DbfilenameShelf" and value.writeback:
+        return "a shelf with writeback=True"
     return f"a {name}" if name in _IN_C else ""
 
 
+def _patch_dumb_dbm(level: int) -> None:
+    if module := sys.modules.get("dbm.dumb"):
+        PATCHES.add(module, _dumb_dbm_patch(module._Database))
+
+
+@cache
+def _dumb_dbm_patch(kind: type) -> Replacement:
+    return Replacement(CALLS, kind, "__delitem__", _ask_before_deleting)
+
+
 OPEN_FILES = _OpenFiles()
+PATCHES.finders.append(_patch_dumb_dbm)
+# Checked code may be the first to import `sqlite3`.
+LISTENERS["sqlite3.connect"] = lambda sandbox, args: SQLITE_GUARD.apply()
 PATCHES.add(
     OPEN_FILES, Patch(CALLS, lambda: OPEN_FILES._is_patched, OPEN_FILES._set_patched, False, True)
 )

@@ -10,6 +10,7 @@ could have reached its code. The exception is an object that the user's code dro
 
 from __future__ import annotations
 
+import dis
 import inspect
 import sys
 import weakref
@@ -120,7 +121,17 @@ def _is_finalizer(frame: FrameType) -> bool:
     if not code.co_argcount or owner_of_file(code.co_filename) is Owner.ENGINE:
         return False
     kind = type(locals_of(frame).get(code.co_varnames[0]))
-    return getattr(getattr(kind, "__del__", None), "__code__", None) is code
+    is_alias = getattr(getattr(kind, "__del__", None), "__code__", None) is code
+    return is_alias and not _is_called_by_name(frame)
+
+
+def _is_called_by_name(frame: FrameType) -> bool:
+    """Return whether `frame` runs for an ordinary call, as of `close` if `__del__ = close`."""
+    caller = frame.f_back
+    if caller is None or caller is FINALIZERS.interrupted():
+        return False
+    steps = [step for step in dis.get_instructions(caller.f_code) if step.offset <= caller.f_lasti]
+    return "CALL" in steps[-1].opname and frame.f_code.co_name in caller.f_code.co_names
 
 
 def _being_handled() -> Iterator[BaseException]:

@@ -10,7 +10,7 @@ from types import CodeType, FrameType, FunctionType
 from typing import Any, TypeVar, cast
 
 from happysim.errors import DeterminismError, HappysimError, ProtocolError
-from happysim.sandbox import open_files
+from happysim.sandbox import open_files, sqlite_guard
 from happysim.sandbox.current_handler import node_name_in, place_of
 from happysim.sandbox.debugger import DebuggerQuit
 from happysim.sandbox.finalizers import FINALIZERS, ON_COLLECTION
@@ -29,6 +29,7 @@ _ADVICE = {
     "network": "send messages with host.send(name, message)",
     "processes": "processes differ between runs; pass the value to the node in a field",
     "threads": "a node is single-threaded; set a timer for background work",
+    "state": "that database is outside the node's fields, so the search cannot restore it",
 }
 # Packages whose calls do not affect a run: log lines have timestamps, an import runs only once, and
 # debuggers and coverage tools only observe.
@@ -39,7 +40,7 @@ _EXEMPT_PACKAGES = {
 }
 _INTERCEPTORS = (
     *(Sandbox.__module__, "happysim.sandbox.waits", open_files.__name__),
-    "happysim.programs.shims.install",
+    *(sqlite_guard.__name__, "happysim.programs.shims.install"),
 )
 
 # The functions that install a sandbox. The frames that they call are the sandboxed code.

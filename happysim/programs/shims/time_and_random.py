@@ -42,6 +42,8 @@ _INSTEAD = {
     "network": "use asyncio streams or sockets, which connect to the other programs in the world",
     "processes": "replace the process with a coroutine or another program()",
     "threads": "threading.Thread and executors run under the scheduler",
+    "state": "that database cannot be replaced by a copy for each run; keep its connection in a "
+    "global or an attribute, or connect inside the program",
     **dict.fromkeys(("os.putenv", "os.unsetenv"), "do that before the check begins"),
 }
 

@@ -14,7 +14,7 @@ from happysim.content.snapshots.snapshot import classes_in
 from happysim.errors import DeterminismError
 from happysim.model.node import Node
 from happysim.sandbox.hidden_state import HiddenState
-from happysim.sandbox.open_files import reject_unguarded
+from happysim.sandbox.open_files import guard_in_memory_databases, reject_unguarded
 from happysim.sandbox.ownership import Ownership
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
@@ -50,6 +50,7 @@ def record_hidden_state(
         kinds = _node_classes(tables) + classes_in(tuple(node.made_with for node in tables.nodes))
         if earlier is None or earlier.kinds != kinds:
             earlier = HiddenState(kinds, ownership_of(scenario, tables, properties))
+            guard_in_memory_databases(earlier, earlier.values())
             if "files" not in tables.allows:
                 reject_unguarded(earlier.values(), "a handler", DeterminismError)
         tables.hidden_state = earlier

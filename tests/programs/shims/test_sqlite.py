@@ -13,7 +13,7 @@ from functools import partial
 
 import pytest
 
-from happysim import program, run_programs
+from happysim import HappysimError, program, run_programs
 from happysim.programs.errors import ProgramError
 from tests.support.programs import assert_holds, outcomes_of, verdict_on
 
@@ -186,7 +186,7 @@ def test_a_copy_keeps_the_check_of_its_thread(tmp_path) -> None:
 
 def test_a_connection_that_is_not_replaced_never_writes_the_real_file(tmp_path) -> None:
     with closing(made(tmp_path / "a.db", check_same_thread=False)) as db:
-        with pytest.raises(ProgramError, match="would change the real"):
+        with pytest.raises(HappysimError, match="would reach a real file"):
             verdict_on(program("main", partial(lambda db: db.execute("delete from t"), db)))
         assert db.execute("update t set n = 1").rowcount == 1
 

@@ -21,7 +21,7 @@ from happysim.programs.shims.sqlite.cursor import Cursor
 from happysim.programs.shims.sqlite.databases import image
 from happysim.programs.shims.sqlite.session import has_rows_left, threads_here
 from happysim.sandbox.intercept import sandboxed
-from happysim.sandbox.open_files import authorize
+from happysim.sandbox.sqlite_guard import OLDER_CONNECTIONS, hooks_lifted
 
 _PRAGMAS = (
     *("foreign_keys", "recursive_triggers", "ignore_check_constraints", "read_uncommitted"),
@@ -31,12 +31,6 @@ _ATTRIBUTES = ("isolation_level", "row_factory", "text_factory")
 _FUNCTIONS = "select distinct name, narg, type, flags from pragma_function_list where not builtin"
 _COLLATIONS = "select name from pragma_collation_list"
 _DETERMINISTIC = 0x800
-_READS = (
-    sqlite3.SQLITE_SELECT,
-    sqlite3.SQLITE_READ,
-    sqlite3.SQLITE_FUNCTION,
-    sqlite3.SQLITE_RECURSIVE,
-)
 
 
 class Preopened:
@@ -51,6 +45,7 @@ class Preopened:
         connections = [each for each in found if isinstance(each, sqlite3.Connection)]
         connections += [each.connection for each in self._cursors]
         self._originals = [_Original(each, name) for each in dict.fromkeys(connections)]
+        OLDER_CONNECTIONS[self] = connections
         if any(map(has_rows_left, self._cursors)):
             raise ProgramError(
                 f"program {name} cannot be isolated: a SQLite cursor that was opened before it "
@@ -113,16 +108,6 @@ def _detect_types(connection: sqlite3.Connection) -> int:
     return found | sqlite3.PARSE_DECLTYPES if by_type == [(None,)] else found
 
 
-def _only_reads(file: str, action: int, *details: Any) -> int:
-    """Reject a program's write to the real `file`, as the authorizer of an uncopied connection."""
-    if action not in _READS and (threads := threads_here()) is not None:
-        threads.loop.reject(
-            f"would change the real {file}, through a connection that cannot be replaced by a copy",
-            "keep the connection in a global or an attribute, or connect inside the program",
-        )
-    return authorize(action, *details)
-
-
 def _is_closed(real: sqlite3.Connection) -> bool:
     try:
         return real.total_changes < 0
@@ -144,6 +129,11 @@ class _Original:
         instead = "connect inside the program"
         if not _is_usable(real):
             raise ProgramError(f"{cannot} belongs to another thread; {instead}")
+        with hooks_lifted(real) as self.authorizer:
+            sandboxed(None, self._probe, cannot, instead)
+
+    def _probe(self, cannot: str, instead: str) -> None:
+        real = self.real
         (_, _, self.file), *others = _rows(real, "pragma database_list")
         if any(_rows(real, f'select 1 from "{each[1]}".sqlite_master') for each in others):
             raise ProgramError(f"{cannot} has temporary or attached tables; {instead}")
@@ -162,8 +152,6 @@ class _Original:
 
             self.functions, self.collations = added(_FUNCTIONS), added(_COLLATIONS)
             self.pragmas = [(each, row[0]) for each in _PRAGMAS for row in added(f"pragma {each}")]
-        if self.file:
-            sqlite3.Connection.set_authorizer(real, partial(_only_reads, self.file))
 
     def copy(self) -> Connection:
         """Return a connection that opens the run's own database when it is first used."""
@@ -180,6 +168,8 @@ class _Original:
         for name in _ATTRIBUTES:
             setattr(made, name, getattr(real, name))
         made._session.owner, made._opener = self.owner, self
+        if self.authorizer is not None:
+            made._session.callbacks["set_authorizer",] = (self.authorizer,), {}
         return made
 
     def open(self, made: Connection) -> None:
@@ -232,7 +222,8 @@ class _Original:
                 "thread",
                 "connect with check_same_thread=False, or inside the program",
             )
-        return _rows(self.real, sql, *parameters)[0][0]
+        with hooks_lifted(self.real):
+            return _rows(self.real, sql, *parameters)[0][0]
 
 
 class _Aggregate:
