@@ -24,3 +24,13 @@ def plain(text: str) -> str:
 def count_of(number: int, noun: str) -> str:
     """Return `number` with `noun` in its singular or plural, such as "1,200 runs"."""
     return f"1 {noun}" if number == 1 else f"{number:,} {noun}s"
+
+
+def excerpt(text: str, length_max: int = 800) -> str:
+    """Return `text` with only the start and the end of each line that exceeds `length_max`."""
+    kept, lines = length_max // 2, []
+    for line in text.split("\n"):
+        omitted = len(line) - 2 * kept
+        short = f"{line[:kept]} [... {omitted:,} characters ...] {line[-kept:]}"
+        lines.append(short if len(short) < len(line) else line)
+    return "\n".join(lines)

@@ -116,11 +116,12 @@ _TIMED = _TIMED_AT_A_PROCESS | {Kind.CUT, Kind.MEND, Kind.CLOG, Kind.RELEASE, Ki
 _LINK = re.compile(r"([^ |]+) -> ([^ |]+)")
 _KINDS = {kind.value: kind for kind in Kind}
 # Patterns for the suffixes of a choice's text. They skip string literals, which may hold anything.
-_QUOTED = r"'(?:[^'\\]|\\.)*'|\"(?:[^\"\\]|\\.)*\""
+# Possessive, because backtracking would keep a hundred bytes for each character.
+QUOTED = r"'(?:[^'\\]++|\\.)*+'|\"(?:[^\"\\]++|\\.)*+\""
 _ONE_READING = r"(?:(?:impl )?-?\d+|full)"
-_READING = re.compile(_QUOTED + rf"| reading (?P<text>{_ONE_READING}(?:, {_ONE_READING})*)$")
-_CRASHING = re.compile(_QUOTED + rf"| crashing (?P<text>{PATTERN})$")
-_CHOOSING = re.compile(_QUOTED + r"| choosing (?P<text>.*)$")
+_READING = re.compile(QUOTED + rf"| reading (?P<text>{_ONE_READING}(?:, {_ONE_READING})*)$")
+_CRASHING = re.compile(QUOTED + rf"| crashing (?P<text>{PATTERN})$")
+_CHOOSING = re.compile(QUOTED + r"| choosing (?P<text>.*)$")
 
 
 @dataclass(frozen=True, repr=False)

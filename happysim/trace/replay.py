@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from happysim.content.garbage_collection import no_collection
+from happysim.content.plain_text import excerpt
 from happysim.content.snapshots.interning import legacy_format
 from happysim.errors import NoClock, ProtocolError
 from happysim.model.choice import Choice
@@ -45,6 +46,8 @@ from happysim.trace.shared_search import SharedSearch
 from happysim.worlds.world import World
 
 _REMEDY = "Record the trace again, or correct the line."
+# The longest line about a divergence, which has room for two large values.
+_DRIFT_MAX = 3000
 
 
 @dataclass(frozen=True)
@@ -245,6 +248,8 @@ def _replay(trace: Trace, prop: Property) -> Replayed:
     stuttering = None
     if trace.cycle and run.wrong is None and world.tables.declared.timing is None:
         stuttering = stuttering_step(world, trace.schedule, prop, trace.cycle)
+    # A damaged line may have megabytes.
+    drift, stale = excerpt(drift, _DRIFT_MAX), excerpt(stale)
     return Replayed(trace, prop, run, drift, tuple(missing), stale, stuttering=stuttering)
 
 

@@ -9,10 +9,10 @@ from functools import lru_cache
 from happysim.model.message_class import message_class
 
 # A field with its value, if that is simple or empty; any word or number; and a quoted word.
-_BINDING, _WORD = re.compile(r"\w+=[\w.'-]*(?:\(\)|\[]|\{})?"), re.compile(r"[\w.]+")
+_BINDING, _WORD = re.compile(r"\b\w+=[\w.'-]*(?:\(\)|\[]|\{})?"), re.compile(r"[\w.]+")
 _NAME = re.compile(r"'[\w.-]+'(?!:)")
-# The start of an argument that is a dataclass, tuple or dict.
-_RECORD = re.compile(r"\w*[({]")
+# The bracket of an argument that is a dataclass, tuple or dict.
+_RECORD = re.compile(r"[({]")
 # The class at the start of a message, with the wrapper or action around it.
 _CLASSES = re.compile(r"^\w*(?:\(\w+(?=\())?")
 _TEXTS_MAX = 4096

@@ -10,6 +10,7 @@ import re
 from collections import Counter
 from collections.abc import Iterable
 
+from happysim.model.choice import QUOTED
 from happysim.trace.file.format import Trace
 from happysim.trace.file.initial_state import fields_of
 from happysim.worlds.world import World
@@ -19,23 +20,27 @@ ADVICE = (
     "iterate over sorted(...) instead"
 )
 HASH_SEED_HINT = " (unchanged code does so if it loops over a set of strings; set PYTHONHASHSEED)"
-_PART = re.compile(r"'(?:[^'\\]|\\.)*'|\"(?:[^\"\\]|\\.)*\"|-?[\w.]+|\S")
+_PART = re.compile(rf"{QUOTED}|-?[\w.]+|\S")
 
 
 def advice_on(was: str | None, now: str | None) -> str:
     """Return a hint on set order if the texts `was` and `now` differ only in order, else ""."""
-    if was is None or now is None or was == now or _parts(was) != _parts(now):
+    if was is None or now is None or was == now or len(was) != len(now):
         return ""
-    return ADVICE
+    return ADVICE if _parts(was) == _parts(now) else ""
 
 
 def advice_on_first(trace: Trace, world: World) -> str:
     """Return a hint on set order if `world` is the initial state of `trace` reordered, else ""."""
     now = [(each.name, each.text) for each in fields_of(world) if not each.is_default]
     was = list(trace.first.changed)
-    if was == now or _fields(was) != _fields(now):
+    if was == now or _length(was) != _length(now):
         return ""
-    return ADVICE
+    return ADVICE if _fields(was) == _fields(now) else ""
+
+
+def _length(named: Iterable[tuple[str, str]]) -> int:
+    return sum(len(text) for _, text in named)
 
 
 def _fields(named: Iterable[tuple[str, str]]) -> Counter[tuple[str, tuple[str, ...]]]:

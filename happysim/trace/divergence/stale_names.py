@@ -17,6 +17,7 @@ from happysim.model.message_class import declared_class
 from happysim.model.node import Handlers
 from happysim.model.timer import is_named
 from happysim.step.process import NodeProcess
+from happysim.trace.file.canonical_values import is_too_large
 from happysim.trace.file.spelling import suggested_spelling
 from happysim.worlds.step_lookup import is_skipped
 from happysim.worlds.world import World
@@ -101,6 +102,8 @@ def _message(target: str, text: str, handlers: Iterable[Handlers]) -> str:
 
 def _fields_in(text: str) -> tuple[str, ...] | None:
     """Return the field names in the message `text`, or None if it does not name them."""
+    if is_too_large(text):
+        return None
     try:
         call = ast.parse(text, mode="eval").body
     except (SyntaxError, ValueError, MemoryError, RecursionError):

@@ -8,9 +8,22 @@ from __future__ import annotations
 import ast
 import re
 
+from happysim.model.choice import QUOTED
+
 _ANSWER = re.compile(r"answer (?P<value>.+) to call (?P<call>\d+)")
 _DEEP = 50
 _CALL = re.compile(r"(?P<message>.*?)(?P<call> as call \d+(?: of \S+~\d+)?)?")
+# Python's parser takes up to a kilobyte for each character that is not in a string.
+_SYNTAX_MAX = 100_000
+_STRING = re.compile(QUOTED)
+
+
+def is_too_large(text: str) -> bool:
+    """Return whether parsing the value `text` would take too much memory."""
+    if len(text) <= _SYNTAX_MAX:
+        return False
+    in_strings = sum(len(string[0]) - 2 for string in _STRING.finditer(text))
+    return len(text) - in_strings > _SYNTAX_MAX
 
 
 def message_as_described(text: str) -> str:
@@ -27,6 +40,8 @@ def message_as_described(text: str) -> str:
 
 def as_described(text: str) -> str:
     """Return `text`, a value in Python syntax, as a trace spells it; "" if it is not a value."""
+    if is_too_large(text):
+        return text
     try:
         return _described(ast.parse(text.strip(), mode="eval").body)
     except (SyntaxError, ValueError):

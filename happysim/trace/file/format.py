@@ -75,12 +75,14 @@ from typing import Any
 
 from happysim.content.describe import describe, digest
 from happysim.content.freeze import freeze
+from happysim.content.plain_text import excerpt
 from happysim.errors import HappysimError
 from happysim.model.raised import AfterRaise
 from happysim.sim.runtime.event_queue import seconds_text
 from happysim.spec.property import Property
 from happysim.spec.search_size import SearchSize
 from happysim.spec.verdict import Course
+from happysim.trace.file.canonical_values import is_too_large
 from happysim.trace.file.project_settings import project_of
 
 VERSION = 2
@@ -92,20 +94,25 @@ HEADER = re.compile(r"happysim\s+trace\s+\d", re.IGNORECASE)
 DIGITS = 8
 # The value of the `budgets` header if faults cost nothing, as in a simulation.
 UNLIMITED = "unlimited"
-MODULE = re.compile(r"[\w-]+(\.[\w-]+)*")
+MODULE = re.compile(r"[\w-]+(\.[\w-]+)*+")
 # A name that needs no quotes.
 NAME = re.compile(rf"{MODULE.pattern}:[\w.<>\[\]-]+")
 # Windows reserves these names, whatever follows their first dot.
 _DEVICE = re.compile(r"(con|prn|aux|nul|(com|lpt)[0-9\xb9\xb2\xb3])(?=\.|$)", re.IGNORECASE)
 # Most file systems allow 255 bytes in a name, and Windows 260 characters in a whole path.
 _NAME_BYTES_MAX = 100
+# No file system has a path for a module with a longer name.
+_MODULE_MAX = 4096
 
 
 class TraceError(HappysimError):
     """Raised if a trace cannot be read or saved, or names something that does not exist.
 
-    The message names the file and the line.
+    The message names the file and the line. It quotes only a part of a long line.
     """
+
+    def __init__(self, message: str) -> None:
+        super().__init__(excerpt(message))
 
 
 class TraceSkipped(TraceError):
@@ -258,6 +265,8 @@ def argument_text(key: str, value: Any) -> str:
             "trace cannot store; pass a class, or finite numbers, text, and tuples, lists, dicts "
             "or sets of them"
         )
+    if is_too_large(text):
+        raise TraceError(f"argument {key} is too large for a trace; compute it in the scenario")
     return text
 
 
@@ -310,7 +319,7 @@ def dumps(trace: Trace) -> str:
 def is_name(name: str, test: str) -> bool:
     """Return whether a trace can name `name`. If it has a `test`, no module is imported by name."""
     module, _, rest = name.partition(":")
-    return bool(rest and (test or MODULE.fullmatch(module)))
+    return bool(rest and (test or (len(module) <= _MODULE_MAX and MODULE.fullmatch(module))))
 
 
 def accept_text(steps: int) -> str:

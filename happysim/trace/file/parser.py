@@ -6,6 +6,7 @@ import ast
 import re
 from contextlib import suppress
 from dataclasses import replace
+from difflib import get_close_matches
 from typing import Any
 
 from happysim.model.choice import Choice, Kind
@@ -14,6 +15,7 @@ from happysim.model.raised import AfterRaise
 from happysim.sim.runtime.event_queue import NS
 from happysim.spec.search_size import SearchSize, Unit
 from happysim.spec.verdict import Course
+from happysim.trace.file.canonical_values import is_too_large
 from happysim.trace.file.format import (
     HEADER,
     MAGIC,
@@ -39,6 +41,8 @@ _CHOICE = re.compile(
 _ARRIVAL = re.compile(r"(?P<end>.*), sent at (?P<sent>\d{1,12}(?:\.\d{1,9})?) s")
 _TIME = re.compile(r"(?:(?P<text>\S.*?) at )?(?P<at>\d{1,12}(?:\.\d{1,9})?) s")
 _FIRST = re.compile(r"world ([0-9a-f]{8}|\?)(?: defaults ([0-9a-f]{16}))?")
+# A line that git, Mercurial or diff3 writes around the sides of a merge conflict.
+_CONFLICT = re.compile(r"(<{7,}|>{7,}|\|{7,})( |$)|={7,}$")
 _KINDS = frozenset(kind.value for kind in Kind)
 _HEADERS = (
     "property",
@@ -71,12 +75,24 @@ _NAMES = ("property", "scenario", "test")
 # A replay takes `hot` more steps, so this limit keeps a file from making it endless.
 _HOT_MAX = 1_000_000
 # A class as an argument, `module:Class`. No literal looks like this.
-_CLASS = re.compile(r"[^\W\d]\w*(\.[^\W\d]\w*)*:[^\W\d]\w*")
+_CLASS = re.compile(r"[^\W\d]\w*(\.[^\W\d]\w*)*+:[^\W\d]\w*")
 
 
 def _nanoseconds(seconds: str) -> int:
     whole, _, part = seconds.partition(".")
     return int(whole) * NS + int(part.ljust(9, "0"))
+
+
+def _bad_header_message(line: str) -> str:
+    name, separator, _ = line[:60].partition(": ")
+    said = f"expected `name: value`, or a blank line after the header, not {line[:60]!r}"
+    if not separator:
+        return said
+    if name in _HEADERS:
+        return f"the header `{name}` is given twice; remove one"
+    if similar := get_close_matches(name, _HEADERS, n=1):
+        return f"{said}; did you mean `{similar[0]}: ...`?"
+    return f"{said}; remove the line, or upgrade happysim if a newer one has written it"
 
 
 def loads(text: str, source: str = "trace") -> Trace:
@@ -123,6 +139,7 @@ class _Parser:
             raise self.fail(f"this line contains an invalid character ({odd}); {advice}")
 
     def read(self) -> Trace:
+        self.check_conflicts()
         self.check_version(self.next("the version"))
         headers, arguments = self.headers()
         line = self.next("the initial state")
@@ -237,6 +254,15 @@ class _Parser:
             return int(headers["cycle"]) if given else None, 0
         return 0, int(headers[given[0]])
 
+    def check_conflicts(self) -> None:
+        for number, line in enumerate(self.lines, 1):
+            if _CONFLICT.match(line):
+                raise self.fail(
+                    "the file has an unresolved merge conflict; take one side as a whole, as with "
+                    "`git checkout --ours` or `--theirs`, or save the trace again",
+                    number,
+                )
+
     def check_version(self, line: str) -> None:
         if not line.startswith(MAGIC):
             for number, each in enumerate(self.lines, 1):
@@ -268,8 +294,7 @@ class _Parser:
             line = self.next("the header, up to a blank line")
             name, separator, value = line.partition(": ")
             if not separator or name not in _HEADERS or name in found:
-                expected = ", ".join(_HEADERS)
-                raise self.fail(f"expected `name: value`, with each name once: {expected}")
+                raise self.fail(_bad_header_message(line))
             if name == "argument":
                 key, literal = self.argument(value)
                 if key in arguments:
@@ -304,7 +329,8 @@ class _Parser:
         if header != "test" and not value.startswith(("'", '"')):
             return value if NAME.fullmatch(value) else ""
         with suppress(ValueError, TypeError, SyntaxError, MemoryError, RecursionError):
-            if isinstance(text := ast.literal_eval(value), str) and text:
+            text = None if is_too_large(value) else ast.literal_eval(value)
+            if isinstance(text, str) and text:
                 return text
         raise self.fail(f"expected a name in quotes after `{header}:`, not {value!r:.60}")
 
@@ -326,7 +352,7 @@ class _Parser:
     def argument(self, text: str) -> tuple[str, Any]:
         key, separator, value = text.partition(" = ")
         try:
-            if not separator or not key.isidentifier():
+            if not separator or not key.isidentifier() or is_too_large(value):
                 raise ValueError
             if _CLASS.fullmatch(value):
                 return key, ClassName(*value.split(":"))

@@ -11,7 +11,7 @@ import re
 import unicodedata
 from dataclasses import replace
 
-from happysim.model.choice import OF_MESSAGES, Choice, Kind
+from happysim.model.choice import OF_MESSAGES, QUOTED, Choice, Kind
 from happysim.trace.file.canonical_values import as_described, message_as_described
 
 # The categories that the writer never produces: control, invisible and space-like characters. Which
@@ -26,9 +26,9 @@ _QUOTES = str.maketrans(
         **dict.fromkeys("\u201c\u201d\u201e\u201f\u2033\u00ab\u00bb", '"'),
     }
 )
-_IN_QUOTES = re.compile(r"('(?:[^'\\]|\\.)*'|\"(?:[^\"\\]|\\.)*\")")
+_IN_QUOTES = re.compile(f"({QUOTED})")
 _NAME = re.compile(r"[^\s|~]+")
-_NAMES = rf"{_NAME.pattern}(?: {_NAME.pattern})*"
+_NAMES = rf"{_NAME.pattern}(?: {_NAME.pattern})*+"
 # The pattern of the text after the process, by kind. Other kinds accept any non-empty text.
 _BEHIND = {
     **dict.fromkeys((Kind.START, Kind.HEAL, Kind.FILL, Kind.FREE), re.compile("")),
@@ -50,6 +50,8 @@ FORMS = {
     Kind.PARTITION: "`partition NODE | NODE NODE`",
     Kind.HEAL: "`heal`",
 }
+# The length of the longest step for which a spelling is suggested.
+_SUGGESTION_MAX = 10_000
 _ANY = re.compile(r".+")
 # The parts of a snapshot's text that are not Python: a repeated object, a path and a digest.
 _OF_SNAPSHOT = re.compile(r"&(?![a-z]+;)[\w\[{]|<self|\.\.\. #[0-9a-f]{16}")
@@ -80,7 +82,7 @@ def is_choice(text: str) -> bool:
 
 def has_snapshot(text: str) -> bool:
     """Return whether the choice `text` holds a snapshot, whose spelling cannot be checked."""
-    return any(map(_OF_SNAPSHOT.search, _IN_QUOTES.split(text)[::2]))
+    return _OF_SNAPSHOT.search(_IN_QUOTES.sub("''", text)) is not None
 
 
 def _is_name(text: str) -> bool:
@@ -90,6 +92,8 @@ def _is_name(text: str) -> bool:
 
 def suggested_spelling(text: str) -> str:
     """Return the correct spelling of the misspelled choice `text`, or "" if none is evident."""
+    if len(text) > _SUGGESTION_MAX:
+        return ""
     parts = _IN_QUOTES.split(text)
     # String literals are data, and stay unchanged.
     parts[::2] = [_plain(each) for each in parts[::2]]

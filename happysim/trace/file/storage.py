@@ -13,6 +13,7 @@ from itertools import takewhile
 from pathlib import Path
 
 from happysim.trace.file.format import (
+    HEADER,
     MAGIC,
     NAME,
     VERSION,
@@ -31,6 +32,12 @@ _IGNORED = ".happysim"
 # The header `found` of a trace that is deleted once the shrunk one is saved. It changes the digest
 # in the name, so such a file is never the final trace of another failure.
 NOT_SHRUNK = "not shrunk yet"
+# A larger file is checked in blocks of this size before it is loaded.
+_BLOCK_BYTES = 1 << 20
+# A crash leaves such bytes in a file. No encoding of a trace has them.
+_ZEROS = bytes(16)
+_END = re.compile(rb"[\r\n][ \t]*+end[ \t]*+(?:[\r\n]|$)")
+_RESTORE = "restore it from version control, or save the trace again"
 
 
 def saved(prop: str, folder: Path) -> list[Path]:
@@ -65,6 +72,8 @@ def newest_first(paths: Iterable[Path]) -> list[Path]:
 def read(path: Path) -> Trace:
     """Load the trace at `path`. Raises `TraceError` if it is missing, binary or malformed."""
     try:
+        if path.stat().st_size > _BLOCK_BYTES:
+            _check_large_file(path)
         text = _decoded(path.read_bytes())
     except OSError as error:
         why = "it is a folder; name one .trace file in it" if path.is_dir() else error.strerror
@@ -75,6 +84,26 @@ def read(path: Path) -> Trace:
             f"a trace begins with `{MAGIC}{VERSION}`"
         ) from None
     return loads(text, str(path))
+
+
+def _check_large_file(path: Path) -> None:
+    """Raise `TraceError` if the file at `path` cannot be a trace, without loading all of it."""
+    with path.open("rb") as file:
+        block = file.read(_BLOCK_BYTES)
+        if not HEADER.search(_decoded(block, "replace")):
+            raise TraceError(
+                f"{path}, line 1: not a trace: it should begin with `{MAGIC}{VERSION}`"
+            )
+        while block:
+            if _ZEROS in block:
+                raise TraceError(f"{path}: a part of the file has only zero bytes; {_RESTORE}")
+            block = file.read(_BLOCK_BYTES)
+        file.seek(-_BLOCK_BYTES, os.SEEK_END)
+        # Without its zero bytes, ASCII text is the same in every Unicode encoding.
+        if not _END.search(file.read().replace(b"\0", b"")):
+            raise TraceError(
+                f"{path}: the file is truncated: it has no last line `end`; {_RESTORE}"
+            )
 
 
 # The first bytes of a file that an editor saved in another Unicode encoding, longest first.

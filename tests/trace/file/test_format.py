@@ -272,7 +272,7 @@ MALFORMED = {
     "no version": (1, "trace 2", "trace ", "not a trace: it should begin with"),
     "unknown header": (5, "argument: names", "seed: 7\nx", "expected `name: value`, with"),
     "no value": (2, "property: properties.lock:unfenced", "property:", "expected `name: value`"),
-    "header twice": (9, "found: shortest", "reason: b", "each name once"),
+    "header twice": (9, "found: shortest", "reason: b", "`reason` is given twice"),
     "argument twice": (5, "argument: names", "argument: fenced", "argument fenced is given twice"),
     "no property": (9, "property: properties.lock:unfenced\n", "", "needs `property: module:name`"),
     "a path": (10, "properties.lock:two", "../../lock:two", "needs `scenario: module:name`"),
