@@ -363,10 +363,20 @@ def set_special_method(kind: type, name: str, function: Any) -> None:
         gc.get_referents(kind.__dict__)[0][name] = function
         _forget_lookups(ctypes.py_object(kind))
         slots[0].value = slots[1].value
+        if name == "__init__" and sys.version_info >= (3, 14):
+            _clear_vectorcall(kind)
 
 
-# The offsets of `tp_hash` and `tp_init` in a type, in words, and their numbers in `PyType_GetSlot`.
-_SLOTS = {"__hash__": (15, 59), "__init__": (37, 60)}
+def _clear_vectorcall(kind: type) -> None:
+    """Remove the fast path for calls of the class `kind`, because it skips `__init__`."""
+    word, number = _SLOTS["vectorcall"]
+    slot = ctypes.c_void_p.from_address(id(kind) + word * ctypes.sizeof(ctypes.c_void_p))
+    if slot.value == _slot_of(kind, number):
+        slot.value = None
+
+
+# The offsets of some slots in a type, in words, and their numbers in `PyType_GetSlot`.
+_SLOTS = {"__hash__": (15, 59), "__init__": (37, 60), "vectorcall": (50, 82)}
 _slot_of = ctypes.PYFUNCTYPE(ctypes.c_void_p, ctypes.py_object, ctypes.c_int)(
     ("PyType_GetSlot", ctypes.pythonapi)
 )
