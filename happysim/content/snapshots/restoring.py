@@ -15,6 +15,7 @@ from happysim.content.codec import native_part
 from happysim.content.snapshots import tree
 from happysim.content.snapshots.tree import Constant, Tree, pairs
 from happysim.content.stable_set import StableFrozenSet, StableSet
+from happysim.sandbox import itertools_state
 from happysim.sandbox.cpython import EXACT_ATOMS, slots_of
 
 
@@ -110,6 +111,8 @@ class _Restorer:
         state, items, entries = map(self.make, rest)
         if state is not None and hasattr(kind.value, "__setstate__"):
             made.__setstate__(state)
+        elif state is not None and itertools_state.lacks_setstate(kind.value):
+            itertools_state.set_state(made, state)
         elif state is not None:
             for attributes in state if type(state) is tuple else (state,):
                 for name, held in (attributes or {}).items():

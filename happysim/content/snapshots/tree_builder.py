@@ -10,14 +10,12 @@ import io
 import itertools
 import random  # noqa: TID251 - only to recognize a class
 import struct
-import sys
 import types
 import warnings
 import weakref
-from ast import literal_eval
 from collections import OrderedDict, defaultdict, deque
 from collections.abc import Callable, Iterable, Mapping
-from contextlib import nullcontext, suppress
+from contextlib import nullcontext
 from functools import lru_cache
 from pathlib import PosixPath, PurePosixPath, PureWindowsPath, WindowsPath
 from queue import SimpleQueue
@@ -30,6 +28,7 @@ from happysim.content.snapshots.interning import Format, copies_among, interned_
 from happysim.content.snapshots.tree import Constant, Tree, address_of
 from happysim.content.stable_set import StableFrozenSet, StableSet
 from happysim.errors import DeterminismError
+from happysim.sandbox import itertools_state
 from happysim.sandbox.cpython import (
     EXACT_ATOMS,
     attributes_of,
@@ -361,9 +360,8 @@ def _reduce(value: Any) -> Any:
     # Neither has a state, and `SystemRandom` raises if asked for one.
     if isinstance(value, random.SystemRandom) or (kind is _thread.RLock and not value._is_owned()):
         return kind, ()
-    if kind is itertools.count and sys.version_info >= (3, 14):  # It can no longer be pickled.
-        with suppress(ValueError):  # It counts with a number type that is not built in.
-            return kind, literal_eval(f"({repr(value)[6:-1]},)")
+    if recipe := itertools_state.recipe_of(value):
+        return recipe
     if kind is struct.Struct or kind in _PATHS:
         return kind, (value.format if kind is struct.Struct else str(value),)
     if isinstance(value, BaseException):

@@ -64,6 +64,13 @@ def _of_class(kind: type) -> Any:
     ]
 
 
+def _of_cache(cached: Any) -> Any:
+    """Return the objects that the `lru_cache` `cached` holds, without its lazy annotations."""
+    own = vars(cached)
+    attributes = {name: each for name, each in own.items() if name != "__annotate__"}
+    return [attributes if each is own else each for each in gc.get_referents(cached)]
+
+
 def cancel_messages(held: list[Any]) -> list[Any]:
     """Return each future among `held` that has a cancellation message, with that message."""
     futures = [each for each in held if issubclass(type(each), asyncio.Future)]
@@ -178,7 +185,7 @@ def register_all_rules() -> None:
             "_thread.RLock": lambda lock: lock._is_owned(),
             "_thread._local": _of_main_thread,
             "contextlib._RedirectStream": _of_redirection,
-            "functools._lru_cache_wrapper": gc.get_referents,
+            "functools._lru_cache_wrapper": _of_cache,
             "functools._HashedSeq": list,
             "builtins.getset_descriptor": repr,
             "builtins.member_descriptor": repr,

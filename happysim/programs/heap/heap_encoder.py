@@ -18,6 +18,7 @@ from typing import Any, NamedTuple, TypeVar
 
 from happysim.content.overriding import overriding
 from happysim.programs.heap.addresses import without_addresses
+from happysim.sandbox import itertools_state
 from happysim.sandbox.cpython import ATOMS, base_in_c, dict_of, suspended_state
 
 # Attributes that only record when an object was created, and so are not hashed.
@@ -311,7 +312,7 @@ class HeapEncoder:
         """Encode the parts from which `pickle` would rebuild `value`, or raise `Opaque`."""
         try:
             with warnings.catch_warnings(action="ignore"):  # such as of pickling an iterator
-                made = value.__reduce_ex__(4)
+                made = itertools_state.recipe_of(value) or value.__reduce_ex__(4)
         except (TypeError, NotImplementedError):
             if self.skips_opaque:
                 return

@@ -59,7 +59,11 @@ STEPS = {
     "fsync": lambda fd: os.fsync(fd),
     "fdatasync": lambda fd: os.fdatasync(fd),
     "sendfile": lambda fd: with_other(lambda other: os.sendfile(other, fd, 0, 4)),
-    "copy_file_range": lambda fd: with_other(lambda other: os.copy_file_range(fd, other, 2, 4)),
+    # A Python that was built for an old C library lacks it.
+    "copy_file_range": lambda fd: (
+        hasattr(os, "copy_file_range")
+        and with_other(lambda other: os.copy_file_range(fd, other, 2, 4))
+    ),
     "truncate": lambda fd: os.truncate("a", 9),
     "ftruncate": lambda fd: os.ftruncate(fd, 8),
     "chmod": lambda fd: os.chmod("other", 0o640),
