@@ -12,7 +12,7 @@ import marshal
 import pickle
 import sys
 import zlib
-from collections.abc import Container, Iterator
+from collections.abc import Callable, Container, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import cache
@@ -21,10 +21,11 @@ from importlib.machinery import ModuleSpec
 from importlib.util import decode_source
 from pkgutil import resolve_name
 from types import CodeType, FunctionType, ModuleType, NoneType
-from typing import Any, NamedTuple
+from typing import Any, ForwardRef, NamedTuple
 
 from happysim.cluster.errors import ClusterError
 from happysim.cluster.executors import INSTALL
+from happysim.sandbox.annotations import annotations_of
 from happysim.sandbox.loaded_sources import loaded_sources
 
 _CACHED: Any = type(cache(len))
@@ -56,7 +57,11 @@ def packed(job: Any, without: Any) -> bytes:
                 return cache, (value.__wrapped__,)
             if id(value) in singletons:
                 return resolve_name, (singletons[id(value)],)
-            return (type(None), ()) if value is without else super().reducer_override(value)
+            if value is without:
+                return type(None), ()
+            if sys.version_info >= (3, 14):
+                return _with_lazy_annotations(value, super().reducer_override)
+            return super().reducer_override(value)
 
     pickled, sources = io.BytesIO(), _own_sources()
     singletons = _singletons(sources)
@@ -70,6 +75,31 @@ def packed(job: Any, without: Any) -> bytes:
             "object inside the scenario function"
         ) from error
     return zlib.compress(pickle.dumps((sources, pickled.getvalue())), 1)
+
+
+def _with_lazy_annotations(value: Any, reduce: Callable[[Any], Any]) -> Any:
+    """Return `reduce(value)`, cloudpickle's recipe, with the lazy annotations of `value` in it.
+
+    cloudpickle fails on a function's annotation that cannot be evaluated, and drops a class's.
+    """
+    if type(value) is ForwardRef:  # It holds the globals of its module.
+        return ForwardRef, (value.__forward_arg__,)
+    try:
+        recipe = reduce(value)
+    except Exception:  # An annotation can raise anything.
+        annotate = getattr(value, "__annotate__", None)
+        if type(value) is not FunctionType or annotate is None:
+            raise
+        value.__annotations__ = annotations_of(value)
+        try:
+            return reduce(value)
+        finally:
+            setattr(value, "__annotate__", annotate)  # noqa: B010 - mypy checks for Python 3.11
+    # The recipe of a class that is sent by value has its attributes third.
+    if issubclass(type(value), type) and type(recipe) is tuple and len(recipe) > 2:
+        attributes, _ = recipe[2]
+        attributes["__annotations__"] = annotations_of(value)
+    return recipe
 
 
 def _singletons(own_modules: Container[str]) -> dict[int, str]:

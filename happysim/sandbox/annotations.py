@@ -26,12 +26,12 @@ def signature(function: Callable[..., Any], *, follow_wrapped: bool = True) -> i
     return inspect.signature(function, follow_wrapped=follow_wrapped)  # noqa: TID251
 
 
-def annotations_of(kind: type) -> dict[str, Any]:
-    """Return the annotations in the body of the class `kind`, with text for an unresolved one."""
+def annotations_of(owner: Callable[..., Any]) -> dict[str, Any]:
+    """Return the annotations of the function or class `owner`, with text for unresolved ones."""
     if sys.version_info >= (3, 14):
-        found = inspect.get_annotations(kind, format=Format.FORWARDREF)  # noqa: TID251
+        found = inspect.get_annotations(owner, format=Format.FORWARDREF)  # noqa: TID251
     else:
-        found = inspect.get_annotations(kind)  # noqa: TID251
+        found = inspect.get_annotations(owner)  # noqa: TID251
     return {
         name: hint.__forward_arg__ if isinstance(hint, ForwardRef) else hint
         for name, hint in found.items()

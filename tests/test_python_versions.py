@@ -1,0 +1,173 @@
+"""Code that differs on Python 3.14 gets the same results there as on earlier versions."""
+
+import importlib
+import itertools
+import multiprocessing
+import subprocess
+import sys
+
+import pytest
+
+from happysim import World, always, bfs, check, explore, no_deadlock, program, simulated
+from happysim.content.snapshots.snapshot import Snapshot
+from happysim.programs.heap.fingerprint import digest
+from happysim.sandbox.cpython import constants_in, instructions
+
+# Before Python 3.14, only this import lets an annotation name something that is not defined.
+HEAD = "" if sys.version_info >= (3, 14) else "from __future__ import annotations"
+HEAD += """
+import abc, asyncio, dataclasses, datetime, functools, typing
+from happysim import *
+from happysim.sans_io import connect
+"""
+NODES = """
+@message
+class Vote:
+    voter: Undefined
+    earlier: tuple[Vote, ...] = ()
+
+@dataclasses.dataclass
+class Tally:
+    voters: set[str]
+
+class Voter(Node):
+    quorum: typing.ClassVar[Undefined] = 2
+    votes: list[Undefined] = []
+    rival: Voter | None = durable(None)
+
+    def on_start(self, host: Undefined):
+        host.send("b", Vote(self.name))
+
+    @on(Vote)
+    def vote(self, host, sender: Undefined, vote: Vote) -> Undefined:
+        self.votes.append(vote.voter)
+
+def election(size: Undefined = 2) -> Undefined:
+    return World.of(*map(Voter, "abc"[:size]))
+
+@always(election)
+def a_is_first(world: Undefined) -> Undefined:
+    assert world["b"].votes[:1] != ["b"]
+"""
+CONNECTED = """
+class Peer:
+    born: datetime.datetime
+    now: Undefined
+
+    def __init__(self, name: Undefined, peers, send):
+        self.heard = 0
+        for peer in peers:
+            send(peer, "hello")
+
+    def receive(self, sender, text: Undefined):
+        self.heard += 1
+
+Server = connect(Peer, receive="receive")
+"""
+PROGRAM = """
+class Account(abc.ABC):
+    opened: list[Account] = []
+
+    @functools.cache
+    def fee(self, amount: Undefined) -> Account:
+        return amount
+
+async def main() -> Undefined:
+    class Local(abc.ABC):
+        total: Local = 0
+
+        @functools.cache
+        def same(self, amount: Undefined):
+            return amount
+
+    async def pay(amount: Undefined):
+        await asyncio.sleep(1)
+        Account.opened.append(Account().fee(local.same(amount)))
+
+    local, tail, kind = Local(), lambda items: items[1:], int | None
+    await asyncio.gather(pay(1), pay(2))
+    assert len(Account.opened) == 2, (tail, kind)
+"""
+ON_WORKERS = """
+import multiprocessing, sys
+from concurrent.futures import ProcessPoolExecutor
+from happysim.cluster.shipping import Shipment, packed
+from happysim.sandbox.annotations import annotations_of
+with ProcessPoolExecutor(1, multiprocessing.get_context(sys.argv[1])) as pool:
+    for executor in pool, None:
+        print(check(a_is_first, by=simulated(1, 20, executor=executor)))
+    job = packed(lambda: [*annotations_of(Voter)], object())
+    print(pool.submit(eval, "job(data).job()", {"job": Shipment, "data": job}).result())
+"""
+
+
+@pytest.fixture
+def load(tmp_path, monkeypatch):
+    def loaded(source):
+        (tmp_path / f"{tmp_path.name}.py").write_text(HEAD + source)
+        return importlib.import_module(tmp_path.name)
+
+    monkeypatch.syspath_prepend(tmp_path)
+    yield loaded
+    del sys.modules[tmp_path.name]
+
+
+@pytest.mark.parametrize("by", [None, simulated(runs=40)])
+def test_a_model_s_annotations_may_name_what_is_not_defined(by, load):
+    model = load(NODES)
+    assert model.Voter.happysim_fields == ("votes", "rival")
+    assert check(model.a_is_first, by=by).broken
+
+
+def test_an_annotation_does_not_make_a_connected_object_read_the_clock(load):
+    server = load(CONNECTED).Server
+    anything = always(lambda: World.of(server("a"), server("b")))(lambda world: world is not None)
+    # Each of two messages has been delivered or not.
+    assert explore(anything.scenario, anything, by=bfs()).worlds == 4
+
+
+def test_a_program_s_annotations_are_not_part_of_its_state(load):
+    main = load(PROGRAM).main
+    verdict = check(no_deadlock(lambda: World.of(program("bank", main))), by=bfs())
+    assert verdict.holds
+    assert not [note for note in verdict.notes if "cannot be hashed" in note]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("method", multiprocessing.get_all_start_methods())
+def test_a_script_s_classes_reach_an_executor_with_their_annotations(method):
+    command = [sys.executable, "-c", HEAD + NODES + ON_WORKERS, method]
+    output = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
+    there, here, names = output.splitlines()
+    assert there == here
+    assert here.startswith("Broken")
+    assert names == "['quorum', 'votes', 'rival']"
+
+
+def test_instructions_have_the_same_names_on_each_version():
+    code = compile("assert items[7]", "<test>", "exec")
+    names = {step.opname for step in instructions(code)}
+    assert {"BINARY_SUBSCR", "LOAD_ASSERTION_ERROR"} <= names
+    assert {5, 7} <= {*constants_in(compile("sleep(5); sleep(7)", "<test>", "exec"))}
+
+
+ITERATORS = {
+    "count": lambda: itertools.count(3, 2),
+    "cycle": lambda: itertools.cycle([1, 2, 3]),
+    "islice": lambda: itertools.islice(range(20), 1, 12, 2),
+    "endless islice": lambda: itertools.islice(itertools.count(), 2, None),
+    "repeat": lambda: itertools.repeat("a", 6),
+}
+
+
+@pytest.mark.parametrize("make", ITERATORS.values(), ids=ITERATORS)
+def test_an_iterator_of_itertools_is_copied_and_hashed_with_its_position(make):
+    expected, iterator = [*itertools.islice(make(), 20)], make()
+    futures = {}
+    for position in range(8):
+        future = expected[position : position + 10]
+        snapshot = Snapshot.of(iterator)
+        assert not snapshot.uncopied
+        assert [*itertools.islice(snapshot.copy(), 10)] == future
+        assert futures.setdefault(digest(iterator)[0], future) == future
+        next(iterator, None)
