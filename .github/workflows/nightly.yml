@@ -10,22 +10,23 @@ permissions:
 
 jobs:
   soak:
-    name: Soak, shard ${{ matrix.shard }} of 4
+    name: Soak, Python ${{ matrix.python }}, shard ${{ matrix.shard }} of 4
     runs-on: ubuntu-latest
     timeout-minutes: 90
     strategy:
       fail-fast: false
       matrix:
+        python: ["3.11", "3.14"]
         shard: [1, 2, 3, 4]
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
         with:
-          python-version: "3.11"
+          python-version: ${{ matrix.python }}
       - run: .ci/install-programs
       - run: make soak SHARD=${{ matrix.shard }}/4
       - if: always()
         uses: actions/upload-artifact@v7
         with:
-          name: soak-${{ matrix.shard }}
+          name: soak-${{ matrix.python }}-${{ matrix.shard }}
           path: build/soak
