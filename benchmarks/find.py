@@ -188,6 +188,7 @@ def main() -> None:
     add("--by", nargs="+", choices=POLICIES, default=["portfolio"])
     add("--seeds", type=int, default=1, help="default 1")
     add("--seconds", type=int, default=60, help="CPU seconds of one attempt (default 60)")
+    add("--held-out", action="store_true", help="only the bugs that are never used for tuning")
     add("--correct", action="store_true", help="search the correct classes instead of the bugs")
     options = parser.parse_args()
     attempts: dict[tuple[str, str, str], list[Found | None]] = {}
@@ -195,6 +196,8 @@ def main() -> None:
     for group in options.sets:
         bugs = prefixed() if group == "prefixed" else MODELS[group].BUGS
         names = [n for n in bugs if not options.names or any(part in n for part in options.names)]
+        if options.held_out:
+            names = [name for name in names if is_held_out(group, name)]
         for name in names[: options.first]:
             part = "held out" if is_held_out(group, name) else "tuning"
             if group == "prefixed":

@@ -20,7 +20,7 @@ import signal
 import time
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass, field, fields, is_dataclass, replace
 from functools import partial
 from itertools import islice
@@ -109,6 +109,8 @@ class JobPool:
         deadline: The value of `time.perf_counter()` after which no lost job starts again.
         replaces_executor: Whether local workers run the jobs that the executor does not. Otherwise
             the caller must.
+        is_caller_busy: Whether the caller has work of its own. It then keeps one of several local
+            workers' CPUs, and the pool never sleeps.
         size: The latest `count`.
         warnings: A sentence for each problem of the executor. The caller must report them.
     """
@@ -120,6 +122,7 @@ class JobPool:
     why_alone: str = ""
     deadline: float = inf
     replaces_executor: bool = True
+    is_caller_busy: bool = False
     size: int = 1
     warnings: list[str] = field(default_factory=list)
     _remote: Workers | None = None
@@ -130,7 +133,8 @@ class JobPool:
     def count(self) -> int:
         """Return how many jobs can run at once."""
         if self._remote is None:
-            return self.workers or forked_workers.processors()
+            workers = self.workers or forked_workers.processors()
+            return max(1, workers - 1) if self.is_caller_busy else workers
         if self._status is Status.GIVEN_UP:
             return min(self._remote.processes(), forked_workers.processors())
         return self._remote.processes()
@@ -144,6 +148,13 @@ class JobPool:
         A job is left out if it still waits for an executor at the `deadline`.
         A `KeyboardInterrupt` becomes `Interrupted`.
         """
+        with closing(self.results_and_pauses(jobs, tick)) as results:
+            yield from filter(None, results)
+
+    def results_and_pauses(
+        self, jobs: Iterable[_Job], tick: Callable[[], None]
+    ) -> Generator[tuple[_Job, Any] | None, None, None]:
+        """Yield the `results`, and None whenever the next one is not ready."""
         started, jobs = deque[_Started](), iter(jobs)
         with ExitStack() as stack:
             if self.executor is not None:
@@ -155,9 +166,10 @@ class JobPool:
                 while self._fill(started, jobs):
                     if started[0].is_over:
                         yield self._checked(started.popleft(), started)
-                    else:
-                        self._poll(started, may_retry=True)
-                        tick()
+                        continue
+                    yield None
+                    self._poll(started, may_retry=True)
+                    tick()
             except KeyboardInterrupt as error:
                 self._interrupt(started)
                 ended = [(e.job, e.result) for e in started if e.result not in (None, DIED)]
@@ -252,7 +264,8 @@ class JobPool:
     # -- ending ------------------------------------------------------------------------------------
 
     def _poll(self, started: deque[_Started], may_retry: bool) -> None:
-        time.sleep(_POLL_SECONDS)
+        if not self.is_caller_busy:
+            time.sleep(_POLL_SECONDS)
         for each in started:
             if each.worker is not None:
                 self._poll_worker(each, each.worker, may_retry)

@@ -1,4 +1,4 @@
-"""A long check: after the ordinary one, the searches get jobs until the time is up.
+"""A long check: the searches get jobs until the time is up.
 
 The searches take turns, a job each. Results are taken in that order, so the first failure depends
 on neither the workers nor their speed.
@@ -15,7 +15,7 @@ from contextlib import closing
 from dataclasses import dataclass, replace
 from datetime import timedelta
 from itertools import count
-from typing import Any
+from typing import Any, NamedTuple
 
 from happysim.cluster.errors import ClusterError
 from happysim.cluster.job_pool import Interrupted, JobPool
@@ -26,7 +26,6 @@ from happysim.runner.series import Series
 from happysim.runner.worker_searches import Search, agree
 from happysim.sandbox.watchdog import OutOfBudget
 from happysim.spec.evidence import Evidence
-from happysim.spec.report import Report
 from happysim.spec.suite import is_of_suite
 
 # In seconds: a job is cut short after the first, and none starts in the last of the second.
@@ -40,7 +39,8 @@ def seconds_of(duration: object) -> float:
     if isinstance(duration, str) and re.fullmatch(r"(\d+(\.\d+)?([dhms]|$))+", duration):
         parts = re.findall(r"([\d.]+)(\D?)", duration)
         is_clear = len(parts) == 1 or parts[-1][1]
-        seconds = is_clear and sum(float(n) * _UNITS[unit or "s"] for n, unit in parts)
+        if is_clear:
+            seconds = sum(float(number) * _UNITS[unit or "s"] for number, unit in parts)
     if type(seconds) not in (int, float) or not 0 < seconds < math.inf:
         raise ScenarioError(f"{duration!r} is not a duration; write 90s, 30m, 8h or 1h30m")
     return float(seconds)
@@ -51,6 +51,14 @@ def fresh_seed() -> int:
     return int.from_bytes(os.urandom(4)) % 10**9  # noqa: TID251
 
 
+class EndedJob(NamedTuple):
+    """A `job` of a `series`, which has its result. `is_news` is as for `Series.take`."""
+
+    series: Series
+    job: Job
+    is_news: bool
+
+
 @dataclass
 class LongCheck:
     """Gives jobs with `seed` to `workers` or to an `executor`, until `deadline`.
@@ -59,6 +67,7 @@ class LongCheck:
         deadline: A value of `time.perf_counter()`.
         job: If it is given, each search gets only the job of that number, in this process.
         goes_on: Whether a violated property stays open, for other kinds of failure.
+        seconds_before_jobs: How long jobs wait at most for the ordinary check.
         is_interrupted: Whether Ctrl-C or SIGTERM has ended it.
     """
 
@@ -68,6 +77,7 @@ class LongCheck:
     executor: Any = None
     job: int | None = None
     goes_on: bool = False
+    seconds_before_jobs: float = 30.0
     is_interrupted: bool = False
 
     @classmethod
@@ -86,29 +96,39 @@ class LongCheck:
         return self.deadline - time.perf_counter()
 
     def ordinary_end(self, searches: Iterable[Search]) -> float:
-        """Return when those ordinary `searches` end that would go on: after half of the time."""
+        """Return when the ordinary `searches` must end: after half of the time, if jobs follow."""
         has_jobs = any(each.takes_jobs for each in searches)
         return self.deadline - self.seconds_left / 2 if has_jobs and not self.job else self.deadline
 
-    def series(self, search: Search, report: Report | None) -> Series:
-        """Return the jobs that follow the ordinary `report` of `search`, or None for a `job`."""
-        report = report or Report.empty(search.scenario, search.properties, "runs")
-        return Series(search, report, self.goes_on)
+    def pool(self, every: Sequence[Series]) -> JobPool:
+        """Return a pool for the jobs of `every` series."""
+        has_suites = any(is_of_suite(each.search.scenario) for each in every)
+        return JobPool(
+            self.workers,
+            self.executor,
+            _agree,
+            may_spawn=bool(self.workers) or not has_suites,
+            why_alone="new interpreters might miss a patch; to use them, set the workers",
+            deadline=self.deadline,
+        )
 
     def run(
-        self, every: Sequence[Series], tick: Callable[[], None] = lambda: None
-    ) -> Generator[tuple[Series, Job], None, None]:
-        """Run the jobs of `every` series. Yield each job that brings news, after its series has it.
+        self, every: Sequence[Series], pool: JobPool, tick: Callable[[], None]
+    ) -> Generator[EndedJob | None, None, None]:
+        """Run the jobs of `every` series in `pool`. Yield each, or None while the next is running.
 
         `tick` is called a few times a second, and may raise `KeyboardInterrupt`.
         """
-        by_search = {id(each.search): each for each in every if each.search.takes_jobs}
-        with closing(self._results([*by_search.values()], tick)) as results:
-            for job, result in results:
-                series = by_search[id(job.search)]
-                if series.is_open and series.take(job, result):
-                    yield series, job
-                if not any(each.is_open for each in by_search.values()):
+        by_search = {id(each.search): each for each in every}
+        with closing(self._results(every, pool, tick)) as results:
+            for ended in results:
+                if ended is None:
+                    yield None
+                else:
+                    job, result = ended
+                    series = by_search[id(job.search)]
+                    yield EndedJob(series, job, series.is_open and series.take(job, result))
+                if not any(each.is_open for each in every):
                     return
 
     def _jobs(self, every: Sequence[Series], pool: JobPool) -> Iterator[Job]:
@@ -128,7 +148,9 @@ class LongCheck:
         limit = min(most, series.search.limit("seconds") or math.inf)
         return Job(series.search, self.seed, number, min(left, limit), left < limit, self.goes_on)
 
-    def _results(self, every: Sequence[Series], tick: Callable[[], None]) -> Any:
+    def _results(
+        self, every: Sequence[Series], pool: JobPool, tick: Callable[[], None]
+    ) -> Generator[tuple[Job, Any] | None, None, None]:
         """Yield each job with its `JobResult`, its exception, a `JobError` or `DIED`."""
 
         def wait() -> None:
@@ -136,30 +158,29 @@ class LongCheck:
             if self.seconds_left < -PATIENCE:
                 raise OutOfBudget
 
-        has_suites = any(is_of_suite(each.search.scenario) for each in every)
-        pool = JobPool(self.workers, self.executor, _agree, bool(self.workers) or not has_suites)
-        pool.why_alone = "new interpreters might miss a patch; to use them, set the workers"
-        pool.deadline = self.deadline
-        made: Any = pool.results(self._jobs(every, pool), wait)
-        if self.job is not None:
-            made = ((self._job(each, self.job), None) for each in every)
+        of_workers: Generator[tuple[Job, Any] | None, None, None]
+        if self.job is None:
+            of_workers = pool.results_and_pauses(self._jobs(every, pool), wait)
+        else:
+            of_workers = ((self._job(each, self.job), None) for each in every)
         try:
-            with closing(made):
-                for job, of_worker in made:
-                    result = of_worker
-                    if of_worker is None or isinstance(of_worker, JobError):
-                        result = self._run_here(job, tick, of_worker)
+            with closing(of_workers):
+                for ended in of_workers:
+                    if ended is None:
+                        yield None
+                        continue
+                    job, result = ended
+                    if result is None or isinstance(result, JobError):
+                        result = self._run_here(job, tick, result)
                     yield job, result
                     if isinstance(result, JobResult) and result.report.stopped == "interrupt":
                         raise KeyboardInterrupt
         except KeyboardInterrupt as error:
             self.is_interrupted = not isinstance(error.__cause__, OutOfBudget)
-            yield from error.results if isinstance(error, Interrupted) else ()
+            if isinstance(error, Interrupted):
+                yield from error.results
         except ClusterError as error:
-            yield from ((self._job(e, 0), error) for e in every if e.is_open)
-        finally:
-            for each in every:
-                each.report = each.report.with_warnings(pool.warnings)
+            yield from ((self._job(each, 0), error) for each in every if each.is_open)
 
     def _run_here(
         self, job: Job, tick: Callable[[], None], error: JobError | None

@@ -42,7 +42,7 @@ def reports_of(
     given: Mapping[str, Any],
     home: ModuleType | None,
 ) -> list[Report]:
-    """Return the reports on `groups`, or on the first of them if one is violated or interrupted.
+    """Return the reports on `groups`. After a violation or Ctrl-C, some may be empty.
 
     `options` are for `explore`, and `given` has the other keywords of `check`. `home` is as for
     `Search`. The caller has tried the first steps.
@@ -72,10 +72,10 @@ def reports_of(
     reports = []
     for each in queue:
         if each.report is None:
-            if runner.is_interrupted:
-                reports.append(Report.empty(each.scenario, each.properties, "interrupt"))
-            break
-        reports.append(_with_seed(each.report, runner.long) if runner.series else each.report)
+            stopped = "interrupt" if runner.is_interrupted else "done"
+            reports.append(Report.empty(each.scenario, each.properties, stopped))
+        else:
+            reports.append(_with_seed(each.report, runner.long) if runner.series else each.report)
     return reports
 
 

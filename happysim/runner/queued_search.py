@@ -83,6 +83,13 @@ class QueuedSearch:
         self.last_report = replace(report, verdicts=dict((verdicts | self._violations).values()))
         return self.last_report
 
+    def so_far(self) -> Report:
+        """Return its report, or else one with the violations that it has found."""
+        if self.report is not None:
+            return self.report
+        report = Report.empty(self.scenario, self.properties, "runs")
+        return replace(report, verdicts=report.verdicts | dict(self._violations.values()))
+
     def cut_short(self, cause: str) -> Report | None:
         """Return what is known if `cause` allows no further turn, or None if nothing is."""
         report = self.last_report

@@ -7,6 +7,9 @@ A search has at most three turns, and starts over in each:
 3. If it needs more, it goes on to its end, once all others have had their second turn.
 
 A turn is left out if no other search would gain by it. `turns.py` makes one.
+
+A long check should repeat little work, so a search has a first look and one more turn. Nothing
+waits for that, because the jobs of all searches run beside it (`running_jobs.py`).
 """
 
 from __future__ import annotations
@@ -14,7 +17,6 @@ from __future__ import annotations
 import enum
 import time
 from collections.abc import Sequence
-from contextlib import closing
 from dataclasses import replace
 from functools import partial
 from math import inf
@@ -25,7 +27,7 @@ from happysim.runner.queued_search import QueuedSearch
 from happysim.runner.samples import overrun_text
 from happysim.runner.turns import TurnJob, TurnLimits, take_turn
 from happysim.runner.worker_searches import SearchesAhead
-from happysim.sandbox.signals import sigterm_as_ctrl_c
+from happysim.sandbox.watchdog import end_with
 from happysim.search.check import preflight
 from happysim.spec.budget import SECONDS, Overrun
 from happysim.spec.policy import announcer_of
@@ -33,10 +35,13 @@ from happysim.spec.report import Report
 
 if TYPE_CHECKING:
     from happysim.runner.long_check import LongCheck
+    from happysim.runner.running_jobs import RunningJobs
     from happysim.runner.series import Series
 
 # The wall-clock seconds of a first look, and of the second turn of a search without a budget.
 FIRST_SECONDS, TURN_SECONDS = 1.0, SECONDS
+# In a long check, the first looks get this part of the time, but each at least so many seconds.
+_FIRST_LOOKS_SHARE, _FIRST_SECONDS_MIN = 1 / 25, 0.25
 # While enough searches wait, one of a suite gets one of so many shares of the time that is left.
 _SUITE_SHARES = 3
 
@@ -80,8 +85,10 @@ class Runner:
         self._ahead = SearchesAhead(workers, executor)
         self._is_interrupted = False
         self._queue: Sequence[QueuedSearch] = ()
-        # When the searches that would go on must leave the rest of a long check to its jobs.
-        self._jobs_begin = inf
+        # In a long check: its jobs, when they begin, and when the ordinary searches must end.
+        self._jobs: RunningJobs | None = None
+        self._jobs_begin = self._ordinary_end = inf
+        self._first_look_seconds = FIRST_SECONDS
 
     @property
     def is_interrupted(self) -> bool:
@@ -94,8 +101,11 @@ class Runner:
         return inf if self.long is None else max(1e-9, self.long.seconds_left)
 
     def close(self) -> None:
-        """Stop the workers that make searches in advance. A later search starts new ones."""
+        """Stop all workers. A later search starts new ones."""
         self._ahead.close()
+        if self._jobs is not None:
+            self._jobs.close()
+            self._jobs = None
 
     def try_first_steps(self, queued: QueuedSearch) -> None:
         """End `queued` with a report or an error if its `preflight` fails."""
@@ -116,9 +126,10 @@ class Runner:
     def run(self, queue: Sequence[QueuedSearch], awaited: QueuedSearch | None = None) -> None:
         """Give turns to the searches of `queue` until all have ended, or `awaited` has."""
         self._queue = queue
-        self._jobs_begin = self.long.ordinary_end(e.search for e in queue) if self.long else inf
-        if self.long is not None and self.long.job:
-            return
+        if self.long is not None:
+            if self.long.job:
+                return
+            self._plan_long_check(self.long)
         while pending := [each for each in queue if each.is_pending]:
             if self.is_interrupted:
                 self._end_all(pending)
@@ -127,12 +138,18 @@ class Runner:
                 return
             self._give_turn(min(pending, key=lambda each: each.turns))
 
+    def _plan_long_check(self, long: LongCheck) -> None:
+        self._ordinary_end = long.ordinary_end(each.search for each in self._queue)
+        self._jobs_begin = min(self._ordinary_end, time.perf_counter() + long.seconds_before_jobs)
+        share = _FIRST_LOOKS_SHARE * long.seconds_left / max(1, len(self._queue))
+        self._first_look_seconds = min(TURN_SECONDS, max(_FIRST_SECONDS_MIN, share))
+
     def _has_violation(self, queue: Sequence[QueuedSearch]) -> bool:
         """Return whether a violation in `queue` ends all work."""
+        if self._jobs is not None and self._jobs.has_stopped:
+            return True
         reports = (each.report for each in queue if each.report is not None)
-        verdicts = (verdict for report in reports for verdict in report.verdicts.values())
-        violations = (each for each in verdicts if each.broken and not each.of.must_break)
-        return self._stops_at_violation and next(violations, None) is not None
+        return self._stops_at_violation and any(report.has_failure for report in reports)
 
     # -- turns -------------------------------------------------------------------------------------
 
@@ -142,24 +159,33 @@ class Runner:
     def _limits_of(self, queued: QueuedSearch) -> TurnLimits:
         """Return the limits of the next turn of `queued`."""
         others = [each for each in self._queue if each.is_pending and each is not queued]
+        if self.long is not None:
+            return self._limits_in_long_check(queued, others)
         stage = self._stage_of(queued)
-        must_yield = stage <= Stage.BUDGET and any(
-            self._stage_of(e) <= Stage.BUDGET for e in others
-        )
+        are_others_due = any(self._stage_of(each) <= Stage.BUDGET for each in others)
+        must_yield = stage <= Stage.BUDGET and are_others_due
         seconds = inf
         if stage == Stage.FIRST_LOOK and others:
             seconds = FIRST_SECONDS
         elif must_yield and not queued.search.has_budget:
             seconds = TURN_SECONDS
-        # In a long check, the searches of a stage share the time that the jobs leave them.
-        sharing = 1 + sum(self._stage_of(each) <= max(stage, Stage.BUDGET) for each in others)
-        share = (self._jobs_begin - time.perf_counter()) / sharing
-        seconds = min(seconds, max(FIRST_SECONDS, share))
+        return TurnLimits(seconds, inf, must_yield)
+
+    def _limits_in_long_check(self, queued: QueuedSearch, others: list[QueuedSearch]) -> TurnLimits:
+        """Return the limits of the next turn of `queued`, while `others` are pending."""
+        share = (self._ordinary_end - time.perf_counter()) / (1 + len(others))
+        seconds = max(FIRST_SECONDS, share)
+        if self._awaits_first_look(queued) and any(map(self._awaits_first_look, others)):
+            seconds = self._first_look_seconds
         left = self.seconds_left
         if queued.search.is_of_suite:  # Its samples take no turns, so they must leave some time.
             later = self._queue[self._queue.index(queued) + 1 :]
             left /= min(1 + sum(each.is_pending for each in later), _SUITE_SHARES)
-        return TurnLimits(seconds, left, must_yield)
+        return TurnLimits(seconds, left)
+
+    def _awaits_first_look(self, queued: QueuedSearch) -> bool:
+        """Return whether the next turn of `queued` in a long check is the first of two."""
+        return queued.turns == 0 and self._first < Stage.TO_THE_END
 
     def _give_turn(self, queued: QueuedSearch) -> None:
         self.try_first_steps(queued)
@@ -171,7 +197,8 @@ class Runner:
         try:
             report = self._turn_of(queued)
         except KeyboardInterrupt:  # Outside the search itself, as while the scenario is built.
-            self._interrupt()
+            if self._jobs is None or not self._jobs.has_stopped:
+                self._interrupt()
         except Exception as error:
             self._fail(queued, error)
         else:
@@ -183,9 +210,9 @@ class Runner:
         """Return whether a long check has time for a longer turn of `queued` than its `last`."""
         if self.long is None:
             return True
-        has_time = time.perf_counter() < self._jobs_begin
-        is_longer = self._limits_of(queued).seconds > last.seconds
-        return has_time and is_longer and self._stage_of(queued) <= Stage.TO_THE_END
+        has_had_first_look = queued.turns == 1 and self._first < Stage.TO_THE_END
+        has_time = time.perf_counter() < self._ordinary_end
+        return has_had_first_look and has_time and self._limits_of(queued).seconds > last.seconds
 
     def _turn_of(self, queued: QueuedSearch) -> Report:
         """Let `queued` take its next turn, and return the report."""
@@ -203,7 +230,8 @@ class Runner:
             if report is None:
                 search = replace(queued.search, scenario=scenario, properties=unknown)
                 on_overrun = partial(self._tell_overrun, queued, display)
-                report = take_turn(search, self._limits_of(queued), listener, on_overrun)
+                on_pause = partial(self._look_at_jobs, display) if self.long else None
+                report = take_turn(search, self._limits_of(queued), listener, on_overrun, on_pause)
             report = report.with_warnings(self._ahead.warnings)
             report = queued.take(replace(report, verdicts={**known, **report.verdicts}))
         observer.on_turn(queued, report, scenario)
@@ -224,7 +252,12 @@ class Runner:
             for each in self._queue[self._queue.index(queued) :]
             if each.is_pending and each.turns == queued.turns and self.observer.suits_workers(each)
         ]
-        self._ahead.tick = lambda: display.update(lambda lasted: f"on a worker, {lasted:.0f} s")
+
+        def tick() -> None:
+            display.update(lambda lasted: f"on a worker, {lasted:.0f} s")
+            self._look_at_jobs(display)
+
+        self._ahead.tick = tick
         self._ahead.deadline = inf if self.long is None else self.long.deadline
         return self._ahead.report(later, lambda e: TurnJob.of(e.search, self._limits_of(e)))
 
@@ -255,46 +288,34 @@ class Runner:
 
     def run_jobs(self, queue: Sequence[QueuedSearch]) -> None:
         """Give jobs to the searches of `queue` until the long check ends."""
-        long, observer = self.long, self.observer
-        self.close()
+        self._ahead.close()
         self.series = []
-        if long is None or self.is_interrupted or self._has_violation(queue):
+        is_over = self.is_interrupted or self._has_violation(queue)
+        if self.long is None or (is_over and self._jobs is None):
             return
-        from happysim.runner.long_check import progress_text  # noqa: PLC0415 - for a quick start
-
-        searches = {
-            long.series(each.search, each.report): each
-            for each in queue
-            if each.report is not None or (long.job and each.is_pending)
-        }
-        every = self.series = [*searches]
-
-        def tick() -> None:
-            if observer.is_interrupted:
-                raise KeyboardInterrupt
-            display.update(lambda _: progress_text(every, long.seconds_left))
-
-        _keep_reports(searches)
+        jobs, self._jobs = self._started_jobs(queue), None
         try:
-            with sigterm_as_ctrl_c(), closing(long.run(every, tick)) as ended:
-                for series in () if long.job else every:
-                    observer.on_jobs(searches[series], series, None)
-                with observer.display(f"seed {long.seed}") as display:
-                    for series, job in ended:
-                        searches[series].report = series.report
-                        with display.paused():
-                            observer.on_jobs(searches[series], series, None if long.job else job)
-                            if series.error is not None:
-                                self._fail(searches[series], series.error)
-                        if self._has_violation(queue):
-                            break
-        except KeyboardInterrupt:
-            long.is_interrupted = True
-        _keep_reports(searches)
-        if long.is_interrupted:
+            jobs.finish(self.is_interrupted)
+        finally:
+            self.series = jobs.series
+        if self.long.is_interrupted:
             self._interrupt()
 
+    def _started_jobs(self, queue: Sequence[QueuedSearch]) -> RunningJobs:
+        from happysim.runner.running_jobs import RunningJobs  # noqa: PLC0415 - for a quick start
 
-def _keep_reports(searches: dict[Series, QueuedSearch]) -> None:
-    for series, queued in searches.items():
-        queued.report = series.report
+        assert self.long is not None
+        if self._jobs is None:
+            self._jobs = RunningJobs(self.long, self.observer, queue, self._stops_at_violation)
+        return self._jobs
+
+    def _look_at_jobs(self, display: Display) -> None:
+        """Let the jobs of a long check go on beside a search, and stop it if they end all work."""
+        if self.long is None or time.perf_counter() < self._jobs_begin:
+            return
+        jobs = self._started_jobs(self._queue)
+        jobs.look(display)
+        if self.long.is_interrupted or self.is_interrupted:
+            raise KeyboardInterrupt
+        if jobs.has_stopped:
+            end_with("seconds", "")

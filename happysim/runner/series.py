@@ -68,6 +68,7 @@ class Series:
 
     Attributes:
         report: That of the ordinary check, with the results of the jobs so far.
+        is_dropped: Whether the front end has no more use for it.
         error: The exception that has ended the series.
         findings: By outcome, name of the property and kind.
     """
@@ -75,6 +76,7 @@ class Series:
     search: Search
     report: Report
     goes_on: bool = False
+    is_dropped: bool = False
     error: Exception | None = None
     totals: JobTotals = field(default_factory=JobTotals)
     findings: dict[tuple[JobOutcome, str, str], Finding] = field(default_factory=dict)
@@ -84,15 +86,27 @@ class Series:
     # Whether a run has led to an error of the model itself, such as a property that raises.
     _has_misuse: bool = False
     _lost_in_a_row: int = 0
+    # The report of all jobs, and the properties whose violation by the ordinary check is counted.
+    _of_jobs: Report | None = None
+    _counted: set[str] = field(default_factory=set)
 
     def __post_init__(self) -> None:
-        for failure in failures_in(self.report):
-            self._add_failure(failure, 0)
+        self.take_ordinary(self.report)
+
+    def take_ordinary(self, report: Report) -> None:
+        """Take the `report` of the ordinary check, which may go on and bring a later one."""
+        for failure in failures_in(report):
+            if failure.prop.name not in self._counted:
+                self._counted.add(failure.prop.name)
+                self._add_failure(failure, 0)
+        if self._of_jobs is not None:
+            report = with_job(report, self._of_jobs)
+        self.report = self._with_conclusions(report) if self.totals.jobs else report
 
     @property
     def is_open(self) -> bool:
         """Whether another job may find something."""
-        if self.error or self._has_misuse or not self._has_runs:
+        if self.is_dropped or self.error or self._has_misuse or not self._has_runs:
             return False
         if not self.goes_on:
             return not self.findings and bool(open_in(self.report))
@@ -150,6 +164,7 @@ class Series:
         )
         self._states, self._has_runs = states, bool(more.steps) or more.stopped != "runs"
         self.report = with_job(self.report, more)
+        self._of_jobs = more if self._of_jobs is None else with_job(self._of_jobs, more)
         is_news = bool(decided)
         for failure in result.failures:
             verdict = replace(failure.verdict, notes=(*failure.verdict.notes, note))

@@ -12,6 +12,7 @@ from dataclasses import dataclass, fields, is_dataclass, replace
 from math import inf
 from typing import NamedTuple
 
+from happysim.kernel.contract import Exploration
 from happysim.runner.samples import as_sample
 from happysim.runner.worker_searches import Search
 from happysim.search.checked_search import Progress
@@ -19,7 +20,7 @@ from happysim.search.explore import explore
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.spec.budget import Budget, Overrun
 from happysim.spec.partial_samples import with_partial_samples
-from happysim.spec.policy import Policy, capabilities
+from happysim.spec.policy import Policy, announcer_of, capabilities
 from happysim.spec.report import Report
 from happysim.spec.scenario import Turn
 from happysim.spec.verdict import Verdict
@@ -61,19 +62,37 @@ class TurnJob:
         return take_turn(self.search, self.limits._replace(seconds_left=self.seconds))
 
 
+class _PausingProgress:
+    """The `progress` of a search that calls `on_pause` after the front end's `listener`."""
+
+    def __init__(self, listener: Progress | None, on_pause: Callable[[], None]) -> None:
+        self._listener, self._on_pause = listener, on_pause
+        if announce := announcer_of(listener):
+            self.found = announce
+
+    def __call__(self, counts: Exploration) -> None:
+        if self._listener is not None:
+            self._listener(counts)
+        self._on_pause()
+
+
 def take_turn(
     search: Search,
     limits: TurnLimits,
     progress: Progress | None = None,
     on_overrun: Callable[[Overrun], None] | None = None,
+    on_pause: Callable[[], None] | None = None,
 ) -> Report:
     """Make `search` within `limits`. The report has `stopped == "turn"` if it needs another turn.
 
-    `on_overrun` is called if it goes on after the default budget.
+    `on_overrun` is called if it goes on after the default budget. `on_pause` is called often
+    between its steps.
     """
+    if on_pause is not None:
+        progress = _PausingProgress(progress, on_pause)
     if search.budget is not None and search.has_budget:
         wants_proof = search.is_strict or search.limit("within") is not None
-        budget = Budget(search.budget, wants_proof, limits.must_yield, on_overrun)
+        budget = Budget(search.budget, wants_proof, limits.must_yield, on_overrun, on_pause)
         report = _explore(search, limits, progress, budget)
         if budget.has_yielded and report.stopped == "budget":
             report = replace(report, stopped="turn")

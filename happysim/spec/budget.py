@@ -102,6 +102,7 @@ class Budget:
         wants_proof: Whether only a search that is known to be endless is stopped.
         must_yield: Whether a search that would go on stops instead, because others are waiting.
         on_overrun: Is called once for each reason to go on.
+        on_pause: Is called often between two turns of the engine, when other work may be done.
         work: The work so far.
         outlook: The last one that the engine has given.
         overrun: Why the search has last gone on, or has yielded.
@@ -114,6 +115,7 @@ class Budget:
     wants_proof: bool = False
     must_yield: bool = False
     on_overrun: Callable[[Overrun], None] | None = None
+    on_pause: Callable[[], None] | None = None
     work: int = field(default=0, init=False)
     outlook: Outlook = field(default=Outlook.UNCLEAR, init=False)
     overrun: Overrun | None = field(default=None, init=False)
@@ -180,6 +182,8 @@ class Budget:
             self._next_reading = work + _WORK_PER_READING
             cpu, wall = time.process_time() - self._began[0], time.perf_counter() - self._began[1]
             self._time_used = max(cpu, _WALL_CLOCK_SHARE * wall) / self.cap_seconds
+            if self.on_pause is not None:
+                self.on_pause()
 
     def _go_on(self, awaited: Awaited, properties: list[Property]) -> Decision:
         if self.overrun is None or self.overrun.awaited is not awaited:

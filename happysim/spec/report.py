@@ -212,6 +212,11 @@ class Report:
         return [p for p, e in self.verdicts.items() if p.sort is not Sort.NO_RAISE and e.unknown]
 
     @property
+    def has_failure(self) -> bool:
+        """For the engine: whether a property is violated that is not meant to be."""
+        return any(each.broken and not each.of.must_break for each in self.verdicts.values())
+
+    @property
     def has_hung(self) -> bool:
         """For the engine: whether a call that did not return has ended the search."""
         return any(isinstance(getattr(note, "detail", None), Hang) for note in self.warnings)

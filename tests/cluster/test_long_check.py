@@ -35,7 +35,9 @@ from happysim import (
 from happysim.front.reporting.results import ResultStatus, result_of
 from happysim.runner import seeded_jobs
 from happysim.runner.long_check import LongCheck, seconds_of
+from happysim.runner.queued_search import QueuedSearch
 from happysim.runner.seeded_jobs import Job
+from happysim.runner.series import Series
 from happysim.runner.worker_searches import Search
 from happysim.spec.scenario import scenario_of
 from happysim.suites import Case, Suite
@@ -107,7 +109,7 @@ def test_jobs_reach_a_rare_state():
 
 def series_after(prop, jobs, by=None, **options):
     search = Search(prop.scenario, [prop], by, options)
-    series = LongCheck(0, 1).series(search, explore(prop.scenario, prop, by=by, **options))
+    series = Series(search, explore(prop.scenario, prop, by=by, **options))
     for job in (Job(search, 1, number) for number in range(1, jobs + 1)):
         series.take(job, job.run())
     return series
@@ -183,10 +185,10 @@ def test_a_job_that_hangs_is_named_and_does_not_pass():
         return World.of(Spinning("die"))
 
     check_ = LongCheck(time.perf_counter() + 30, 1, workers=1)
-    series = check_.series(
-        Search(scenario_of(table), [prop := always(table)(is_fine)], None, {}), None
-    )
-    assert len([*check_.run([series])]) == 1
+    search = Search(scenario_of(table), [prop := always(table)(is_fine)], None, {})
+    series = Series(search, QueuedSearch(search).so_far())
+    ended = filter(None, check_.run([series], check_.pool([series]), lambda: None))
+    assert sum(each.is_news for each in ended) == 1
     result = result_of(prop, series.report)
     assert result.status is ResultStatus.UNDECIDED
     assert re.search(r"job \d+ with the seed 1 did not end: Spinning.roll", result.text)

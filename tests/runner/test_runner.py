@@ -26,7 +26,7 @@ class Session(Observer):
             self.queue.append(QueuedSearch(Search(prop.scenario, [prop], None, {}, budget=budget)))
         monkeypatch.setattr(runner, "take_turn", self.take_turn)
 
-    def take_turn(self, search, limits, progress, on_overrun):
+    def take_turn(self, search, limits, progress, on_overrun, on_pause):
         (prop,) = search.properties
         allowed = min(limits.seconds, 20 if limits.must_yield and search.has_budget else inf)
         self.turns.append(f"{prop.name} {allowed:.0f}")
@@ -93,5 +93,13 @@ def test_in_a_long_check_the_searches_share_half_of_the_time(monkeypatch):
     shared = Runner(session)
     shared.long = LongCheck.of(2000, None, 1, 1, None)
     shared.run(session.queue)
-    assert session.turns == ["a 20", "b 1000", "a 1000"]
+    assert session.turns == ["a 20", "b 500", "a 1000"]
     assert session.ends == ["b None", "a seconds"]
+
+
+def test_a_long_check_repeats_only_short_first_looks(monkeypatch):
+    session = Session(monkeypatch, {"a": 25, "b": 25, "c": 5})
+    shared = Runner(session, first=Stage.FIRST_LOOK)
+    shared.long = LongCheck.of(150, None, 1, 1, None)
+    shared.run(session.queue)
+    assert session.turns == ["a 2", "b 2", "c 25", "a 37", "b 75"]
