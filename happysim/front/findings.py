@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from happysim.content.plain_text import count_of
 from happysim.errors import HappysimError
+from happysim.front.discovery.source_files import TRACE_FOLDER, trace_files
 from happysim.front.reporting.replay_text import verdict_of
 from happysim.front.reporting.reporter import Reporter, Shown
 from happysim.front.reporting.trace_commands import Origin
@@ -30,6 +31,10 @@ from happysim.trace.file.storage import read
 from happysim.trace.replay import Replayed, replay
 
 NO_MESSAGE = "it has no message, so all its bugs count as one; return a text instead of False"
+# The folder of the traces that a project keeps as tests.
+_KEPT_FOLDER = "traces"
+# The replays of saved traces get this part of the check's time, and at least so many seconds.
+_REPLAY_SHARE, _REPLAY_SECONDS_MIN = 0.25, 1.0
 
 
 class Source(NamedTuple):
@@ -118,19 +123,20 @@ class Findings:
 
     def replay_saved(
         self,
-        paths: Iterable[Path],
         root: Path,
+        folder: Path | None,
         searches: Sequence[tuple[Search, Hashable]],
-        seconds: float,
+        check_seconds: float,
     ) -> None:
-        """Replay those of the traces at `paths` that belong to `searches`, each with its group.
+        """Replay the saved traces of `searches`, each of which comes with its group.
 
-        Stop after `seconds`.
+        The traces are in the usual folders of the project at `root`, or in `folder`. They get a
+        part of the `check_seconds`.
         """
-        watchdog = Watchdog(seconds, None)
+        watchdog = Watchdog(max(_REPLAY_SECONDS_MIN, _REPLAY_SHARE * check_seconds), None)
         try:
             with watchdog, interruptible():
-                for path in paths:
+                for path in _saved_traces(root, folder):
                     self._replay(path, root, searches)
         except KeyboardInterrupt:
             if watchdog.ended is None:
@@ -269,6 +275,17 @@ class Findings:
     def in_order(self) -> list[Entry]:
         """Return the entries, the new ones first."""
         return sorted(self.entries.values(), key=lambda entry: entry.is_known)
+
+
+def _saved_traces(root: Path, folder: Path | None) -> list[Path]:
+    """Return the traces of the project at `root` and of `folder`, each once."""
+    base = Path() if root == Path.cwd() else root
+    folders = filter(None, (base / _KEPT_FOLDER, base / TRACE_FOLDER, folder))
+    paths = (path for each in folders if each.is_dir() for path in trace_files(each))
+    unique: dict[Path, Path] = {}
+    for path in paths:
+        unique.setdefault(path.resolve(), path)
+    return [*unique.values()]
 
 
 def _details(entry: Entry) -> str:

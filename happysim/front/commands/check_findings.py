@@ -7,7 +7,6 @@ from collections.abc import Collection, Sequence
 from pathlib import Path
 
 from happysim.front.commands.scenario_search import ScenarioSearch
-from happysim.front.discovery.source_files import TRACE_FOLDER, trace_files
 from happysim.front.findings import Findings, Source
 from happysim.front.findings_output import findings_fields, markdown_lines
 from happysim.front.long_checks import common_name, job_totals
@@ -17,11 +16,6 @@ from happysim.front.reporting.reporter import Reporter, Shown
 from happysim.front.reporting.trace_commands import quoted
 from happysim.runner.series import Series
 from happysim.spec.property import Property
-
-# The folder of the traces that a project keeps as tests.
-_KEPT_FOLDER = "traces"
-# The replays of saved traces get this part of the check's time, and at least so many seconds.
-_SHARE, _SECONDS_MIN = 0.25, 1.0
 
 
 class CheckFindings:
@@ -34,13 +28,8 @@ class CheckFindings:
         self._findings = Findings(reporter, knows_saved=not options.job)
         self._append("")  # So that a wrong path does not cost a night.
         if not (options.job or options.exitfirst):
-            folders = filter(None, (Path(_KEPT_FOLDER), Path(TRACE_FOLDER), options.save))
-            paths = (path for folder in folders if folder.is_dir() for path in trace_files(folder))
-            unique = {path.resolve(): path for path in paths}.values()
             groups = [(each.search, each.group) for each in searches]
-            self._findings.replay_saved(
-                unique, Path.cwd(), groups, max(_SECONDS_MIN, _SHARE * options.duration)
-            )
+            self._findings.replay_saved(Path.cwd(), options.save, groups, options.duration)
 
     @property
     def has_new(self) -> bool:

@@ -255,7 +255,13 @@ class SharedSearches(Observer):
         counts = len(queue), len(left), len({*numbers.values()})
         long = runner.long = share_of(config, self.chosen.given, *counts)
         self._awaited = None
-        findings = self._findings = Findings(reporter_of(config), knows_saved=False)
+        # A trace of a test with fixtures is replayed only by that test.
+        needs_fixtures = any(origin_of(each.items[0]).test for each in queue)
+        knows_saved = long.goes_on and not (long.job or needs_fixtures)
+        findings = self._findings = Findings(reporter_of(config), knows_saved)
+        if knows_saved:
+            groups = [(each.search, key_of(each.items[0])) for each in queue]
+            findings.replay_saved(config.rootpath, self._saved.folder, groups, long.seconds_left)
         runner.run(queue)
         limit = self.failures.seconds
         try:
