@@ -88,7 +88,7 @@ class QueuedSearch:
         if self.report is not None:
             return self.report
         report = Report.empty(self.scenario, self.properties, "runs")
-        return replace(report, verdicts=report.verdicts | dict(self._violations.values()))
+        return replace(report, verdicts={**report.verdicts, **dict(self._violations.values())})
 
     def cut_short(self, cause: str) -> Report | None:
         """Return what is known if `cause` allows no further turn, or None if nothing is."""
