@@ -13,6 +13,7 @@ from happysim.content.as_code import print_as_code
 from happysim.errors import ScenarioError
 from happysim.model.crash_point import PATTERN, CrashPoint
 from happysim.model.disk import LIES_KEPT, Atlas, budget_of
+from happysim.model.draws import SITE, draws_in
 
 unlimited = math.inf
 """A budget of `Faults` that never runs out."""
@@ -122,6 +123,7 @@ _ONE_READING = r"(?:(?:impl )?-?\d+|full)"
 _READING = re.compile(QUOTED + rf"| reading (?P<text>{_ONE_READING}(?:, {_ONE_READING})*)$")
 _CRASHING = re.compile(QUOTED + rf"| crashing (?P<text>{PATTERN})$")
 _CHOOSING = re.compile(QUOTED + r"| choosing (?P<text>.*)$")
+_DRAWING = re.compile(QUOTED + rf"| drawing (?P<text>{SITE}.*)$")
 
 
 @dataclass(frozen=True, repr=False)
@@ -161,6 +163,8 @@ class Choice:
         reading: The handler's clock readings in a simulation, in nanoseconds, as text.
         at: The virtual time of the step in a simulation, in nanoseconds. Ignored by `==`.
         crashing: Where the node crashes inside the handler, if it does: `at sync 2 losing 1`.
+        drawing: The random draws of a simulated program in this step, each after its site:
+            `client.choice#91bc 3 of 6`.
     """
 
     kind: Kind
@@ -171,6 +175,7 @@ class Choice:
     reading: str = ""
     at: int | None = field(default=None, compare=False)
     crashing: str = ""
+    drawing: str = ""
 
     @classmethod
     def parse(cls, text: str, at: int | None = None) -> Choice | None:
@@ -179,9 +184,15 @@ class Choice:
         kind = _KINDS.get(word)
         if kind is None:
             return None
-        choosing = reading = crashing = ""
+        choosing = reading = crashing = drawing = ""
         if kind in OF_HANDLERS and " crashing " in body:
             body, crashing = _split(body, _CRASHING)
+        if kind in OF_HANDLERS and " drawing " in body:
+            body, drawing = _split(body, _DRAWING)
+            try:
+                draws_in(drawing)
+            except ValueError:
+                return None
         if not kind.is_timed:
             body, reading = _split(body, _READING)
             body, choosing = _split(body, _CHOOSING)
@@ -194,7 +205,7 @@ class Choice:
             node, _, what = body.partition(" -> ")
         elif kind in _OF_PROCESSES:
             node, _, what = body.partition(" ")
-        made = cls(kind, node, source, what, choosing, reading, at, crashing)
+        made = cls(kind, node, source, what, choosing, reading, at, crashing, drawing)
         return made if str(made) == text else None
 
     @property
@@ -251,6 +262,8 @@ class Choice:
             words.append(f"choosing {self.choosing}")
         if self.reading:
             words.append(f"reading {self.reading}")
+        if self.drawing:
+            words.append(f"drawing {self.drawing}")
         if self.crashing:
             words.append(f"crashing {self.crashing}")
         return " ".join(word for word in words if word)

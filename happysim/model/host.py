@@ -17,6 +17,7 @@ from happysim.content.freeze import Frozen, freeze, freeze_plain
 from happysim.content.stable_set import listed_in_order
 from happysim.errors import DiskFull, NoClock, NothingToChoose, ProtocolError
 from happysim.model.disk import DAMAGED, TORN, BadRecord
+from happysim.model.draws import Draw, draws_in, take_answer
 from happysim.model.host_random import HostRandom
 from happysim.model.latency import NS_PER_S
 from happysim.model.message import freeze_message
@@ -50,6 +51,7 @@ class Host:
         "_closed",
         "_delays",
         "_disk_is_full",
+        "_draws_left",
         "_events",
         "_forged",
         "_no_clock",
@@ -75,6 +77,7 @@ class Host:
         picks: Sequence[int] = (),
         sender: str | None = None,
         operation: Operation | None = None,
+        drawing: str = "",
     ) -> None:
         self._site = site
         self._where = where
@@ -89,6 +92,8 @@ class Host:
         self._events: tuple[tuple[str, str, Frozen], ...] = ()
         # The recorded readings to replay: clock values, and "full" for a full disk.
         self._readings: tuple[int | str, ...] = ()
+        # The recorded draws of a simulated program, to replay.
+        self._draws_left = list(draws_in(drawing)) if drawing else None
         self._disk_is_full = False
         self._bad_records: tuple[BadRecord, ...] = ()
         self._forged: tuple[tuple[str, str, Frozen], ...] = ()
@@ -417,6 +422,10 @@ class Host:
         self._options.append([freeze(option)])
         if len(self._picks) < len(self._options):
             self._picks.append(0)
+
+    def _value_of(self, wanted: Draw) -> int | None:
+        """Return the value for the draw `wanted` of a simulated program, or None if it has none."""
+        return take_answer(self._draws_left or [], wanted)
 
     def _distinct(self, options: Iterable[_T], where: str) -> tuple[list[_T], list[Frozen]]:
         """Return the distinct `options` and their frozen forms, in order."""

@@ -62,6 +62,9 @@ class ProgramEffort:
 class ProgramControl(Protocol):
     """The operations that a search performs on the programs (asyncio processes) of one world."""
 
+    # Whether each step records its random draws by their sites, as in a simulation.
+    draws_by_site: bool
+
     @property
     def has_servers(self) -> bool:
         """True if the programs talk to a real server process, such as a database."""

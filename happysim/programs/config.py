@@ -38,6 +38,13 @@ class VerdictNotes:
     changed: set[str] = field(default_factory=set)
 
 
+@dataclass
+class DrawRule:
+    """Whether the programs of a world draw `by_site`, as in a simulation; see `model/draws.py`."""
+
+    by_site: bool = False
+
+
 class RealClocks(NamedTuple):
     """The readings of the real clocks at which the virtual ones start."""
 
@@ -104,6 +111,7 @@ class ProgramConfig:
     # True for the form `BY_HASH`, in which a simulation fingerprints its states.
     orders_by_hash: bool = False
     notes: VerdictNotes = field(default_factory=VerdictNotes)
+    draws: DrawRule = field(default_factory=DrawRule)
     # The names of the world's nodes and scripts, and of its scripts alone.
     others: tuple[str, ...] = ()
     scripts: tuple[str, ...] = ()
@@ -119,6 +127,7 @@ def in_one_world(configs: Sequence[ProgramConfig], **world: Any) -> list[Program
     names = tuple(each.name for each in configs)
     ownership = reduce(or_, (each.ownership for each in configs))
     shared: dict[str, Any] = {"names": names, "ownership": ownership, "notes": VerdictNotes()}
+    shared["draws"] = DrawRule()
     shared["targets"] = tuple(
         (each.name, (each.target, each.arguments)) for each in configs if each.server is None
     )

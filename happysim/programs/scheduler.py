@@ -14,6 +14,7 @@ from abc import abstractmethod
 from collections.abc import Sequence
 from typing import NamedTuple, Protocol, TypeVar
 
+from happysim.model.draws import Draw
 from happysim.programs.packets import End, Peers, Port
 
 _T = TypeVar("_T")
@@ -47,6 +48,10 @@ class Scheduler(Protocol):
     @abstractmethod
     def sample(self, outcomes: int) -> int:
         """Return a random number in `range(outcomes)`. A search tries all, or some if many."""
+
+    def draw(self, wanted: Draw) -> int:
+        """Return the value for the draw `wanted`, which has a usual one. Only simulations ask."""
+        return wanted.value
 
     def seed(self) -> int:
         """Return a seed for a generator whose draws are not branched on, or 0 for the default."""

@@ -363,7 +363,7 @@ class Controls:
     def _observe_fault(self, kind: Kind, live: LiveNode, what: str = "") -> None:
         """Record a fault injected into a node, and check the properties that it may affect."""
         # No handler ran, so there are no random choices or clock readings to record.
-        live.host.picks, live.host.readings = [], []
+        live.host.picks, live.host.readings, live.host.draws = [], [], []
         self.last_fault_at = self.now
         self.struck.add(kind)
         if live.observe is not None:

@@ -200,6 +200,8 @@ class ScriptedSimulation(Simulation):
         has_timing = self.initial_world.tables.declared.timing is not None
         if made is not None and (has_timing or not wanted.reading):
             made = replace(made, reading=wanted.reading)
+        if made is not None and wanted.drawing:  # It may have spelled a value differently.
+            made = replace(made, drawing=wanted.drawing)
         if made != wanted:
             raise ScheduleError(f"happened differently: {made}")
 
@@ -254,7 +256,7 @@ class ScriptedSimulation(Simulation):
             live = self._process(wanted.node)
             if not isinstance(live, ScriptedNode):
                 raise Impossible(f"{wanted.node} is a client script")
-            live.host.expect(wanted.choosing, wanted.reading)
+            live.host.expect(wanted)
             NODE_STEPS[kind](self, live, wanted.what)
 
     def _process(self, name: str) -> Process:
@@ -290,7 +292,7 @@ class ScriptedSimulation(Simulation):
             raise Impossible("a partition holds it back")
         if isinstance(live, ScriptedNode):
             check_free(live)
-            live.host.expect(wanted.choosing, wanted.reading)
+            live.host.expect(wanted)
         route.deliver(pending)
 
     def _inject_network_fault(self, wanted: Choice) -> None:

@@ -189,6 +189,8 @@ class Scenario:
     # For a trace of an earlier release: the programs of a suite pause at every lock and poll on
     # time, and their clients do not wait between calls.
     has_old_pace: bool = field(default=False, compare=False, repr=False, kw_only=True)
+    # For a trace of an earlier release: a simulated program's draws come from a single stream.
+    has_old_draws: bool = field(default=False, compare=False, repr=False, kw_only=True)
     # Whether daemons go on after the other programs have ended, as liveness assumes.
     is_endless: bool = field(default=False, compare=False, repr=False, kw_only=True)
     # Whether an exception ends a run, or crashes its node.
@@ -325,6 +327,9 @@ class Scenario:
         if not worlds:
             raise ScenarioError(f"{self} returned no worlds; return at least one")
         worlds = {name: self._in_form(each) for name, each in worlds.items()}
+        for world in worlds.values():
+            if self.has_old_draws and world.tables.programs is not None:
+                world.tables.programs.draws_by_site = False
         first = next(iter(worlds.values()))
         name, times = Counter(map(str, worlds)).most_common(1)[0]
         if times > 1:

@@ -37,7 +37,7 @@ class Event(NamedTuple):
     "fill" and "free" are of its disk, and "invoke" is a script's request. `what` is a frozen
     message, a timer, an action or `BoundAction`, a disk fault, or the class to restart as.
     `readings` has the result of each clock read by the handler, in nanoseconds, and "full" for each
-    sync of a full disk. `stamp` is set by a causal network.
+    sync of a full disk. `stamp` is set by a causal network. `drawing` is as in a `Choice`.
     """
 
     kind: str
@@ -46,6 +46,7 @@ class Event(NamedTuple):
     operation: Operation | None = None
     readings: tuple[int | str, ...] = ()
     stamp: Stamp | None = None
+    drawing: str = ""
 
     @property
     def text(self) -> str:

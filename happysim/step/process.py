@@ -144,10 +144,10 @@ class NodeProcess:
         actions = self.kind.happysim_handlers.actions
         if state.status != UP or not (state.timers or actions):
             return []
-        events = [_new(Event, ("fire", timer, "", None, (), None)) for timer in state.timers]
+        events = [_new(Event, ("fire", timer, "", None, (), None, "")) for timer in state.timers]
         for action in actions.values():
             for step in self._enabled(action, state):
-                events.append(_new(Event, ("act", step, "", None, (), None)))
+                events.append(_new(Event, ("act", step, "", None, (), None, "")))
         return events
 
     def _enabled(self, action: Action, state: NodeState) -> tuple[str, ...]:
@@ -387,13 +387,13 @@ class NodeProcess:
         log: MomentLog | None = None,
     ) -> tuple[Outcome, list[list[Frozen]], tuple[int, ...]]:
         # Unpacking is faster than reading the fields of a named tuple one by one.
-        kind, what, source, operation, readings, _ = event
+        kind, what, source, operation, readings, _, drawing = event
         was, before, timers, _, bad_records, _, version, is_full, past, clock = state
         sandbox = self._sandboxes.get(name) or self._sandbox_of(name)
         where = sandbox.where
         node = self._thaw(before)
         new_host = Host if log is None else log.hosts_of(node)
-        host = new_host(self.site, where, timers, picks, source or None, operation)
+        host = new_host(self.site, where, timers, picks, source or None, operation, drawing)
         carried = self._handler_arguments(host, kind, what, state) if kind != "deliver" else ()
         host._readings, host._bad_records, host._disk_is_full = readings, bad_records, is_full
         syncs: list[Sync] = []

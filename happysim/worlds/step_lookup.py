@@ -209,7 +209,7 @@ def moves_like(tables: Tables, slot: int, cell: int, wanted: Choice) -> Iterator
             for effect in effects:
                 choice = effect.choice
                 if wanted.reading:
-                    choice = replace(choice, reading=wanted.reading)
+                    choice = replace(choice, reading=wanted.reading, drawing=wanted.drawing)
                 yield tables.move(slot, rest, effect._replace(choice=choice), source)
 
 
@@ -246,7 +246,7 @@ def _effects(
             yield tables.effects_of(slot, state, event, _bare(wanted), FREE), rest, source
     elif wanted.kind in (Kind.FIRE, Kind.ACT, Kind.START, Kind.INVOKE):
         event = event_of(process, value, wanted)
-        if event._replace(readings=()) not in tables.events(slot, state):
+        if event._replace(readings=(), drawing="") not in tables.events(slot, state):
             return
         if wanted.crashing or uncached:
             yield tables.effects_of(slot, state, event, _bare(wanted), FREE), inbox, NOWHERE
@@ -263,7 +263,7 @@ def _effects(
 
 def _bare(choice: Choice) -> Choice:
     """Return `choice` without its time, its random picks, and its clock or disk readings."""
-    return replace(choice, choosing="", reading="", at=None)
+    return replace(choice, choosing="", reading="", drawing="", at=None)
 
 
 def event_of(
@@ -279,7 +279,7 @@ def event_of(
     readings = readings_of(choice)
     if envelope is not None:
         _, _, message, operation, _, stamp = envelope
-        return Event("deliver", message, choice.source, operation, readings, stamp)
+        return Event("deliver", message, choice.source, operation, readings, stamp, choice.drawing)
     if choice.kind in (Kind.CRASH, Kind.RESTART):
         assert isinstance(process, NodeProcess)
         assert isinstance(state, NodeState)
@@ -287,7 +287,7 @@ def event_of(
         event = next(each for each in ways if each.text == choice.what)
         return event._replace(readings=readings)
     what = None if choice.kind is Kind.INVOKE else choice.what or None
-    return Event(choice.kind.value, what, readings=readings)
+    return Event(choice.kind.value, what, readings=readings, drawing=choice.drawing)
 
 
 def readings_of(choice: Choice) -> tuple[int | str, ...]:

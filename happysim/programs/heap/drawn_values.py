@@ -8,6 +8,7 @@ which other code holds a copy. A saved process id becomes the program's.
 
 from __future__ import annotations
 
+import linecache
 import os
 import random  # noqa: TID251 - its generators are seeded
 import re
@@ -44,6 +45,7 @@ _PREFIX = 8
 _PID = sandboxed(None, os.getpid)
 _TEXT_MAX, _UUID_BYTES = 300, 16
 _HEX = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|([0-9a-f]{2}){4,}")
+_SEEDS = re.compile(r"\.(seed|setstate)\(")
 _LOOKS_RANDOM = re.compile(r"[0-9a-f]{8}|\A(?=.*\d)[\w+/=-]{16,}\Z|[\x80-\xff]", re.ASCII)
 _OF_SECRET = re.compile(r"key|secret|passw|token|salt|seed|nonce|auth|sign", re.IGNORECASE)
 _OF_PID = re.compile(r"pid|process", re.IGNORECASE)
@@ -91,7 +93,7 @@ class DrawnValues:
     """Finds the random values that the program `config` can reach, and notes the shared ones."""
 
     def __init__(self, config: ProgramConfig, found: Reachable) -> None:
-        self._config, self._pid = config, str(os.getpid())
+        self._config, self._found, self._pid = config, found, str(os.getpid())
         # The libraries' ids and unseeded generators.
         self.own: list[_Value] = []
         self._with_pid = self._places_with_pid(found)
@@ -242,6 +244,21 @@ class DrawnValues:
         lines = [stack[0], *[each for each in stack if self._owner(each.module) is Owner.USER][:1]]
         texts = (f"{each.file.rpartition('/')[2]}, line {each.number}" for each in lines)
         return ", called from ".join(dict.fromkeys(texts))
+
+    @cached_property
+    def unseeded(self) -> list[random.Random]:
+        """The generators that were made without a seed, in a file that seeds none."""
+        places = self._found.places
+        if not any(type(place) is Generator for place in places):
+            return []
+        held = [entry for entry in _entries(places) if type(entry.value) is random.Random]
+        return [
+            entry.value
+            for entry in held
+            for value in self._by_source(entry, self._found)
+            if value.function == "random.Random" and value.is_certain
+            if not _SEEDS.search("".join(linecache.getlines(value.draw.stack[0].file)))
+        ]
 
     def draw_again(self, life: str, pid: int) -> None:
         """Replace the libraries' ids in the current run, whose process id is `pid`.

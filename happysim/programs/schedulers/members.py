@@ -29,6 +29,7 @@ def joint(configs: Sequence[ProgramConfig]) -> tuple[ProgramSearch, list[Member]
 def timed(configs: Sequence[ProgramConfig]) -> tuple[ProgramSearch, list[Member]]:
     """Return the state space of the programs `configs`, and a node for each, for a simulation."""
     search = ProgramSearch(configs)
+    search.draws_by_site = not configs[0].orders_by_hash
     ports = functools.cache(functools.partial(_first_ports, search))
     held = {"_first_ports": ports, "happysim_control": search}
     return search, [

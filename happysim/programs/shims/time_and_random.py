@@ -10,13 +10,16 @@ from typing import Any, NoReturn
 from weakref import WeakSet, ref
 
 from happysim.errors import DeterminismError
+from happysim.model.draws import TOKEN_BITS
 from happysim.model.note import UNIQUE_DRAWS, approximation, assumption, sampled
 from happysim.programs.frames import callers, is_aside, own_caller, package_of, place
 from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.heap.patches import Patches
 from happysim.programs.net.network_loop import ProgramLoop
+from happysim.programs.shims.draw_sites import StepDraws
 from happysim.programs.shims.files.virtual_disk import VirtualDisk
 from happysim.programs.shims.shim_errors import reject_if_accident, watch_accidents
+from happysim.programs.shims.unseeded_generators import redirect
 from happysim.programs.threads.locks import Locks
 from happysim.sandbox.clock_log import WALL_CLOCKS
 from happysim.sandbox.intercept import InterceptedCall, Sandbox, here
@@ -70,6 +73,8 @@ class ProgramSandbox(VirtualSystem, Sandbox):
         # The handlers of `logging` that store the run's records where the program can read them.
         self.listeners: list[Any] = []
         self.uniques = self.wide_draws = self._step_seed = 0
+        # The draws of the current step, if they are recorded by their sites.
+        self._step_draws: StepDraws | None = None
         self.uniques_of: dict[int, int] = {}
         # The objects whose `id` the program has asked for, in order.
         self.identified: list[Any] = []
@@ -82,6 +87,14 @@ class ProgramSandbox(VirtualSystem, Sandbox):
         self.at_end: list[Callable[[], None]] = []
         # The run's live SQLite connections and cursors, or None until it has one.
         self.of_sqlite: WeakSet[Any] | None = None
+
+    def begin_step(self) -> None:
+        """Forget the records and the draws of the last step."""
+        self.records, self.wide_draws, self._step_draws = [], 0, None
+
+    def _draws_by_site(self) -> StepDraws:
+        self._step_draws = self._step_draws or StepDraws(self.loop.config.ownership)
+        return self._step_draws
 
     def permit(self, reach: InterceptedCall) -> None:
         loop = self.loop
@@ -111,6 +124,8 @@ class ProgramSandbox(VirtualSystem, Sandbox):
         except Exception as error:
             reject_if_accident(self.loop, error)
             raise
+        if reach.name == "Random.seed" and self.loop.config.draws.by_site:
+            redirect(real.__self__)  # type: ignore[attr-defined]
         return super().answer(reach, real, *args, **kwargs) if found is NotImplemented else found
 
     def reject_outside_thread(self, thread: Any) -> NoReturn:
@@ -153,9 +168,14 @@ class ProgramSandbox(VirtualSystem, Sandbox):
         It is sampled if there are too many `outcomes` to explore them all.
         """
         scheduler = self.loop.scheduler
+        if outcomes <= 1:
+            return 0
+        if outcomes > OUTCOMES_MAX:
+            self._note_sampled(f"draws from more than {OUTCOMES_MAX} outcomes")
+        if self.loop.config.draws.by_site:
+            return self._draws_by_site().below(scheduler, outcomes)
         if outcomes <= OUTCOMES_MAX:
-            return scheduler.sample(outcomes) if outcomes > 1 else 0
-        self._note_sampled(f"draws from more than {OUTCOMES_MAX} outcomes")
+            return scheduler.sample(outcomes)
         self.wide_draws += 1
         if self.wide_draws <= _WIDE_DRAWS_MAX:
             return scheduler.sample(outcomes)
@@ -193,7 +213,11 @@ class ProgramSandbox(VirtualSystem, Sandbox):
         if self.loop.config.servers and (thread := self.loop.threads.number):
             self.uniques_of[thread] = count = self.uniques_of.get(thread, 0) + 1
             drawn = f"{drawn.rpartition(' ')[0]} {thread} {count}"
-        return shake_128(drawn.encode()).digest(length)
+        source = shake_128(drawn.encode())
+        if self.loop.config.draws.by_site:
+            usual = int.from_bytes(source.digest(TOKEN_BITS // 8))
+            return self._draws_by_site().unique(self.loop.scheduler, length, usual)
+        return source.digest(length)
 
 
 def program_id(thing: object) -> int:

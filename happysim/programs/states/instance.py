@@ -34,6 +34,7 @@ from happysim.programs.shims.captures import follow_streams, isolate_fixture
 from happysim.programs.shims.files.virtual_disk import Disk, VirtualDisk
 from happysim.programs.shims.table import install_shims
 from happysim.programs.shims.time_and_random import ProgramSandbox
+from happysim.programs.shims.unseeded_generators import redirect
 from happysim.programs.states.cancellation import cancellable
 from happysim.programs.states.error_location import with_location
 from happysim.programs.states.isolation import Isolation
@@ -234,7 +235,7 @@ class Instance:
         loop.scheduler, loop.yields = scheduler, may_arrive is not None
         loop.may_fire, loop.may_arrive = bool(may_fire), bool(may_arrive)
         network.sent, network.written, loop.clock.answers = [], {}, {}
-        self.sandbox.records, self.sandbox.wide_draws = [], 0
+        self.sandbox.begin_step()
         self.has_turned = kind not in (PACKET, DUE)
         try:
             self._deliver(kind, what)
@@ -290,6 +291,9 @@ class Instance:
         sandboxed(
             None, self.isolation.drawn.draw_again, f"{config.name} {boots}", self.sandbox.pid()
         )
+        if config.draws.by_site:
+            for generator in sandboxed(None, lambda: self.isolation.drawn.unseeded):
+                redirect(generator)
         context = self.isolation.context.copy()
         body: Callable[[], None] = loop.serve
         if config.is_plain:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any, NoReturn, TypeVar, cast
 
+from happysim.model.draws import Draw
 from happysim.programs.packets import End, Port
 from happysim.programs.scheduler import UNSCHEDULED, Scheduler
 
@@ -65,6 +66,9 @@ class RecordingScheduler(Scheduler):
 
     def sample(self, outcomes: int) -> int:
         return int(self._answer("sample", outcomes))
+
+    def draw(self, wanted: Draw) -> int:
+        return int(self._answer("draw", wanted))
 
     def seed(self) -> int:
         return int(self._answer("seed"))

@@ -55,7 +55,8 @@ def shrink(
 
     Under a `Timing`, the result is a timed run that the timing allows, and is not proved minimal.
     Its clocks are exact and its messages quick, unless the violation needs otherwise. A simulated
-    run goes to `shrink_in_time` under a `Timing`, or if its property reads the time.
+    run goes to `shrink_in_time` under a `Timing`, if its property reads the time, or if its
+    programs draw random numbers.
 
     A random run of programs first loses needless faults, clients, calls and idle periods.
 
@@ -121,7 +122,7 @@ def _needs_simulation(broken: Broken) -> bool:
         return False
     if scenario.tables.declared.timing is not None:
         return True
-    if schedule[-1].kind is Kind.WAIT:
+    if schedule[-1].kind is Kind.WAIT or any(choice.drawing for choice in schedule):
         return True
     worlds = () if broken.of.sort is Sort.EVENTUALLY else run_of(broken).worlds
     return any(isinstance(each, TimedWorld) and each.is_time_read for each in worlds)

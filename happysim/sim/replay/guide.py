@@ -17,10 +17,12 @@ from itertools import pairwise
 
 from happysim.model.choice import OF_CUTS, Choice, Kind
 from happysim.model.clock import is_clock_start
+from happysim.model.draws import Draw
 from happysim.model.message_class import message_class
 from happysim.sim.fault_text import pairs_of
 from happysim.sim.replay.fault_events import FAULT_KINDS, crashes_apart
 from happysim.sim.replay.floating_crash import FloatingCrash
+from happysim.sim.replay.recorded_draws import RecordedDraws, Site
 from happysim.sim.runtime.event_queue import NS
 from happysim.worlds.world import World
 
@@ -61,6 +63,8 @@ class Guide:
     # Whether connected objects keep their own clocks, as in a trace of an earlier version.
     counts_ticks: bool = False
     clock_starts: Sequence[Choice] = ()
+    # For each site of a draw whose line has been edited: the site under which it was recorded.
+    renamed_sites: Mapping[Site, Site] = field(default_factory=dict)
     _firings: dict[tuple[str, str], list[int]] = field(default_factory=dict)
     _fired: Counter[tuple[str, str, int]] = field(default_factory=Counter)
     _picks: dict[tuple[str, int], list[str]] = field(default_factory=dict)
@@ -164,6 +168,15 @@ class Guide:
         """
         waiting = self._picks.get((node, now))
         return waiting.pop(0) if waiting else ""
+
+    @cached_property
+    def draws(self) -> RecordedDraws:
+        """The random draws of programs that are still to be repeated."""
+        return RecordedDraws(((step.at or 0, step) for step in self.schedule), self.renamed_sites)
+
+    def value_of(self, program: str, wanted: Draw, now: int) -> int | None:
+        """Use up the recorded value for the draw `wanted` at the time `now`, or return None."""
+        return self.draws.take(program, wanted, now)
 
     def trip(self, source: str, target: str, text: str, now: int) -> tuple[bool, int | None]:
         """Return whether the same message was recorded at time `now`, and the latency to use.

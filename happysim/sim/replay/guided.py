@@ -19,6 +19,7 @@ from happysim.content.prng import Random
 from happysim.errors import HappysimError
 from happysim.model.choice import Choice, Kind
 from happysim.model.declared import Window, is_of_stream
+from happysim.model.draws import TOKEN_BITS, Draw
 from happysim.model.link import Link
 from happysim.model.script import Choose, Operation, Request, Sleep
 from happysim.sim.fault_text import pairs_of
@@ -46,6 +47,8 @@ from happysim.worlds.world import World
 _T = TypeVar("_T")
 # The most steps of the same nanosecond that a fault waits for, to keep its recorded order.
 _STEPS_AHEAD_MAX = 8
+# Code may rely on draws to differ if they have this many outcomes for each recorded value.
+_SPARSE = 100
 
 
 class GuidedTimers(Timers):
@@ -112,6 +115,18 @@ class GuidedHost(LiveHost):
         self.picks.append(texts[at])
         self.was_used = True
         return kept[at]
+
+    def _decide(self, wanted: Draw) -> int:
+        guide = self.timers.guide
+        value = guide.value_of(self._site.name, wanted, self._event_queue.now)
+        if value is not None:
+            return value
+        # The recorded values may stem from the same seed, and a new id must not repeat one of them.
+        outcomes = wanted.outcomes or 1 << TOKEN_BITS
+        value = self._random.below(outcomes)
+        while value in guide.draws.values and outcomes > _SPARSE * len(guide.draws.values):
+            value = self._random.below(outcomes)
+        return value
 
 
 class GuidedNode(LiveNode):
@@ -363,7 +378,7 @@ class GuidedSimulation(LossRecordingSimulation):
         text = message_text(freeze(what), operation) if kind is Kind.DELIVER else what
         taken = Choice(kind, live.name, source, text)
         for then, crash in self._guide.crashes_inside(live.name, self.now):
-            is_due = replace(then, choosing="", reading="") == taken
+            is_due = replace(then, choosing="", reading="", drawing="") == taken
             is_due = is_due and id(crash) not in self._interrupted
             if is_due and self.crash_at(live, step, crash.crashing):
                 self._interrupted.add(id(crash))

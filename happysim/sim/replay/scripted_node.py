@@ -11,6 +11,8 @@ from typing import Any, TypeVar
 
 from happysim.content.describe import describe
 from happysim.errors import HappysimError
+from happysim.model.choice import Choice, Kind
+from happysim.model.draws import Draw, draws_in, take_answer
 from happysim.model.host import FULL, OF_OBJECT
 from happysim.model.timer import name_of
 from happysim.sim.fault_text import Span
@@ -129,16 +131,14 @@ class ScriptedHost(LiveHost):
     def __init__(self, *args: Any) -> None:
         super().__init__(*args)
         # Nodes that the initial world has already started have no recorded choice.
-        self.expect("", "")
+        self.expect(Choice(Kind.START))
 
-    def expect(self, choosing: str, reading: str) -> None:
-        """Set the `choose` results and clock readings that the next handler gets.
-
-        `choosing` and `reading` are the texts of those fields of the recorded `Choice`.
-        """
-        self._picks_left = choosing
+    def expect(self, step: Choice) -> None:
+        """Give the next handler the `choose` results, draws and clock readings of `step`."""
+        self._picks_left, self._draws_left = step.choosing, list(draws_in(step.drawing))
+        readings = step.reading.split(", ")
         # A full disk needs no recorded reading, because the host detects it.
-        self._readings_left = [each for each in reading.split(", ") if each not in ("", FULL)]
+        self._readings_left = [each for each in readings if each not in ("", FULL)]
 
     def choose(self, options: Iterable[_T]) -> _T:
         """Return the next recorded option. Raises `Impossible` if it is not in `options`."""
@@ -150,6 +150,12 @@ class ScriptedHost(LiveHost):
         self.picks.append(describe(frozen[at]))
         self.was_used = True
         return kept[at]
+
+    def _decide(self, wanted: Draw) -> int:
+        value = take_answer(self._draws_left or [], wanted)
+        if value is None:
+            raise Impossible(f"its program draws at {wanted.site}: add `drawing {wanted}`")
+        return value
 
     def _reading(self, clock: str) -> int:
         """Return the next recorded reading of `clock`, or its actual one if there is none."""

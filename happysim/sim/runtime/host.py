@@ -8,6 +8,7 @@ from typing import Any, TypeVar
 from happysim.content.describe import describe
 from happysim.content.prng import Random
 from happysim.errors import DiskFull
+from happysim.model.draws import Draw
 from happysim.model.host import (
     FULL,
     OF_OBJECT,
@@ -58,6 +59,7 @@ class LiveHost(Host):
         "copy_fields",
         "delay_of",
         "disk",
+        "draws",
         "first_set",
         "held",
         "is_open",
@@ -108,7 +110,8 @@ class LiveHost(Host):
         # The handler's random choices and clock readings, for the trace.
         self.picks: list[str] = []
         self.readings: list[int | str] = []
-        # Whether a handler has left something in `picks`, `readings`, `moments` or `spent`.
+        self.draws: list[Draw] = []
+        # Whether a handler has left something in those three, in `moments` or in `spent`.
         self.was_used = False
         # Counts the effects that neither a route nor a deadline shows.
         self._effects = 0
@@ -146,7 +149,7 @@ class LiveHost(Host):
     def forget(self) -> None:
         """Clear the last handler's `choose` results, clock readings and time spent in syncs."""
         self.picks, self.readings, self.spent, self.was_used = [], [], 0, False
-        self.moments = []
+        self.moments, self.draws = [], []
 
     def note_moment(self, sort: int, message: Any = None) -> None:
         """Add to `moments`, if a `Past` needs them and the running handler may be cut short."""
@@ -411,6 +414,17 @@ class LiveHost(Host):
         self.picks.append(describe(frozen[at]))
         self.was_used = True
         return kept[at]
+
+    def _value_of(self, wanted: Draw) -> int:
+        """Return the value for the draw `wanted` of a program, and record it."""
+        value = self._decide(wanted)
+        self.draws.append(wanted._replace(value=value))
+        self.was_used = True
+        return value
+
+    def _decide(self, wanted: Draw) -> int:
+        """Return a random value for the draw `wanted`. A token keeps its usual one."""
+        return wanted.value if wanted.is_token else self._random.below(wanted.outcomes)
 
     # -- disk ------------------------------------------------------------------------------------
 

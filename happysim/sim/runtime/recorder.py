@@ -12,6 +12,7 @@ from typing import Any
 
 from happysim.content.freeze import freeze
 from happysim.model.choice import OF_HANDLERS, Choice, Kind
+from happysim.model.draws import Draw, drawing_text
 from happysim.model.script import Operation
 from happysim.sim.runtime.event_queue import EventQueue
 from happysim.sim.runtime.node import LiveNode
@@ -59,12 +60,13 @@ class Recorder:
         node = process.name
         picks: tuple[str, ...] = ()
         readings: tuple[int | str, ...] = ()
+        draws: tuple[Draw, ...] = ()
         crashing = ""
         if isinstance(process, LiveNode) and kind in OF_HANDLERS:
             # The host still holds the last handler's choices and clock readings.
             host, crashing = process.host, process.crashing
             if host.picks or host.readings:
-                picks, readings = tuple(host.picks), tuple(host.readings)
+                picks, readings, draws = tuple(host.picks), tuple(host.readings), tuple(host.draws)
         elif kind is Kind.INVOKE or kind is Kind.ACT:
             picks = tuple(process.picks)
         if kind is Kind.DELIVER and self._queues:
@@ -81,6 +83,7 @@ class Recorder:
                     picks,
                     readings,
                     crashing,
+                    draws,
                 )
             )
         self.end_step()
@@ -100,7 +103,7 @@ class Recorder:
     def note(self, kind: Kind, node: str = "", what: str = "") -> None:
         """Record the start or the end of a fault."""
         self._record_earlier_copies()
-        self._steps.append((self.event_queue.now, kind, node, "", what, None, (), (), ""))
+        self._steps.append((self.event_queue.now, kind, node, "", what, None, (), (), "", ()))
 
     def lost_or_copied(
         self, kind: Kind, route: Route, message: Any, operation: Operation | None
@@ -172,16 +175,16 @@ class Recorder:
 
 
 def _about(kind: Kind, route: Route, message: Any, operation: Operation | None) -> tuple[Any, ...]:
-    return kind, route.target.name, route.source, message, operation, (), (), ""
+    return kind, route.target.name, route.source, message, operation, (), (), "", ()
 
 
 def _choice(step: tuple[Any, ...]) -> Choice:
     """Convert a recorded `step` to a `Choice`."""
-    at, kind, node, source, what, operation, picks, readings, crashing = step
+    at, kind, node, source, what, operation, picks, readings, crashing, draws = step
     choosing, reading = ", ".join(picks), ", ".join(map(str, readings))
     if kind is Kind.INVOKE:
         text = f"{source} {message_text(freeze(what), operation)}"
         return Choice(kind, node, "", text, choosing, reading, at)
     if kind in (Kind.DELIVER, Kind.DUPLICATE, Kind.DROP):
         what = message_text(freeze(what), operation)
-    return Choice(kind, node, source, what, choosing, reading, at, crashing)
+    return Choice(kind, node, source, what, choosing, reading, at, crashing, drawing_text(draws))

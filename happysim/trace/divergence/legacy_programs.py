@@ -23,10 +23,13 @@ def programs_of(world: World) -> frozenset[str]:
 
 
 def as_saved(prop: Property, trace: Trace) -> Property:
-    """Return `prop` with all its programs run by one node, if the steps of `trace` expect that.
+    """Return `prop` with its programs set up as the release that saved `trace` did.
 
-    Earlier versions also used that form in simulations, and in worlds with ordinary nodes.
+    Earlier ones ran all programs by one node also in simulations, and beside ordinary nodes. Later,
+    a simulated program's draws came from a single stream.
     """
+    if _has_old_draws(trace):
+        return replace(prop, scenario=replace(prop.scenario, has_old_draws=True), case_of=prop)
     steps = filter(None, (_OF_ONE_NODE.fullmatch(each.choice) for each in trace.steps))
     is_of_one = any(trace.loose or each[1] == "programs" for each in steps)
     if is_of_one and not is_of_timed_programs(trace):
@@ -39,7 +42,7 @@ def by_hash(prop: Property, trace: Trace) -> Property | None:
     older = replace(
         prop, scenario=replace(prop.scenario, form=BY_HASH, has_old_pace=True), case_of=prop
     )
-    return older if is_of_timed_programs(trace) and not prop.scenario.form else None
+    return older if _has_old_draws(trace) and not prop.scenario.form else None
 
 
 def with_old_clocks(prop: Property, trace: Trace) -> Property | None:
@@ -54,7 +57,11 @@ def with_old_pace(prop: Property, trace: Trace) -> Property | None:
     older = replace(prop, scenario=replace(prop.scenario, has_old_pace=True), case_of=prop)
     has_threads = any(" goes on" in each.choice for each in trace.steps)
     is_affected = has_threads or is_of_suite(prop.scenario)
-    return older if is_of_timed_programs(trace) and is_affected else None
+    return older if _has_old_draws(trace) and is_affected else None
+
+
+def _has_old_draws(trace: Trace) -> bool:
+    return is_of_timed_programs(trace) and not trace.has_draws
 
 
 def is_of_timed_programs(trace: Trace) -> bool:

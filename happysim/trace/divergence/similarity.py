@@ -62,7 +62,7 @@ def action_of(choice: Choice, events: Sequence[str] | None) -> Action:
         what = choice.what.partition(" ")[2] if choice.kind is Kind.INVOKE else choice.what
         name = "" if choice.kind in OF_NETWORK else message_class(what)
         bare = Choice(choice.kind, choice.node, choice.source, choice.what)
-        rest = str(replace(choice, reading="")).removeprefix(str(bare))
+        rest = str(replace(choice, reading="", drawing="")).removeprefix(str(bare))
         return Action(bare.kind, bare.node, bare.source, name, bare.what, rest, choice.is_fault)
     event, *draws = picks_of(choice, tuple(events)) or ("",)
     position = events.index(event) if event in events else 0

@@ -50,6 +50,9 @@ with unusual characters is written as a string literal.
 A trace of programs has `hash seeds: 6`. If its run does not repeat, a replay that would pass
 without a warning first tries that many hash seeds; see `divergence/other_hash_seeds.py`.
 
+With `draws: by site`, each step of a simulated program lists its random draws after `drawing`; see
+`model/draws.py`. Without that line, they follow from the time at which the program starts.
+
 With `exceptions: crash`, a step that raises crashes its node, and the run goes on. With
 `call limit: 0.25 s`, a handler raises once it has had that much CPU time.
 
@@ -95,6 +98,8 @@ DIGITS = 8
 # The value of the `budgets` header if faults cost nothing, as in a simulation.
 UNLIMITED = "unlimited"
 MODULE = re.compile(r"[\w-]+(\.[\w-]+)*+")
+# The value of the `draws` header.
+BY_SITE = "by site"
 # A name that needs no quotes.
 NAME = re.compile(rf"{MODULE.pattern}:[\w.<>\[\]-]+")
 # Windows reserves these names, whatever follows their first dot.
@@ -192,6 +197,8 @@ class Trace:
     after_raise: AfterRaise = AfterRaise.END
     # The header `call limit`.
     call_seconds: float | None = None
+    # The header `draws`.
+    has_draws: bool = False
 
     def where(self, header: str) -> str:
         """Return the file and the line of `header`, for an error message."""
@@ -291,6 +298,7 @@ def dumps(trace: Trace) -> str:
         "start": trace.start,
         "budgets": UNLIMITED if trace.loose else "",
         "packets": trace.form,
+        "draws": BY_SITE if trace.has_draws else "",
         "exceptions": "" if trace.after_raise is AfterRaise.END else trace.after_raise.value,
         "call limit": "" if trace.call_seconds is None else f"{trace.call_seconds:g} s",
         "hash seeds": str(trace.hash_seeds or ""),

@@ -17,6 +17,7 @@ from happysim.spec.search_size import SearchSize, Unit
 from happysim.spec.verdict import Course
 from happysim.trace.file.canonical_values import is_too_large
 from happysim.trace.file.format import (
+    BY_SITE,
     HEADER,
     MAGIC,
     NAME,
@@ -51,6 +52,7 @@ _HEADERS = (
     "start",
     "budgets",
     "packets",
+    "draws",
     "exceptions",
     "call limit",
     "hash seeds",
@@ -70,7 +72,12 @@ _HEADERS = (
     "options",
 )
 # The headers that have only one value.
-_ONLY = {"budgets": UNLIMITED, "packets": ON_LINKS, "exceptions": AfterRaise.CRASH.value}
+_ONLY = {
+    "budgets": UNLIMITED,
+    "packets": ON_LINKS,
+    "draws": BY_SITE,
+    "exceptions": AfterRaise.CRASH.value,
+}
 _NAMES = ("property", "scenario", "test")
 # A replay takes `hot` more steps, so this limit keeps a file from making it endless.
 _HOT_MAX = 1_000_000
@@ -176,6 +183,7 @@ class _Parser:
             test=headers.get("test", ""),
             options=tuple(headers.get("options", "").split()),
             form=headers.get("packets", ""),
+            has_draws="draws" in headers,
             after_raise=AfterRaise(headers.get("exceptions", AfterRaise.END)),
             call_seconds=self.call_seconds(headers.get("call limit")),
             hash_seeds=self.hash_seeds(headers.get("hash seeds", "0")),

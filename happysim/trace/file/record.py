@@ -79,6 +79,7 @@ def record(  # noqa: PLR0913 - each is a keyword, and a line of the header
             steps.append(Step(str(choice), after_text, _changed(before, after), choice.at, sent))
         else:
             steps.append(Step(str(choice), "?", at=choice.at, sent=sent))
+    programs = run.worlds[0].tables.programs
     # The reason must fit on one line.
     words = " ".join((run.wrong or "").split())
     reason = "".join(each if each.isprintable() else ascii(each)[1:-1] for each in words)
@@ -99,6 +100,7 @@ def record(  # noqa: PLR0913 - each is a keyword, and a line of the header
         is_stuck=bool(run.hot and run.stall),
         form=ON_LINKS if run.worlds[0].tables.declared.is_implied else "",
         hash_seeds=_HASH_SEEDS if run.worlds[0].tables.has_programs else 0,
+        has_draws=programs is not None and programs.draws_by_site,
         after_raise=run.worlds[0].tables.after_raise,
         call_seconds=run.worlds[0].tables.call_seconds,
     )

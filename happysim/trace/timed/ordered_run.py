@@ -21,11 +21,13 @@ from typing import Any, NamedTuple
 
 from happysim.model.choice import Choice, Kind
 from happysim.model.clock import is_clock_start
+from happysim.model.draws import Draw
 from happysim.model.message_class import message_class
 from happysim.sim.fault_text import clocks_of
 from happysim.sim.replay.fault_events import FAULT_KINDS, crashes_apart
 from happysim.sim.replay.guide import Guide, Trip
 from happysim.sim.replay.guided import GuidedSimulation, TooLong
+from happysim.sim.replay.recorded_draws import RecordedDraws
 from happysim.sim.replay.windows import (
     Flight,
     LinkLimits,
@@ -80,15 +82,19 @@ class Rules:
 
 
 class _Picks(Guide):
-    """Supplies the results of `host.choose` from an order. `place` is its current step."""
+    """Supplies the choices and draws of the steps of an order. `place` is its current step."""
 
     def __init__(self, order: Order, rules: Rules) -> None:
         super().__init__((), slow_syncs=rules.faults.slow_syncs)
         self.place, self.clock_starts = 0, rules.clock_starts
+        self.draws = RecordedDraws(enumerate(step.choice for step in order))
         self._left: dict[str, deque[tuple[int, str]]] = {}
         for at, (choice, _) in enumerate(order):
             if choice.choosing:
                 self._left.setdefault(choice.node, deque()).append((at, choice.choosing))
+
+    def value_of(self, program: str, wanted: Draw, now: int) -> int | None:
+        return self.draws.take(program, wanted, self.place)
 
     def picks(self, node: str, now: int) -> str:
         left = self._left.get(node)

@@ -21,6 +21,7 @@ from happysim.sim.first_clocks import clocks_within
 from happysim.sim.nemesis import At
 from happysim.sim.replay.fault_events import ends_of, in_force
 from happysim.sim.replay.guide import Guide
+from happysim.sim.replay.recorded_draws import Site
 from happysim.sim.scripted import replay_in_time
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort, no_handler_raises
@@ -31,6 +32,8 @@ from happysim.trace.timed.variations import Variation
 
 # Draws that the trace does not determine may hide a bug, so the recorded run has several seeds.
 _SEEDS = 5
+# The most runs with one seed, each of which may show further edited sites of draws.
+_EDITS_MAX = 8
 # Further runs stop at this count, or once all together have taken this many steps.
 VARIATIONS_MAX, STEPS_MAX = 100, 20_000
 # A run may take twice the recorded steps, and this part of the budget.
@@ -55,6 +58,7 @@ class TimedSearch:
         self.runs = self.steps = self.followed = 0
         # How the variation that violates the property would have gone on.
         self.course: Course | None = None
+        self._renamed_sites: dict[Site, Site] = {}
 
     def as_recorded(self, share: float | None) -> tuple[Property, Run] | None:
         """Repeat the recorded run, with its faults, delays and losses.
@@ -65,14 +69,25 @@ class TimedSearch:
         # Timers that are not in the trace fire late here, which would fail a liveness property
         # unfairly.
         for seed in range(1 if self._prop.sort is Sort.EVENTUALLY else _SEEDS):
-            guide, course = self._recorded()
-            limit = None if share is None else self._steps_of_a_run(share)
-            made = guided_replay(self._world, self._prop, guide, course, seed, steps_max=limit)
-            self.followed = max(self.followed, steps_in_common(guide.schedule, made.schedule))
-            if found := self._violation(made):
+            if found := self._repeat(seed, None if share is None else self._steps_of_a_run(share)):
                 return found
             if share is not None and self.steps >= STEPS_MAX * share * _RUN_ON:
                 break
+        return None
+
+    def _repeat(self, seed: int, steps_max: int | None) -> tuple[Property, Run] | None:
+        """Repeat the recorded run, and again each time that it shows an edited site of a draw."""
+        self._renamed_sites = {}
+        for _ in range(_EDITS_MAX):
+            guide, course = self._recorded()
+            made = guided_replay(self._world, self._prop, guide, course, seed, steps_max=steps_max)
+            self.followed = max(self.followed, steps_in_common(guide.schedule, made.schedule))
+            if found := self._violation(made):
+                return found
+            edited = guide.draws.edited_sites(prefers_last=seed % 2 == 0)
+            if not edited:
+                break
+            self._renamed_sites |= edited
         return None
 
     def varied(self, share: float) -> tuple[Property, Run] | None:
@@ -143,6 +158,7 @@ class TimedSearch:
             guide = Guide(self._run.schedule, trips_of(self._run))
         else:
             guide = guide_of(self._trace, self._world)
+        guide.renamed_sites = self._renamed_sites
         guide.counts_ticks = self._exact and _counts_ticks(self._run)
         return guide, self._trace.course or course_of(guide.schedule)
 

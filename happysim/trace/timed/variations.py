@@ -21,6 +21,7 @@ from happysim.model.choice import Choice, Kind
 from happysim.sim.replay.fault_events import FAULT_KINDS
 from happysim.sim.replay.floating_crash import FloatingCrash
 from happysim.sim.replay.guide import Guide
+from happysim.sim.replay.recorded_draws import RecordedDraws
 from happysim.spec.verdict import Course
 
 
@@ -63,7 +64,10 @@ class Variation(Guide):
             self._fates.setdefault(key, deque()).append(_Fate(delay, copies))
         self._copies_due = 0
         self._draws: dict[str, deque[str]] = {}
+        self.draws = RecordedDraws(())
         if number < 2 or random.below(2):
+            steps = (((step.at or 0) + offset, step) for step in recorded.schedule)
+            self.draws = RecordedDraws(steps, recorded.renamed_sites)
             for choice in recorded.schedule:
                 if choice.choosing:
                     self._draws.setdefault(choice.node, deque()).append(choice.choosing)

@@ -287,7 +287,7 @@ class LocalSteps:
         """Return the event and the choice that deliver the message `number`."""
         envelope: Envelope = self.envelopes.values[number]
         source, target = self.names[envelope.source], self.names[envelope.target]
-        parts = "deliver", envelope.message, source, envelope.operation, (), envelope.stamp
+        parts = "deliver", envelope.message, source, envelope.operation, (), envelope.stamp, ""
         event = _new(Event, parts)
         made = self._arrivals[number] = event, Choice(_DELIVER, target, source, envelope.text)
         return made

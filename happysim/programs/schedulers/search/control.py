@@ -32,6 +32,15 @@ class Control(ProgramControl):
         self.caches, self.mode = caches, Mode()
 
     @property
+    def draws_by_site(self) -> bool:
+        return any(each.config.draws.by_site for each in self.caches.values())
+
+    @draws_by_site.setter
+    def draws_by_site(self, by_site: bool) -> None:
+        for cache in self.caches.values():
+            cache.config.draws.by_site = by_site
+
+    @property
     def has_servers(self) -> bool:
         return any(each.config.server is not None for each in self.caches.values())
 

@@ -1,8 +1,9 @@
 """The scheduler of a simulation: a program runs as a node, so every fault and link applies to it.
 
 The node's single timer fires for the first entry of its event queue. The node starts at a random
-point of its first millisecond, which seeds all its random draws, so a trace only needs to record
-times.
+point of its first millisecond, which seeds the scheduler's own decisions, so a trace only needs the
+times for those. The program's draws come from the host, which records them; see `model/draws.py`.
+In a trace of an earlier release they come from the scheduler's stream too.
 """
 
 from __future__ import annotations
@@ -12,8 +13,9 @@ from dataclasses import field
 from typing import Any, ClassVar
 
 from happysim.content.freeze import freeze
-from happysim.content.prng import splitmix64
+from happysim.content.prng import Random, splitmix64
 from happysim.errors import DiskFull
+from happysim.model.draws import TOKEN_BITS, Draw
 from happysim.model.host import Host
 from happysim.model.latency import NS_PER_S
 from happysim.model.node import durable, on
@@ -63,7 +65,7 @@ class TimedProgram(Member):
     """A program as a node of a simulation in virtual time.
 
     `event_queue` holds tuples of (time, tie-breaker, kind, detail). `chance` is the state of the
-    random generator, and `spent` lists the injected faults.
+    scheduler's random generator, and `spent` lists the injected faults.
     """
 
     # Not a field: only the node of a running simulation has it. A `World` caches its steps.
@@ -154,6 +156,7 @@ class _HandlerScheduler(Scheduler):
         self.peers = [each for each in self.config.names if each != node.name]
         self._channel_class = LosslessChannel if self.config.is_on_links else Channel
         self._kept, self._has_read_clock = self._durable(), False
+        self._draw_count = 0
         if not node.own:
             self._begin()
 
@@ -266,7 +269,7 @@ class _HandlerScheduler(Scheduler):
         may_pause = None if node.polls < _POLLS_MAX else False
         step_input = kind, what, may_pause if runs else True, may_pause
         event = before.pending[before.keys.index(what)] if kind == DUE else None
-        is_thread, chance = event is not None and event.is_thread, node.chance
+        is_thread, drawn = event is not None and event.is_thread, (node.chance, self._draw_count)
         if event is not None and is_thread and event.most:
             # Fingerprints are costly, so a long computation gets few.
             is_compared = node.slices and (node.slices < _COMPARED or not node.slices % _COMPARED)
@@ -285,7 +288,8 @@ class _HandlerScheduler(Scheduler):
             self.host._record_for(*record)
         if kind == PACKET or step.sent:
             node.short_timers, node.spin = 0, ("", 0)
-        self._plan_pending(step, self._parks(step, is_thread and chance == node.chance))
+        has_drawn = drawn != (node.chance, self._draw_count)
+        self._plan_pending(step, self._parks(step, is_thread and not has_drawn))
         for packet in step.sent:
             self._send(packet)
         node.written = {end: n for end, n in node.written.items() if end.other in after.ends}
@@ -489,6 +493,14 @@ class _HandlerScheduler(Scheduler):
     def sample(self, outcomes: int) -> int:
         self.node.chance, drawn = splitmix64(self.node.chance)
         return outcomes * drawn >> 64
+
+    def draw(self, wanted: Draw) -> int:
+        self._draw_count += 1
+        value = self.host._value_of(wanted)
+        if value is None:  # A replay without a clock, of code that has got another draw.
+            stream = f"{self.node.name} {self.node.own} {self._draw_count}"
+            return Random(self.now, stream).below(wanted.outcomes or 1 << TOKEN_BITS)
+        return value
 
     def is_disk_full(self) -> bool:
         try:
