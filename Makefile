@@ -88,6 +88,7 @@ BENCHMARKS := $(filter-out $(NOT_BENCHMARKS),$(sort $(basename $(notdir $(wildca
 
 # The arguments of each script for `make bench`. With SIZE=full there are none, and it takes hours.
 SIZE ?= small
+small_added_draws := double_booking
 small_clusters := --runs 20
 small_consistency := 2000
 small_cores := jobs nodes --for 3s

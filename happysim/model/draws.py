@@ -11,6 +11,7 @@ site, so a draw that is added to the code moves no other.
 
 from __future__ import annotations
 
+import enum
 import re
 from collections.abc import Iterable
 from functools import lru_cache
@@ -60,6 +61,21 @@ class Draw(NamedTuple):
         if self.outcomes == FLOAT_OUTCOMES:
             return f"{self.site} {self.value / FLOAT_OUTCOMES!r}"
         return f"{self.site} {self.value} of {self.outcomes}"
+
+
+class Pace(enum.IntEnum):
+    """How the scheduler of a simulated program decides. The shrinker sets this, as the draw `PACE`.
+
+    With `PROMPT`, it delays and preempts nothing, and injects no fault. With `MERGED`, all that the
+    program then does at one instant is also one step.
+    """
+
+    RANDOM = 0
+    PROMPT = 1
+    MERGED = 2
+
+
+PACE = Draw("scheduler.pace#0000", Pace.RANDOM, len(Pace))
 
 
 def drawing_text(draws: Iterable[Draw]) -> str:

@@ -425,6 +425,14 @@ class Host:
 
     def _value_of(self, wanted: Draw) -> int | None:
         """Return the value for the draw `wanted` of a simulated program, or None if it has none."""
+        return self._recorded_value(wanted)
+
+    def _given_value(self, wanted: Draw) -> int | None:
+        """Like `_value_of`, for a draw that is made only if the replayed run has it."""
+        return self._recorded_value(wanted)
+
+    def _recorded_value(self, wanted: Draw) -> int | None:
+        """Use up the value that the replayed run has for the draw `wanted`, or return None."""
         return take_answer(self._draws_left or [], wanted)
 
     def _distinct(self, options: Iterable[_T], where: str) -> tuple[list[_T], list[Frozen]]:

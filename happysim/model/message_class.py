@@ -26,6 +26,8 @@ _RAW = re.compile(r"""b?["']|[-\d]""")
 _FOREIGN = "Foreign("
 _WRAPPED = re.compile(r"^((?:\w+ \S+ -> \S+ )?(?:answer )?)Foreign\((.*)\)", re.DOTALL)
 
+_ESCAPE, _WORD = re.compile(r"\\x..|\\."), re.compile(r"\b[A-Za-z_]{3,}\b")
+
 # A request of a suite's client. The diagram shows its sender and its number already.
 _OPERATION = re.compile(r"Submit\(\w+=ClientOperation\(kind='(\w+)'.*?key=(.*?)(, value=None)?\)\)")
 
@@ -43,6 +45,12 @@ def message_class(text: str) -> str:
     if bare.startswith(("(", "[")):
         return "tuple"
     return declared_class(text if _RAW.match(bare) else bare).removesuffix(")")
+
+
+@lru_cache(4096)
+def shape_of(text: str) -> str:
+    """Return the words in the `text` of a program's packet or event, without numbers and bytes."""
+    return " ".join(_WORD.findall(_ESCAPE.sub(" ", text)))
 
 
 def unwrapped(text: str) -> str:

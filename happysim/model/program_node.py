@@ -57,6 +57,10 @@ class ProgramNode:
         """Return the nanoseconds to which its pending sleeps and timeouts are set."""
         return ()
 
+    def happysim_queued(self) -> Sequence[str]:
+        """Return the timer texts of the events that it has queued in a simulation, in order."""
+        return ()
+
     def happysim_serve(self, submission: Submission | None, poll_seconds: float = 0) -> None:
         """Make this program, which is not yet in a world, a server for the clients of a suite.
 

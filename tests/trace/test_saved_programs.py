@@ -24,8 +24,9 @@ WAYS = {
 @pytest.mark.parametrize("way", WAYS)
 def test_every_python_writes_the_bytes_that_3_11_wrote(way) -> None:
     prop, by = WAYS[way]
-    # The files are older than that header.
+    # The files are older than these headers.
     text = dumps(trace_of(check(prop, by=by))).replace("hash seeds: 6\n", "")
+    text = text.replace("draws: by site\n", "")
     assert text == (SAVED / f"{way}.txt").read_text()
 
 

@@ -116,11 +116,11 @@ class GuidedHost(LiveHost):
         self.was_used = True
         return kept[at]
 
-    def _decide(self, wanted: Draw) -> int:
+    def _recorded_value(self, wanted: Draw) -> int | None:
+        return self.timers.guide.value_of(self._site.name, wanted, self._event_queue.now)
+
+    def _new_value(self, wanted: Draw) -> int:
         guide = self.timers.guide
-        value = guide.value_of(self._site.name, wanted, self._event_queue.now)
-        if value is not None:
-            return value
         # The recorded values may stem from the same seed, and a new id must not repeat one of them.
         outcomes = wanted.outcomes or 1 << TOKEN_BITS
         value = self._random.below(outcomes)

@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 from happysim.content.describe import describe
 from happysim.errors import HappysimError
 from happysim.model.choice import Choice, Kind
-from happysim.model.draws import Draw, draws_in, take_answer
+from happysim.model.draws import Draw, draws_in
 from happysim.model.host import FULL, OF_OBJECT
 from happysim.model.timer import name_of
 from happysim.sim.fault_text import Span
@@ -151,11 +151,8 @@ class ScriptedHost(LiveHost):
         self.was_used = True
         return kept[at]
 
-    def _decide(self, wanted: Draw) -> int:
-        value = take_answer(self._draws_left or [], wanted)
-        if value is None:
-            raise Impossible(f"its program draws at {wanted.site}: add `drawing {wanted}`")
-        return value
+    def _new_value(self, wanted: Draw) -> int:
+        raise Impossible(f"its program draws at {wanted.site}: add `drawing {wanted}`")
 
     def _reading(self, clock: str) -> int:
         """Return the next recorded reading of `clock`, or its actual one if there is none."""

@@ -111,6 +111,7 @@ class LiveHost(Host):
         self.picks: list[str] = []
         self.readings: list[int | str] = []
         self.draws: list[Draw] = []
+        self._draws_left = None
         # Whether a handler has left something in those three, in `moments` or in `spent`.
         self.was_used = False
         # Counts the effects that neither a route nor a deadline shows.
@@ -417,12 +418,19 @@ class LiveHost(Host):
 
     def _value_of(self, wanted: Draw) -> int:
         """Return the value for the draw `wanted` of a program, and record it."""
-        value = self._decide(wanted)
+        value = self._recorded_value(wanted)
+        return self._note_draw(wanted, self._new_value(wanted) if value is None else value)
+
+    def _given_value(self, wanted: Draw) -> int | None:
+        value = self._recorded_value(wanted)
+        return None if value is None else self._note_draw(wanted, value)
+
+    def _note_draw(self, wanted: Draw, value: int) -> int:
         self.draws.append(wanted._replace(value=value))
         self.was_used = True
         return value
 
-    def _decide(self, wanted: Draw) -> int:
+    def _new_value(self, wanted: Draw) -> int:
         """Return a random value for the draw `wanted`. A token keeps its usual one."""
         return wanted.value if wanted.is_token else self._random.below(wanted.outcomes)
 

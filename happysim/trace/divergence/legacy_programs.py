@@ -10,6 +10,7 @@ from happysim.model.program_node import is_searched_program
 from happysim.spec.property import Property
 from happysim.spec.suite import is_of_suite
 from happysim.trace.file.format import Trace
+from happysim.trace.file.resolve import with_saved_draws
 from happysim.worlds.world import World
 
 _OF_ONE_NODE = re.compile(r"fire (\S+) next( choosing .*)?")
@@ -28,11 +29,11 @@ def as_saved(prop: Property, trace: Trace) -> Property:
     Earlier ones ran all programs by one node also in simulations, and beside ordinary nodes. Later,
     a simulated program's draws came from a single stream.
     """
-    if _has_old_draws(trace):
-        return replace(prop, scenario=replace(prop.scenario, has_old_draws=True), case_of=prop)
+    if trace.has_draws or trace.has_old_draws:
+        return with_saved_draws(prop, trace)
     steps = filter(None, (_OF_ONE_NODE.fullmatch(each.choice) for each in trace.steps))
     is_of_one = any(trace.loose or each[1] == "programs" for each in steps)
-    if is_of_one and not is_of_timed_programs(trace):
+    if is_of_one:
         return replace(prop, scenario=replace(prop.scenario, form=ONE_NODE), case_of=prop)
     return prop
 
@@ -42,7 +43,7 @@ def by_hash(prop: Property, trace: Trace) -> Property | None:
     older = replace(
         prop, scenario=replace(prop.scenario, form=BY_HASH, has_old_pace=True), case_of=prop
     )
-    return older if _has_old_draws(trace) and not prop.scenario.form else None
+    return older if trace.has_old_draws and not prop.scenario.form else None
 
 
 def with_old_clocks(prop: Property, trace: Trace) -> Property | None:
@@ -57,13 +58,4 @@ def with_old_pace(prop: Property, trace: Trace) -> Property | None:
     older = replace(prop, scenario=replace(prop.scenario, has_old_pace=True), case_of=prop)
     has_threads = any(" goes on" in each.choice for each in trace.steps)
     is_affected = has_threads or is_of_suite(prop.scenario)
-    return older if _has_old_draws(trace) and is_affected else None
-
-
-def _has_old_draws(trace: Trace) -> bool:
-    return is_of_timed_programs(trace) and not trace.has_draws
-
-
-def is_of_timed_programs(trace: Trace) -> bool:
-    """Return whether `trace` is of a simulation with programs."""
-    return any("next 'it begins'" in each.choice for each in trace.steps)
+    return older if trace.has_old_draws and is_affected else None

@@ -215,6 +215,11 @@ class Trace:
         return bool(self.steps) and all(step.at is not None for step in self.steps)
 
     @property
+    def has_old_draws(self) -> bool:
+        """True if it is of a simulation with programs, from before traces held their draws."""
+        return not self.has_draws and any("next 'it begins'" in each.choice for each in self.steps)
+
+    @property
     def name(self) -> str:
         """The path of the trace below a folder of traces. It includes a digest of the text."""
         return file_name(self.prop, digest(self.text_of_run)[:DIGITS])

@@ -400,6 +400,11 @@ class _Parser:
         if kind not in _KINDS:
             kinds = ", ".join(each.value for each in Kind)
             return f"{kind!r:.30} is not a kind of step; the kinds are {kinds}"
+        if " drawing " in text:
+            return (
+                f"{text.rpartition(' drawing ')[2]!r:.60} is not valid after `drawing`; write a "
+                "draw as its site and a value: 0.25 (below 1), 3 of 6 (from 0 to 5), or 0x1f"
+            )
         return f"{text!r:.60} is not a valid step; write {FORMS[Kind(kind)]}"
 
     def changed(self) -> tuple[tuple[str, str], ...]:

@@ -177,6 +177,13 @@ def _find(module: ModuleType, name: str, trace: Trace) -> Property:
     return stated[name]
 
 
+def with_saved_draws(prop: Property, trace: Trace) -> Property:
+    """Return `prop` with `Scenario.has_old_draws`, if `trace` was recorded with a single stream."""
+    if not trace.has_old_draws:
+        return prop
+    return replace(prop, scenario=replace(prop.scenario, has_old_draws=True), case_of=prop)
+
+
 def start_of(trace: Trace, prop: Property) -> World:
     """Return the initial state of `trace`.
 

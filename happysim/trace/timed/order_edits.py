@@ -10,6 +10,9 @@ from happysim.sim.replay.fault_events import FAULT_KINDS
 from happysim.sim.replay.guide import call_number
 from happysim.trace.timed.ordered_run import GAP_MIN, Order, Step
 
+# Groups of steps, each of which is removed as a whole.
+Parts = list[list[Choice]]
+
 
 def without(order: Order, choices: Collection[Choice]) -> Order:
     """Return `order` without the very objects `choices`. The other steps keep their times."""
@@ -72,6 +75,32 @@ def operations(choice: Choice) -> Collection[Hashable]:
     number = call_number(choice)
     client = choice.node if choice.what.startswith("answer ") else choice.source
     return () if number is None else [(client, number)]
+
+
+def clients(order: Order, names: Collection[str]) -> Parts:
+    """Return the steps of `order` in which each of the client scripts `names` takes part."""
+    parts = ([choice for choice, _ in order if name in processes(choice)] for name in names)
+    return [part for part in parts if part]
+
+
+def calls(order: Order, names: Collection[str]) -> Parts:
+    """Return the steps of each call of the client scripts `names`, from the sleep before it."""
+    parts: Parts = []
+    for steps in clients(order, names):
+        parts.append([])
+        for choice in steps:
+            if (choice.kind, choice.what) == (Kind.FIRE, "sleep") and parts[-1]:
+                parts.append([])
+            parts[-1].append(choice)
+    return parts
+
+
+def deliveries(order: Order, names: Collection[str]) -> Parts:
+    """Return each delivery of `order` between two of the processes `names`, link by link."""
+    found = [choice for choice, _ in order if choice.kind is Kind.DELIVER]
+    found = [choice for choice in found if choice.source in names and choice.node in names]
+    found.sort(key=lambda choice: sorted((choice.source, choice.node)))
+    return [[choice] for choice in found]
 
 
 def sorts(choice: Choice) -> Collection[Hashable]:

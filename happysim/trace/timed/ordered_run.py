@@ -19,10 +19,14 @@ from heapq import merge
 from itertools import filterfalse
 from typing import Any, NamedTuple
 
+from happysim.content.describe import describe
+from happysim.content.value_diff import common_length
 from happysim.model.choice import Choice, Kind
 from happysim.model.clock import is_clock_start
-from happysim.model.draws import Draw
-from happysim.model.message_class import message_class
+from happysim.model.declared import is_of_stream
+from happysim.model.draws import PACE, Draw, Pace
+from happysim.model.message_class import message_class, shape_of
+from happysim.model.program_node import ProgramNode
 from happysim.sim.fault_text import clocks_of
 from happysim.sim.replay.fault_events import FAULT_KINDS, crashes_apart
 from happysim.sim.replay.guide import Guide, Trip
@@ -70,7 +74,7 @@ class Rules:
     """What a run may do. It may lose `losses_max` messages on lossy links.
 
     Unless `loses_freely`, only the `drop` steps of the order lose one. The clients in `idle` do
-    nothing.
+    nothing. `paces` has a `Pace` for some programs.
     """
 
     links: Links
@@ -79,6 +83,7 @@ class Rules:
     loses_freely: bool
     clock_starts: tuple[Choice, ...] = ()
     idle: tuple[str, ...] = ()
+    paces: tuple[tuple[str, Pace], ...] = ()
 
 
 class _Picks(Guide):
@@ -87,6 +92,7 @@ class _Picks(Guide):
     def __init__(self, order: Order, rules: Rules) -> None:
         super().__init__((), slow_syncs=rules.faults.slow_syncs)
         self.place, self.clock_starts = 0, rules.clock_starts
+        self._paces = dict(rules.paces)
         self.draws = RecordedDraws(enumerate(step.choice for step in order))
         self._left: dict[str, deque[tuple[int, str]]] = {}
         for at, (choice, _) in enumerate(order):
@@ -94,6 +100,8 @@ class _Picks(Guide):
                 self._left.setdefault(choice.node, deque()).append((at, choice.choosing))
 
     def value_of(self, program: str, wanted: Draw, now: int) -> int | None:
+        if wanted.site == PACE.site and program in self._paces:
+            return int(self._paces[program])
         return self.draws.take(program, wanted, self.place)
 
     def picks(self, node: str, now: int) -> str:
@@ -198,12 +206,47 @@ class OrderedRun(GuidedSimulation):
             self._advance(target, lambda: False)
             queue.wait_until(target)
             return
+        if wanted.kind is Kind.FIRE and (queued := self._queued(wanted.node)):
+            self._await_event(at, wanted, queued)
+            return
         if wanted.source:
             due = self._pull_message(wanted, target)
         else:
             due = self._pull_event(wanted, target)
         if due is not None:
             self._advance(due, lambda: at in self._taken)
+
+    def _queued(self, name: str) -> list[str]:
+        """Return the timer texts of the events that the process `name` has queued, if a program."""
+        live = self.processes[name]
+        if isinstance(live, LiveNode) and live.is_up and isinstance(live.node, ProgramNode):
+            return [f"next {describe(text)}" for text in live.node.happysim_queued()]
+        return []
+
+    def _await_event(self, at: int, wanted: Choice, queued: Sequence[str]) -> None:
+        """Run up to the event most like `wanted`, of those that a program has `queued`.
+
+        Their times are fixed. If it has no such event, the step is skipped, because its next one
+        may be far off.
+        """
+        like = [
+            text
+            for text in queued
+            if shape_of(text) == shape_of(wanted.what)
+            if text == wanted.what or not self._ahead.get((Kind.FIRE, wanted.node, "", text))
+        ]
+        if not like:
+            return
+        text = max(like, key=lambda text: common_length(text, wanted.what))
+        self._awaited = Kind.FIRE, wanted.node, "", text
+        live = self.processes[wanted.node]
+        assert isinstance(live, WindowNode)
+        while at not in self._taken and text in self._queued(wanted.node):
+            before = self.steps
+            due = min((window.last for window in live.windows(Kind.FIRE)), default=self.now)
+            self._advance(max(due, self.now), lambda: at in self._taken)
+            if self.steps == before:  # It is paused.
+                return
 
     def _advance(self, limit: int, is_done: Callable[[], bool]) -> None:
         """Process the events up to the time `limit`, or until `is_done()`."""
@@ -270,6 +313,8 @@ class OrderedRun(GuidedSimulation):
             for each in reversed(route.flights)
             if message_class(each.text) == sort and not self._ahead.get(_delivery(each))
         ]
+        if not same and self.initial_world.tables.has_programs:
+            like = _of_same_shape(like, wanted.what)
         if not like:
             return None
         if wanted.kind is Kind.DROP:
@@ -481,6 +526,16 @@ def _backlogs(order: Order) -> dict[str, deque[tuple[int, int]]]:
         elif choice.node == node and choice.kind in (Kind.DELIVER, Kind.FIRE):
             found.setdefault(node, deque()).append((resume, at))
     return found
+
+
+def _of_same_shape(flights: list[Flight], text: str) -> list[Flight]:
+    """Return those of the `flights`, newest first, that differ from `text` only in their values.
+
+    All packets of programs have one class. If none is so alike, return all. Those of a stream come
+    oldest first, because the others would have to wait for it.
+    """
+    like = [flight for flight in flights if shape_of(flight.text) == shape_of(text)] or flights
+    return like[::-1] if like and is_of_stream(like[0].message) else like
 
 
 def _key(choice: Choice) -> _Key:

@@ -3,7 +3,8 @@
 Each candidate order is simulated (`ordered_run.py`), so the result is a run with times that the
 scenario's delays and faults allow. The edits remove faults, processes, clients' operations, classes
 of messages, stretches of steps, loops and idle time. The untimed shrinker proposes an order too.
-In a suite, needless clients are silenced first (`suites/idle_clients.py`).
+In a suite, needless clients are silenced first (`suites/idle_clients.py`). Programs also get
+simpler random draws (`draw_edits.py`), and a scheduler that delays nothing (`Pace`).
 
 Candidates are tried in a fixed order and kept only if they are no longer, and the effort is counted
 in steps. So shrinking terminates and is deterministic. Only the last pass may add a few steps to a
@@ -23,8 +24,10 @@ from happysim.content.garbage_collection import no_collection
 from happysim.errors import HappysimError
 from happysim.model.choice import Choice, Kind
 from happysim.model.clock import is_clock_start
+from happysim.model.draws import Pace
 from happysim.model.external_control import children_stopped
 from happysim.model.note import info
+from happysim.model.program_node import is_program
 from happysim.model.timing import Timing
 from happysim.sandbox.intercept import patched
 from happysim.search.schedule import follow, initial_world
@@ -35,8 +38,10 @@ from happysim.sim.lost_messages import losses
 from happysim.sim.overtime import has_overtime
 from happysim.sim.replay.fault_events import FAULT_KINDS, crashes_apart
 from happysim.sim.runtime.event_queue import seconds_text
-from happysim.spec.suite import idle_in, optional_clients
+from happysim.spec.property import Sort
+from happysim.spec.suite import idle_in, is_of_suite, optional_clients
 from happysim.spec.verdict import Broken, Verdict
+from happysim.trace.timed import draw_edits
 from happysim.trace.timed import order_edits as edits
 from happysim.trace.timed.candidates import Candidates, Failure
 from happysim.trace.timed.fault_episodes import episodes_of
@@ -47,11 +52,15 @@ from happysim.trace.timed.ordered_run import Order, Rules, Step, order_of
 
 # The steps that all candidates together may take: a minimum, and a multiple of the run's length.
 _EFFORT_MIN, _EFFORT_PER_STEP = 40_000, 3
+# That minimum for the programs of a suite. A step of a published server takes about 5 ms.
+_SERVERS_EFFORT_MIN = 3_000
 # They stop earlier after so many steps without a gain, and so many runs.
 _PATIENCE, _PATIENCE_RUNS = 8_000, 20
 # Then so many steps are spent on cutting loops out of a run, if it has at most that many.
 _LOOPS_EFFORT, _LOOPS_STEPS_MAX = 4_000, 200
-# For both limits, a step of programs under a timing counts as so many.
+# And so many on lowering the draws of its programs.
+_DRAWS_EFFORT = 2_000
+# For the first two, a step of programs under a timing counts as so many.
 _PROGRAM_STEP = 16
 # Quick shrinking of programs stops after so many steps without a gain, and so many runs.
 _QUICK_PATIENCE, _QUICK_RUNS = 300, 6
@@ -63,6 +72,8 @@ _EFFECT_STEPS = 40
 _GAIN = 0.25
 # An edit is not tried if it removes less than one in so many steps.
 _SHARE_MIN = 40
+# At first, the calls and the packets of programs are removed in at most so many stretches.
+_COARSE = 6
 # A stuck candidate is first simulated for one part in so many of the fault-free period.
 _SHORTCUT = 10
 # So many runs are spent on the faults of a run that stays long.
@@ -120,6 +131,11 @@ def shrink_in_time(
         return deadline.noted(first_valid(_Shrinker(broken, progress, deadline).run(), broken))
 
 
+def _has_other_draws(one: Failure, other: Failure) -> bool:
+    values = [[e.draw for e in draw_edits.draws_of(run.order)] for run in (one, other)]
+    return values[0] != values[1]
+
+
 class _Shrinker:
     """Shrinks the simulated counterexample `broken`. `best` is the cheapest failing run so far."""
 
@@ -132,7 +148,6 @@ class _Shrinker:
         self.schedule = crashes_apart(broken.schedule)
         self.faults = FaultLimits(broken, self.schedule, self.course)
         self.candidates = Candidates(broken, self.world, self.course)
-        self.effort_max = _EFFORT_MIN + _EFFORT_PER_STEP * len(self.schedule)
         network = sum(each.kind in (Kind.DROP, Kind.DUPLICATE) for each in self.schedule)
         self.first_cost = len(broken.schedule) + len(episodes_of(self.schedule)) + network
         # Shrinking ends at the effort `patience`, unless the cost falls to `cost_wanted` by then.
@@ -140,7 +155,14 @@ class _Shrinker:
         # A candidate may cost `slack` more than the best run if it has fewer faults.
         self.slack, self.has_proposed, self.idle = 0, False, idle_in(broken.of.scenario)
         self.has_programs = bool(self.world.tables.declared.programs)
+        nodes = {node.name: node.kind for node in self.world.tables.nodes}
+        self.programs = [name for name, kind in nodes.items() if is_program(kind)]
+        self.scripts = [name for name in self.world.tables.names if name not in nodes]
         self.step_cost = _PROGRAM_STEP if self.has_programs else 1
+        is_of_servers = self.programs and is_of_suite(broken.of.scenario)
+        is_costly = is_of_servers and not self.candidates.is_of_liveness
+        self.effort_min = _SERVERS_EFFORT_MIN if is_costly else _EFFORT_MIN
+        self.effort_max = self.effort_min + _EFFORT_PER_STEP * len(self.schedule)
         self.tried: set[tuple[object, ...]] = set()
 
     def run(self) -> Broken:
@@ -164,6 +186,7 @@ class _Shrinker:
         # A run without steps has no times, so it would not be replayed as a simulation.
         best = self.best if self.best.schedule else first
         is_better = best.cost < self.first_cost or (self.slack and best.faults < first.faults)
+        is_better = is_better or (best.cost == self.first_cost and _has_other_draws(best, first))
         return self.verdict(best) if best.schedule and is_better else self.broken
 
     def unshrunk(self, why: str) -> Broken:
@@ -172,7 +195,7 @@ class _Shrinker:
 
     def shrink(self) -> None:
         self.run_passes()
-        while self.remove_loops():
+        while self.remove_loops() or self.lower_draws():
             self.run_passes()
 
     def trade_faults_for_steps(self) -> None:
@@ -192,9 +215,20 @@ class _Shrinker:
             partial(self.remove_groups, edits.processes),
         )
         first: tuple[Callable[[], None], ...] = self.remove_the_middle, *whole
-        if self.has_programs and not self.candidates.is_of_liveness:
+        if self.programs and not self.candidates.is_of_liveness:
             # Few runs of programs are affordable, so whole faults, clients and calls go first.
-            first = *whole, partial(self.remove_groups, edits.operations), self.remove_the_middle
+            first = (
+                self.set_paces,
+                partial(self.remove_parts, partial(edits.clients, names=self.scripts)),
+                partial(self.remove_faults, is_loss=False),
+                partial(self.remove_parts, partial(edits.calls, names=self.scripts), _COARSE),
+                partial(self.remove_parts, partial(edits.deliveries, names=self.programs), _COARSE),
+                self.push_draws,
+                self.remove_the_middle,
+                partial(self.remove_parts, partial(edits.calls, names=self.scripts)),
+                partial(self.remove_parts, partial(edits.deliveries, names=self.programs)),
+                partial(self.remove_groups, edits.processes),
+            )
         passes: list[Callable[[], None]] = [
             self.silence_clients,
             *first,
@@ -207,6 +241,7 @@ class _Shrinker:
             partial(self.remove_groups, edits.operations),
             partial(self.edit_stretches, edits.cut, is_coarse=False),
             partial(self.edit_stretches, edits.hurried, is_coarse=False),
+            self.remove_draws,
         ]
         # The cost at which each pass was last started.
         costs = [inf] * len(passes)
@@ -235,7 +270,7 @@ class _Shrinker:
         confirmed = first if self.best is first else candidates.confirmed(self.best)
         self.keep(confirmed or first)
         if confirmed is None:
-            self.effort_max, self.tried = candidates.effort + _EFFORT_MIN // 2, set()
+            self.effort_max, self.tried = candidates.effort + self.effort_min // 2, set()
             shrink()
 
     def confirm_in_overtime(self, first: Failure) -> bool:
@@ -247,7 +282,7 @@ class _Shrinker:
         if confirmed := self.candidates.confirmed(self.best):
             self.best = confirmed
         elif self.best is not first and (confirmed := self.candidates.confirmed(first)):
-            self.effort_max, self.tried = self.candidates.effort + _EFFORT_MIN // 2, set()
+            self.effort_max, self.tried = self.candidates.effort + self.effort_min // 2, set()
             self.cost_wanted, self.candidates.required = inf, frozenset()
             self.keep(confirmed)
             self.shrink()
@@ -272,7 +307,7 @@ class _Shrinker:
             seen - set(map(edits.sort_of, best.schedule)) - {(Kind.INVOKE, "")}
         )
         if found := self.candidates.failure(order, best.rules, self.first_cost - 1):
-            self.effort_max, self.tried = self.candidates.effort + _EFFORT_MIN // 4, set()
+            self.effort_max, self.tried = self.candidates.effort + self.effort_min // 4, set()
             self.cost_wanted = inf
             self.keep(found)
             self.shrink()
@@ -320,6 +355,52 @@ class _Shrinker:
                 idle = tuple(sorted({*rules.idle, name}))
                 self.attempt(edits.without(order, steps), replace(rules, idle=idle))
 
+    def set_paces(self) -> None:
+        """Let all programs run without delays, or else each one that the violation allows."""
+        scenario = self.broken.of.scenario
+        # A property of steps, or of earlier states, must see the states in between.
+        sees_steps = self.broken.of.sort in (Sort.STEP_ALWAYS, Sort.MONITOR) or scenario.pasts
+        pace = Pace.PROMPT if sees_steps and not is_of_suite(scenario) else Pace.MERGED
+        for group in [self.programs, *([name] for name in self.programs)]:
+            rules = self.best.rules
+            paces = dict(rules.paces) | dict.fromkeys(group, pace)
+            self.attempt(self.best.order, replace(rules, paces=tuple(sorted(paces.items()))))
+
+    def push_draws(self) -> None:
+        """Give all draws of each function their least values, or their greatest, to save steps."""
+        for purpose in draw_edits.purposes(self.best.order):
+            for is_greatest in (False, True):
+                order = draw_edits.at_extreme(self.best.order, purpose, is_greatest)
+                if self.attempt(order, gain=1):
+                    break
+
+    def remove_draws(self) -> None:
+        """Delete stretches of draws, such as those of a request that was planned in advance."""
+        size = len(draw_edits.draws_of(self.best.order)) // 2
+        while size and self.may_go_on():
+            orders = draw_edits.deletions(self.best.order, size)
+            if not any(self.attempt(order, gain=1) for order in orders):
+                size = size // 2 if size > 4 else size - 1
+
+    def lower_draws(self) -> bool:
+        """Lower each draw by a binary search, and return whether that saved steps.
+
+        Simpler values are a gain too, so this has its own patience.
+        """
+        before, number = self.best.cost, 0
+        if len(self.best.order) > _LOOPS_STEPS_MAX or not draw_edits.simplifiable(self.best.order):
+            return False
+        self.patience = self.candidates.effort + _DRAWS_EFFORT
+        self.quick_patience = self.candidates.effort + _DRAWS_EFFORT // 2
+        least = 0
+        while (draws := draw_edits.simplifiable(self.best.order))[number:] and self.may_go_on():
+            value = draw_edits.simpler_value(self.best.order, draws[number], least)
+            if value is None:
+                number, least = number + 1, 0
+            elif not self.attempt(draw_edits.with_values(self.best.order, {draws[number]: value})):
+                least = value + 1
+        return self.best.cost < before
+
     def remove_the_middle(self) -> None:
         order = self.best.order
         if self.candidates.is_of_liveness:
@@ -345,6 +426,17 @@ class _Shrinker:
                 if len(self.removable(is_loss)) >= len(left):
                     at += size
             size //= 2
+
+    def remove_parts(self, parts_of: Callable[[Order], edits.Parts], most: float = inf) -> None:
+        """Remove the needless parts that `parts_of` lists, in at `most` so many stretches."""
+        total = size = len(parts_of(self.best.order))
+        while size and size * most >= total:
+            start = 0
+            while (parts := parts_of(self.best.order))[start:] and self.may_go_on():
+                steps = [choice for part in parts[start : start + size] for choice in part]
+                if not self.attempt(edits.without(self.best.order, steps), gain=1):
+                    start += size
+            size = (size + 1) // 2 if size > 1 else 0
 
     def remove_clock_starts(self) -> None:
         """Make each clock exact, if the timing allows that and the run still fails."""
@@ -430,18 +522,19 @@ class _Shrinker:
         limit = min(self.effort_max, self.patience)
         return self.candidates.effort < limit and not self.deadline.has_passed()
 
-    def attempt(self, order: Order, rules: Rules | None = None) -> bool:
-        """Simulate `order`, keep its run if it fails at no more cost, and return whether so."""
+    def attempt(self, order: Order, rules: Rules | None = None, gain: int = 0) -> bool:
+        """Simulate `order`, keep its run if it fails and saves `gain`, and return whether so."""
         best, rules = self.best, rules or self.best.rules
         if not self.may_go_on() or (order, rules) == (best.order, best.rules):
             return False
         if rules.loses_freely:
             # A message that is not lost at once may still be in flight at the end.
             order = [each for each in order if each.choice.kind is not Kind.DROP]
-        if (key := (rules.loses_freely, rules.clock_starts, rules.idle, *order)) in self.tried:
+        key = rules.loses_freely, rules.clock_starts, rules.idle, rules.paces, *order
+        if key in self.tried:
             return False
         self.tried.add(key)
-        found = self.candidates.failure(order, rules, best.cost + self.slack)
+        found = self.candidates.failure(order, rules, best.cost + self.slack - gain)
         if found is None or (found.cost > best.cost and found.faults >= best.faults):
             return False
         self.keep(found)

@@ -12,9 +12,8 @@ from happysim.sim.fault_text import Seconds
 from happysim.sim.scripted import replay_in_time
 from happysim.sim.simulation import Simulation
 from happysim.spec.property import Property, Sort
-from happysim.trace.divergence.legacy_programs import as_saved
 from happysim.trace.file.format import Step, Trace, TraceError
-from happysim.trace.file.resolve import resolve, start_of
+from happysim.trace.file.resolve import resolve, start_of, with_saved_draws
 
 
 @dataclass(frozen=True)
@@ -52,7 +51,7 @@ def replay_trace(
     at its time.
     """
     schedule = tuple(_choice(trace, step) for step in trace.steps)
-    prop = as_saved(resolve(trace, root), trace)
+    prop = with_saved_draws(resolve(trace, root), trace)
     world = start_of(trace, prop)
     try:
         run = replay_in_time(world, schedule, prop, timers=timers, complete=False)

@@ -15,7 +15,7 @@ from typing import Any, ClassVar
 from happysim.content.freeze import freeze
 from happysim.content.prng import Random, splitmix64
 from happysim.errors import DiskFull
-from happysim.model.draws import TOKEN_BITS, Draw
+from happysim.model.draws import PACE, TOKEN_BITS, Draw, Pace
 from happysim.model.host import Host
 from happysim.model.latency import NS_PER_S
 from happysim.model.node import durable, on
@@ -59,13 +59,15 @@ _PARKED, _PARKED_NS = -1, 3600 * NS_PER_S
 _COMPARED = 32
 # A fault is injected at one in this many opportunities, while its budget lasts.
 _FAULT_EVERY = 4
+# At a prompt pace, a step has at most this many events. The last may be late, so that time passes.
+_MERGED_MAX = 64
 
 
 class TimedProgram(Member):
     """A program as a node of a simulation in virtual time.
 
     `event_queue` holds tuples of (time, tie-breaker, kind, detail). `chance` is the state of the
-    scheduler's random generator, and `spent` lists the injected faults.
+    scheduler's random generator, or else its negated `Pace`. `spent` lists the injected faults.
     """
 
     # Not a field: only the node of a running simulation has it. A `World` caches its steps.
@@ -114,6 +116,10 @@ class TimedProgram(Member):
     def happysim_delays(self) -> Sequence[int]:
         return [each.least * _US for each in self.happysim_local().pending]
 
+    def happysim_queued(self) -> Sequence[str]:
+        local, is_alone = self.happysim_local(), len(self._cache.config.names) == 1
+        return [_event_text(local, is_alone, *entry[2:]) for entry in self.event_queue]
+
     def on_start(self, host: Host) -> None:
         host.set_timer("next", BEGINS, seconds=(0, 0.000999))
 
@@ -147,6 +153,14 @@ def text_of_entry(kind: str, what: Any) -> str:
     return {_RESEND: f"sends again to {what}", CANCEL: "a task is cancelled"}.get(kind, GOES_ON)
 
 
+def _event_text(local: LocalState, is_alone: bool, kind: str, what: Any) -> str:
+    if kind == DUE:
+        return str(local.pending[what].text)
+    if kind == PACKET:
+        return str(what.text(is_alone))
+    return text_of_entry(kind, what)
+
+
 class _HandlerScheduler(Scheduler):
     """The `Scheduler` of a simulated program during one handler call of its `node`."""
 
@@ -156,7 +170,7 @@ class _HandlerScheduler(Scheduler):
         self.peers = [each for each in self.config.names if each != node.name]
         self._channel_class = LosslessChannel if self.config.is_on_links else Channel
         self._kept, self._has_read_clock = self._durable(), False
-        self._draw_count = 0
+        self._draw_count = self._events = 0
         if not node.own:
             self._begin()
 
@@ -169,6 +183,8 @@ class _HandlerScheduler(Scheduler):
         # Also derive it from the clock, because the disk may have been wiped.
         node.boot = max(node.boot + 1, self.now // _MS)
         node.chance = (self.now * 1009 + self.config.names.index(node.name)) % 2**64
+        if pace := self.host._given_value(PACE):
+            node.chance = -pace
         for lane in node.lanes.split():
             self.host._record_for("abandon", lane, None)
         for peer in self.peers if node.boot else ():
@@ -195,14 +211,16 @@ class _HandlerScheduler(Scheduler):
         As in a real event loop, arrivals come first, then due timers, then callbacks.
         """
         node, host = self.node, self.host
-        for _ in range(len(node.event_queue)):
-            if due := [each for each in node.event_queue if each[0] <= self.now]:
-                entry = min(due, key=self._is_timer)
-                node.event_queue.remove(entry)
-                # Real ties are never exact, so all effects of the first event may precede the
-                # second.
-                is_apart = entry[0] == self.now and self._draw(2, len(due) == 1) == 0
-                self._happen(*entry[2:], is_last=len(due) == 1 or is_apart)
+        for _ in range(_MERGED_MAX if node.chance == -Pace.MERGED else len(node.event_queue)):
+            due = [each for each in node.event_queue if each[0] <= self.now]
+            if not due:
+                break
+            entry = min(due, key=self._is_timer)
+            node.event_queue.remove(entry)
+            self._events += 1
+            # Real ties are never exact, so all effects of the first event may precede the second.
+            is_apart = entry[0] == self.now and self._draw(2, len(due) == 1) == 0
+            self._happen(*entry[2:], is_last=len(due) == 1 or is_apart)
         if self.local.is_busy and all(each[2] != GO_ON for each in node.event_queue):
             self.plan(1000, 1000, GO_ON, None)
         check_alive(self.local)
@@ -211,17 +229,11 @@ class _HandlerScheduler(Scheduler):
         host.cancel_timer("next")
         if node.event_queue:
             at, _, kind, what = node.event_queue[0]
-            host.set_timer("next", self._text(kind, what), seconds=max(0, at - self.now) / NS_PER_S)
+            text = _event_text(self.local, not self.peers, kind, what)
+            host.set_timer("next", text, seconds=max(0, at - self.now) / NS_PER_S)
 
     def _is_timer(self, entry: tuple[Any, ...]) -> bool:
         return bool(entry[2] == DUE and self.local.pending[entry[3]].is_timer)
-
-    def _text(self, kind: str, what: Any) -> str:
-        if kind == DUE:
-            return str(self.local.pending[what].text)
-        if kind == PACKET:
-            return str(what.text(not self.peers))
-        return text_of_entry(kind, what)
 
     def plan(self, least_us: int, most_us: int, kind: str, what: Any) -> None:
         """Queue an event of `kind` with the detail `what`, due in `least_us` to `most_us`.
@@ -241,9 +253,14 @@ class _HandlerScheduler(Scheduler):
         event_queue.append((*when, kind, what))
         event_queue.sort(key=lambda each: each[:2])
 
+    @property
+    def _is_prompt(self) -> bool:
+        """Whether each decision takes its first option; see `Pace`."""
+        return self.node.chance < 0
+
     def _draw(self, outcomes: int, is_minor: bool) -> int:
         """Sample, but on links a minor draw does not shift later ones, so a run shrinks better."""
-        if is_minor and self.config.is_on_links:
+        if is_minor and self.config.is_on_links and not self._is_prompt:
             return outcomes * splitmix64(self.node.chance ^ len(self.node.event_queue))[1] >> 64
         return self.sample(outcomes)
 
@@ -348,7 +365,10 @@ class _HandlerScheduler(Scheduler):
             if may_spin and (least := self._spin_delay(pending)):
                 self.plan(least, 2 * least, DUE, place)
                 continue
-            is_prompt = pending.is_thread and self.sample(4)
+            if pending.is_thread and self._events == _MERGED_MAX and self._is_prompt:
+                self.plan(pending.most, pending.most, DUE, place)
+                continue
+            is_prompt = pending.is_thread and (self._is_prompt or self.sample(4))
             self.plan(pending.least, pending.least if is_prompt else pending.most, DUE, place)
 
     def _poll_delay(self, poll: Pending) -> tuple[int, int]:
@@ -390,7 +410,7 @@ class _HandlerScheduler(Scheduler):
         return self.node.spent.split().count(name) < budget
 
     def _injects(self, name: str, budget: float) -> bool:
-        happens = self._has(name, budget) and not self.sample(_FAULT_EVERY)
+        happens = self._has(name, budget) and not (self._is_prompt or self.sample(_FAULT_EVERY))
         if happens:
             self.node.spent += f" {name}"
         return happens
@@ -491,6 +511,8 @@ class _HandlerScheduler(Scheduler):
     # -- Scheduler -------------------------------------------------------------------------------
 
     def sample(self, outcomes: int) -> int:
+        if self._is_prompt:
+            return 0
         self.node.chance, drawn = splitmix64(self.node.chance)
         return outcomes * drawn >> 64
 
