@@ -94,7 +94,9 @@ ORDERS = {
         "annotations itertools_state",
         "class_cache clock_log cpython descriptors determinism elf_imports entropy_log forking "
         "log_text other_tools ownership poll_listeners uninterrupted",
-        "loaded_sources",
+        "loaded_sources name_uses",
+        "footprint",
+        "older_threads",
         "patching waits",
         "intercept internal_errors",
         "debugger finalizers sqlite_guard",

@@ -16,8 +16,9 @@ from typing import Any
 
 from happysim.sandbox.cpython import dict_of
 from happysim.sandbox.debugger import PROMPT
-from happysim.sandbox.intercept import here
+from happysim.sandbox.intercept import here, sandboxed
 from happysim.sandbox.log_text import formatted
+from happysim.sandbox.older_threads import has_older_reader
 from happysim.sandbox.patching import PATCHES
 
 _STREAMS = {"stdout": "stdout", "__stdout__": "stdout", "stderr": "stderr", "__stderr__": "stderr"}
@@ -149,9 +150,12 @@ def _is_debugged() -> bool:
 
 def _writes_out(handler: logging.Handler) -> bool:
     """Return whether `handler` writes records out, rather than keeping them for the program."""
+    if hasattr(handler, "queue"):
+        # The run's locks are emulated, so a real thread would never wake up for its records.
+        return sandboxed(None, has_older_reader, handler.queue)
     if not isinstance(handler, logging.StreamHandler):
         is_known = type(handler).__module__ in ("logging.handlers", "rich.logging")
-        return is_known and not (hasattr(handler, "queue") or hasattr(handler, "buffer"))
+        return is_known and not hasattr(handler, "buffer")
     is_private = type(handler.stream) is io.StringIO and "happysim_mutes" not in vars(
         handler.stream
     )

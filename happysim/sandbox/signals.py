@@ -20,6 +20,8 @@ from happysim.sandbox.intercept import sandboxed
 
 # The seconds after which an interrupt that a finalizer has swallowed is raised again.
 _REPEAT_SECONDS = 0.05
+# Each gets an interrupt and its frame, and returns True if it will raise the interrupt later.
+INTERRUPT_DELAYS: list[Callable[[BaseException, FrameType | None], bool]] = []
 
 
 class CtrlC:
@@ -31,9 +33,10 @@ class CtrlC:
     def __call__(self, number: int, frame: FrameType | None) -> None:
         try:
             self.outer(number, frame)
-        except KeyboardInterrupt:
+        except KeyboardInterrupt as interrupt:
             self.is_pressed = True
-            raise
+            if not any(delays(interrupt, frame) for delays in INTERRUPT_DELAYS):
+                raise
 
 
 class _Here(threading.local):
@@ -51,7 +54,7 @@ def sigterm_as_ctrl_c() -> Iterator[None]:
     if not _is_main_thread() or signal.getsignal(signal.SIGTERM) != signal.SIG_DFL:
         yield
         return
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    signal.signal(signal.SIGTERM, CtrlC(signal.default_int_handler))
     try:
         with _swallowed_interrupts_repeated(signal.SIGTERM, lambda: True):
             yield

@@ -16,8 +16,9 @@ from typing import Any
 
 from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.sandbox.intercept import sandboxed
+from happysim.sandbox.signals import INTERRUPT_DELAYS, CtrlC
 
-# Not SIGINT: asyncio passes `KeyboardInterrupt` on, and looks for its own handler.
+# Not SIGINT: asyncio passes `KeyboardInterrupt` on, and looks for its own handler between runs.
 _NAMES = "SIGALRM SIGVTALRM SIGPROF SIGXCPU SIGTERM SIGHUP SIGQUIT SIGUSR1 SIGUSR2"
 _SIGNALS = [int(getattr(signal, each)) for each in _NAMES.split() if hasattr(signal, each)]
 # An exception in these would leave the process half inside a run.
@@ -25,6 +26,7 @@ _SWAPPING = frozenset({"Instance.__enter__", "Instance.__exit__", "Isolation.ext
 # The loops of the runs that are executing, and the exception that a handler has raised during one.
 _ENTERED: list[Any] = []
 _RAISED: list[BaseException] = []
+_SIGINT, _CTRL_C = int(signal.SIGINT), CtrlC(signal.default_int_handler)
 
 
 class _Handler:
@@ -37,13 +39,9 @@ class _Handler:
         try:
             sandboxed(None, self.real, number, frame)
         except BaseException as error:
-            stack = traceback.walk_stack(frame) if frame else ()
-            is_swapping = any(each.f_code.co_qualname in _SWAPPING for each, _ in stack)
+            is_swapping = _is_swapping(frame)
             if is_swapping or _ENTERED:
-                # The program may catch it, so `leave` raises it again.
-                _RAISED[:] = [error]
-                for loop in _ENTERED:
-                    loop.aborted_by = error
+                _abort_runs(error)  # The program may catch it, so `leave` raises it again.
             if not is_swapping:
                 raise
 
@@ -52,6 +50,37 @@ class _Handler:
 
     def __hash__(self) -> int:
         return hash(self.real)
+
+
+def _is_swapping(frame: FrameType | None) -> bool:
+    stack = traceback.walk_stack(frame) if frame else ()
+    return any(each.f_code.co_qualname in _SWAPPING for each, _ in stack)
+
+
+def _abort_runs(error: BaseException) -> None:
+    _RAISED[:] = [error]
+    for loop in _ENTERED:
+        loop.aborted_by = error
+
+
+def _delays(interrupt: BaseException, frame: FrameType | None) -> bool:
+    """If `frame` is in a swap, have `leave` raise `interrupt`, and return True."""
+    if is_swapping := _is_swapping(frame):
+        _abort_runs(interrupt)
+    return is_swapping
+
+
+INTERRUPT_DELAYS.append(_delays)
+
+
+def defer_interrupts() -> None:
+    """Keep Ctrl-C out of the swaps of the run that is being entered, until `leave`.
+
+    During a check, its own handler does that.
+    """
+    if _signal.getsignal(_SIGINT) is signal.default_int_handler:
+        with suppress(ValueError):  # This is not the main thread, so no handler runs on it.
+            _signal.signal(_SIGINT, _CTRL_C)
 
 
 def wrap_handlers() -> None:
@@ -73,5 +102,10 @@ def enter(loop: Any) -> None:
 def leave(loop: Any) -> None:
     """Record that the run on `loop` has paused, and re-raise any error of a signal handler."""
     _ENTERED.remove(loop)
-    if _RAISED:
-        raise _RAISED[0] if _ENTERED else _RAISED.pop()
+    try:
+        if not _ENTERED and _signal.getsignal(_SIGINT) is _CTRL_C:
+            with suppress(ValueError):
+                _signal.signal(_SIGINT, signal.default_int_handler)
+    finally:
+        if _RAISED:
+            raise _RAISED[0] if _ENTERED else _RAISED.pop()

@@ -99,7 +99,7 @@ def _join(sandbox: ProgramSandbox, real: Any, face: Any, timeout: float | None =
     if face is threading.current_thread():
         raise RuntimeError("cannot join current thread")
     if _has_ended(threads, face) and _is_outside(face):
-        sandbox.reject_outside_thread(face)
+        sandbox.reject_outside_thread(face.name)
     if timeout is not None and timeout <= 0:
         sandbox.locks.switch()
     threads.wait(partial(_has_ended, threads, face), timeout, Wait.TURN)

@@ -128,10 +128,10 @@ class ProgramSandbox(VirtualSystem, Sandbox):
             redirect(real.__self__)  # type: ignore[attr-defined]
         return super().answer(reach, real, *args, **kwargs) if found is NotImplemented else found
 
-    def reject_outside_thread(self, thread: Any) -> NoReturn:
-        """Reject the program because it uses the real `thread`, which no scheduler controls."""
+    def reject_outside_thread(self, name: str) -> NoReturn:
+        """Reject the program because it uses the real thread `name`, which is not scheduled."""
         self.loop.reject(
-            f"uses the thread {thread.name!r}, which was started before it",
+            f"uses the thread {name!r}, which was started before it",
             "start the thread inside the program, or in an async fixture",
         )
 

@@ -22,7 +22,7 @@ from happysim.model.note import Note, NoteKind, assumption
 from happysim.model.uncaught import Fate
 from happysim.programs.compiled_code_guard import GUARD
 from happysim.programs.errors import Discarded, ProgramError, is_assertion
-from happysim.programs.frames import name_of, own_frame, place
+from happysim.programs.frames import is_aside, name_of, own_frame, place
 from happysim.programs.internal_errors import rejection
 from happysim.programs.loop import Task
 from happysim.programs.net import server_link
@@ -74,6 +74,7 @@ class Instance:
         polling for an event.
         """
         self.patience, self.is_polling = patience, False
+        isolation.check_threads()
         install_shims()
         signals.wrap_handlers()
         self.isolation, self.config = isolation, isolation.config
@@ -107,7 +108,7 @@ class Instance:
         self._finalizer = self._finalize
         self.changed, self._origins = sandboxed(None, isolation.fresh), 0
         self.loop.threads.prepare = self._prepare_thread
-        if isolation.outside_threads:
+        if isolation.thread_data.holders and "threads" not in self.config.allows:
             self.sandbox.locks.on_use = self._check_lock
         # The key of the timer that a loop waits for after it has spun for long; see `_spin_on`.
         self._spinning = 0
@@ -130,6 +131,7 @@ class Instance:
     @uninterrupted
     def __enter__(self) -> Instance:
         PATCHES.require(SHIMS)
+        signals.defer_interrupts()
         hooks = sys.get_asyncgen_hooks()
         self._outer = here.sandbox, events._get_running_loop(), hooks, gc.isenabled()
         self._outer_trace = sys.gettrace()
@@ -180,8 +182,8 @@ class Instance:
         here.sandbox = self.sandbox
 
     def _check_lock(self, lock: Any) -> None:
-        if id(lock) in self.isolation.reachable.names:
-            self.sandbox.reject_outside_thread(self.isolation.outside_threads[0])
+        if (thread := self.isolation.thread_data.holders.get(id(lock))) and not is_aside():
+            self.sandbox.reject_outside_thread(thread)
 
     def _finalize(self, generator: Any) -> None:
         if self.loop.is_entered:

@@ -43,13 +43,13 @@ from happysim.programs.heap.isolated_modules import is_isolated, is_tool
 from happysim.programs.heap.places import Held, Place
 from happysim.programs.heap.reachable import Reachable
 from happysim.programs.heap.real_times import RealTimes
+from happysim.programs.heap.thread_data import ThreadData, rewind_named
 from happysim.programs.net import hidden_mocks
 from happysim.programs.shims import repeatable
 from happysim.programs.shims.files.preopened import FILE_TYPES, Preopened
 from happysim.programs.shims.table import install_shims
 from happysim.programs.shims.time_and_random import program_id
 from happysim.programs.states import late_imports
-from happysim.programs.threads.thread import is_pooled
 from happysim.sandbox.cpython import dict_of
 from happysim.sandbox.intercept import is_exempt, sandboxed
 from happysim.sandbox.open_files import reject_unguarded
@@ -93,6 +93,7 @@ class Isolation:
             "patches": tuple(patched_values()),
             "submit": config.submission and config.submission.submit,
         }
+        self._roots = roots
         install_shims()
         repeatable.install()
         hidden_mocks.reveal_all(config.ownership)
@@ -123,6 +124,7 @@ class Isolation:
         # Whether it begins with ids of libraries, which differ after a restart.
         self.holds_ids = False
         self._analyze()
+        self.check_threads()
         _ALIVE.add(self)
         # A set that lasts less than a step is in no fingerprint, so its classes are guessed.
         kinds = self.reachable.classes if self.reachable.makes_sets else []
@@ -136,6 +138,7 @@ class Isolation:
         No run's changes may be in effect meanwhile.
         """
         found = self.reachable
+        self.thread_data = sandboxed(None, ThreadData, found, self._roots, self.config.ownership)
         real = self._convert_real_times()
         self.drawn = DrawnValues(self.config, found)
         self.holds_ids |= bool(self.drawn.own) and not self.has_recorded
@@ -181,14 +184,15 @@ class Isolation:
         self._lock_states = [*map(call, self._lock_readers)]
         owners = {id(each.owner): each.owner for each in found.places}.values()
         self.thread_locals = [each for each in owners if issubclass(type(each), threading.local)]
-        # Real threads that the program can reach, but not schedule. A pool gets new workers.
-        self.outside_threads = [
-            each
-            for each in threading.enumerate()
-            if id(each) in found.names
-            and each is not threading.main_thread()
-            and not is_pooled(each)
-        ]
+
+    def check_threads(self) -> None:
+        """Raise `ProgramError` if the program is known to share data with an older thread."""
+        sharing = self.thread_data.sharing
+        if sharing and "threads" not in self.config.allows:
+            raise ProgramError(
+                f"program {self.config.name} {sharing} it, so no search can schedule it; start "
+                "the thread inside the program, or in an async fixture, or end it before the check"
+            )
 
     def _guard_real_files(self) -> None:
         """Keep the program's finalizers, and the objects in C that it holds, off the real files."""
@@ -323,7 +327,7 @@ class Isolation:
         modules = set(sys.modules)
         before = {each: each.changed() for each in _ALIVE}
         try:
-            return load()
+            loaded = load()
         finally:
             has_more = not all(map(is_exempt, sys.modules.keys() - modules))
             for isolation, earlier in before.items():
@@ -333,6 +337,9 @@ class Isolation:
             # others.
             if self._outer:
                 self._put(self.fresh() | inside)
+        # The run must not go on, or a thread that the import has started would see its changes.
+        self.check_threads()
+        return loaded
 
     def _adopt(self, before: dict[Place, Held], roots: list[Any], has_more: bool) -> None:
         """Make all changes to globals since the snapshot `before` a part of the initial state.
@@ -355,8 +362,11 @@ class Isolation:
             roots += [(place.name, each) for each in new if type(each) is not ModuleType]
             for outer in self._outer:
                 outer.pop(place, None)
-        for place in now:
-            place.write(place.first)
+        if self._outer:
+            for place in now:
+                place.write(place.first)
+        else:  # Its check may have ended long ago.
+            now = dict(rewind_named(*change, self.reachable.all_words) for change in now.items())
         words, count = dict(self.reachable.words), len(self.reachable.names)
         self.reachable.extend(roots)
         # The words decide which scheduler calls a run makes, and earlier steps must replay alike.
@@ -381,6 +391,9 @@ class Isolation:
 
         Such objects are compared only if `is_thorough`. Raises `StartAgain` if the run is stale.
         """
+        if self._outer:
+            self.thread_data.note_changes()
+        self.check_threads()
         if self.rejection is not None:
             raise self.rejection
         self.check_version()

@@ -7,6 +7,7 @@ and in several processes.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from types import FunctionType
 from typing import Any
 from weakref import WeakKeyDictionary
 
@@ -14,6 +15,7 @@ from happysim.content.snapshots.snapshot import classes_in
 from happysim.errors import DeterminismError
 from happysim.model.node import Node
 from happysim.sandbox.hidden_state import HiddenState
+from happysim.sandbox.older_threads import describe_sharing, footprint_of, older_threads
 from happysim.sandbox.open_files import guard_in_memory_databases, reject_unguarded
 from happysim.sandbox.ownership import Ownership
 from happysim.spec.property import Property
@@ -49,11 +51,30 @@ def record_hidden_state(
     if tables.hidden_state is None and "state" not in tables.allows:
         kinds = _node_classes(tables) + classes_in(tuple(node.made_with for node in tables.nodes))
         if earlier is None or earlier.kinds != kinds:
-            earlier = HiddenState(kinds, ownership_of(scenario, tables, properties))
+            ownership = ownership_of(scenario, tables, properties)
+            earlier = HiddenState(kinds, ownership)
+            if "threads" not in tables.allows:
+                _reject_older_threads(kinds, ownership)
             guard_in_memory_databases(earlier, earlier.values())
             if "files" not in tables.allows:
                 reject_unguarded(earlier.values(), "a handler", DeterminismError)
         tables.hidden_state = earlier
+
+
+def _reject_older_threads(kinds: tuple[type, ...], ownership: Ownership) -> None:
+    """Raise `DeterminismError` if the methods of `kinds` share data with a running thread."""
+    threads = older_threads(ownership)
+    if not threads:
+        return
+    members = (member for kind in kinds for base in kind.__mro__ for member in vars(base).values())
+    methods = [("a method", member) for member in members if type(member) is FunctionType]
+    handlers = footprint_of([*((kind.__name__, kind) for kind in kinds), *methods], ownership)
+    if sharing := describe_sharing(handlers, threads):
+        raise DeterminismError(
+            f"a handler {sharing} the check, so the search cannot schedule it. Keep that data in "
+            "a field, and do the thread's work from a timer; or, if no behaviour depends on it, "
+            'write World.of(..., allows=["threads"])'
+        )
 
 
 def check_hidden_state(scenario: Scenario, tables: Tables) -> None:

@@ -10,9 +10,10 @@ from contextlib import suppress
 
 import pytest
 
-from happysim import program
+from happysim import program, run_programs
 from happysim.programs.states import late_imports
 from happysim.programs.states.isolation import Isolation
+from happysim.sandbox.intercept import here
 from tests.support.programs import assert_holds, verdict_on
 
 LOCK = threading.Lock()
@@ -88,3 +89,31 @@ def test_while_globals_are_swapped(seen, monkeypatch, number) -> None:
         verdict_on(program("main", sleeps))
     assert late_imports.importer() is None
     assert_holds(verdict_on(program("main", sleeps)))
+
+
+STEPS = []
+
+
+def takes_steps():
+    for _ in range(3):
+        STEPS.append(1)
+        time.sleep(1)
+
+
+@pytest.mark.parametrize("number", [1, 2])
+@pytest.mark.parametrize("run", [verdict_on, run_programs])
+def test_ctrl_c_during_a_swap_leaves_the_callers_globals_unchanged(monkeypatch, run, number):
+    real, calls, handler = Isolation._put, [], signal.getsignal(signal.SIGINT)
+
+    def put(*args):
+        calls.append(1)
+        if len(calls) == number:
+            signal.raise_signal(signal.SIGINT)
+        return real(*args)
+
+    monkeypatch.setattr(Isolation, "_put", put)
+    with suppress(KeyboardInterrupt):
+        run(program("main", takes_steps))
+    assert len(calls) >= number
+    assert (STEPS, late_imports.importer(), here.sandbox) == ([], None, None)
+    assert signal.getsignal(signal.SIGINT) is handler
