@@ -27,6 +27,7 @@ from happysim import (
     program,
     simulated,
 )
+from happysim.sandbox.sqlite_guard import SQLITE_GUARD
 from tests.support.programs import outcomes_of, verdict_on
 
 INSERT = "insert into t values ('new')"
@@ -162,6 +163,7 @@ def test_a_handler_cannot_end_the_transaction_of_its_caller(db, end) -> None:
 
 
 def test_a_method_that_was_bound_before_the_check_is_rejected(db) -> None:
+    SQLITE_GUARD.undo()  # An earlier check of a program may have left it for finalizers.
     execute = db.execute
     with pytest.raises(HappysimError, match="bound method `execute`"):
         in_handler(lambda: execute(INSERT))
