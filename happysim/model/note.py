@@ -118,8 +118,8 @@ class Note(str):
 # The `detail` of an assumption that all programs had one random value, and of the assumption that
 # each UUID was unique.
 SHARED_DRAW, UNIQUE_DRAWS = "shared random value", "unique random values"
-# The `detail` of a note that a run ended although a daemon had a timer pending.
-TIMERS_LEFT = "timers left"
+# The `detail` of the assumption that the daemons' horizon has cut a run. Its `brief` is the bound.
+HORIZON = "horizon"
 # The `detail` of the assumption that a server's polls may oversleep.
 LATE_POLLS = "late polls"
 # The `detail` of a note that no crash was injected inside the first `on_start` of a node.

@@ -64,6 +64,8 @@ class ProgramControl(Protocol):
 
     # Whether each step records its random draws by their sites, as in a simulation.
     draws_by_site: bool
+    # By `quiescent` property: why it is undecided, if it was false while daemons were still active.
+    unsettled: dict[Any, str]
 
     @property
     def has_servers(self) -> bool:
@@ -71,7 +73,7 @@ class ProgramControl(Protocol):
 
     @property
     def stops_daemons(self) -> bool:
-        """True if a run may end while a daemon, other than a real server, could go on."""
+        """True if a run may stop while a daemon, other than a real server, could go on."""
 
     @property
     def is_alone(self) -> bool:

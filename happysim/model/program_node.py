@@ -2,12 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+import enum
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, ClassVar
 
 from happysim.model.program_control import ProgramControl
 from happysim.model.raised import Raised
 from happysim.model.submission import Submission
+
+
+class RunPhase(enum.Enum):
+    """A phase of a searched run. All but the first follow the end of the last non-daemon."""
+
+    AWAITING = enum.auto()
+    # The steps are counted towards the horizon.
+    COUNTED = enum.auto()
+    # Few states can follow without a fault, so nothing is counted, and repeated states merge.
+    FINITE = enum.auto()
+    # The run has ended, because the daemons can only repeat their states.
+    REPEATED = enum.auto()
+    # The horizon has cut the run.
+    CUT = enum.auto()
 
 
 class ProgramNode:
@@ -66,6 +81,14 @@ class ProgramNode:
 
         While it is idle, its shorter sleeps and timeouts may last about `poll_seconds`.
         """
+        raise NotImplementedError
+
+    def happysim_phase(self) -> RunPhase:
+        """Return how far the daemons of a search have got since the other programs ended."""
+        return RunPhase.AWAITING
+
+    def happysim_cycle(self) -> Iterator[tuple[Any, ...]]:
+        """After `RunPhase.REPEATED`, yield this node's frozen fields in each repeated state."""
         raise NotImplementedError
 
     def happysim_deadlock(self) -> Raised | None:

@@ -4,6 +4,7 @@ Each entry imports only those before it:
 
 - `fidelity/`: the table of what is exact, approximated or rejected.
 - `library`: the table of facts about third-party libraries, which `libraries/` fills.
+- `horizon`: how far daemons go on after the other programs have ended.
 - `scheduler`: the interface that decides what happens next.
 - `heap/`: state fingerprints, and the mutable objects that a program can reach.
 - `threads/`: real threads that run one at a time, and their locks.

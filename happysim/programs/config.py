@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 from happysim.model.choice import Faults
 from happysim.model.site import OLD_PACE
 from happysim.model.submission import Submission
+from happysim.programs.horizon import Horizon
 from happysim.sandbox.ownership import Ownership
 
 # Times are whole microseconds, because equal sums of floats can differ in their last digits.
@@ -80,6 +81,8 @@ class ProgramConfig:
     droppable: tuple[str, ...] = ()
     reorders_timers: bool = True
     real_clocks: RealClocks | None = None
+    # In a world, each program has the furthest horizon of its daemons.
+    horizon: Horizon = field(default_factory=Horizon)
     # The `Machine` of a real server. `main` then runs a function against one of its states.
     server: Any = None
     # For the server of a suite: how it answers a `Submit`.
@@ -99,8 +102,8 @@ class ProgramConfig:
     faults: Faults = field(default_factory=Faults)
     # Whether daemons go on after the other programs have ended: the form `ENDLESS`.
     is_endless: bool = False
-    # The programs whose end ends a run, and the daemons other than servers that it then stops. Both
-    # are empty if a run goes on for as long as any program does.
+    # The programs that a run waits for, and the daemons other than servers, which then go on up to
+    # the horizon. Both are empty if a run goes on for as long as any program does.
     awaited: tuple[str, ...] = ()
     daemons: tuple[str, ...] = ()
     # Also true if the program crashes as a node, which `faults` does not show.
@@ -135,7 +138,9 @@ def in_one_world(configs: Sequence[ProgramConfig], **world: Any) -> list[Program
     awaited = tuple(each.name for each in configs if not each.daemon)
     if awaited and not world.get("is_endless"):
         daemons = tuple(each.name for each in configs if each.daemon and each.server is None)
+        horizons = [each.horizon for each in configs if each.name in daemons]
         shared |= {"awaited": awaited, "daemons": daemons}
+        shared["horizon"] = max(horizons, default=Horizon())
     return [replace(each, **shared, **world) for each in configs]
 
 

@@ -20,6 +20,7 @@ from happysim.model.host import check_immutable, seconds_pair
 from happysim.programs.config import EVERYWHERE, US_PER_S, WINDOW, ProgramConfig, RealClocks
 from happysim.programs.heap.fingerprint_rules import register_all_rules
 from happysim.programs.heap.isolated_modules import is_isolated
+from happysim.programs.horizon import DEFAULT_HORIZON, Horizon
 from happysim.programs.net.asgi import server as asgi
 from happysim.programs.schedulers.node import Program
 from happysim.programs.shims.files.install import install_file_shims
@@ -47,6 +48,7 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
     window: int = WINDOW,
     folder: str | os.PathLike[str] | None = None,
     daemon: bool = False,
+    horizon: int = DEFAULT_HORIZON,
     preemptions: int = 0,
     cancellable: Sequence[str] = (),
     droppable: Sequence[str] = (),
@@ -109,9 +111,12 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
         window: The number of unread bytes at which a writer's `drain()` starts to wait.
         folder: The folder or file that survives the program's crashes, and that `files` shows. It
             is on a virtual disk, so the real files do not change.
-        daemon: Whether a run may end without waiting for this program. Set it for a server or a
-            worker that goes on forever. It still gets the requests that are in flight, and under a
-            liveness property it never stops.
+        daemon: Whether this program may run forever, as a server or a worker does. After the other
+            programs have ended, daemons go on until they are idle, only repeat their states, or
+            reach their `horizon`. Under a liveness property they never stop.
+        horizon: For a daemon, how many timers may fire after the other programs have ended. The
+            largest value in a world applies to all its daemons together. A run that it cuts has not
+            ended, and `Holds` then names it as a bound.
         preemptions: How many times in one run a thread may be preempted between two lines.
         cancellable: The names of the tasks or coroutine functions that `cancels` applies to. The
             default is the tasks that your code created, those in which a server or a task group
@@ -139,10 +144,12 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
     main = _main_of(target, arguments, where)
     _reject_green_threads(where)
     counts = {"cancels": cancels, "cuts": cuts, "overlaps": overlaps, "window": window}
-    counts["preemptions"] = preemptions
+    counts |= {"preemptions": preemptions, "horizon": horizon}
     for option, value in counts.items():
         if (type(value) is not int or value < 0) and (option, value) != ("overlaps", math.inf):
             raise ProtocolError(f"{where}: {option}={value!r}; expected an integer of at least 0")
+    if horizon != DEFAULT_HORIZON and not daemon:
+        raise ProtocolError(f"{where}: horizon= only applies to a daemon; add daemon=True")
     for option, names in ("cancellable", cancellable), ("droppable", droppable):
         if isinstance(names, str) or not all(type(each) is str for each in names):
             raise ProtocolError(f'{where}: {option}={names!r}; expected a list, such as ["fetch"]')
@@ -180,6 +187,7 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
         daemon,
         Ownership.of(sys._getframe(1).f_globals.get("__name__"), *_definitions(target)),
         is_plain=not inspect.iscoroutinefunction(main),
+        horizon=Horizon(horizon),
         preemptions=preemptions,
         cancellable=tuple(cancellable),
         droppable=tuple(droppable),

@@ -18,6 +18,7 @@ from happysim.kernel.memory import default_budget_mib
 from happysim.kernel.switch import kernel_for
 from happysim.model.choice import Choice
 from happysim.model.note import Note
+from happysim.model.program_node import RunPhase
 from happysim.sandbox.watchdog import interruptible
 from happysim.search import outside_bound
 from happysim.search.by_field.search import OneNodeSearch, covers, is_in_one_node
@@ -454,14 +455,15 @@ class Exhaustive(CheckedSearch):
         checker = self.checker_of([])
         starts = self._initial()
         misses = self.tables.misses
+
+        def is_outside(numbers: Numbers) -> bool:
+            # A run in which only daemons repeat their states counts as ended.
+            if checker.world_of(numbers).happysim_phase() is RunPhase.FINITE:
+                return True
+            return bool(checker.world(0, numbers) & OUTSIDE)
+
         with self.setting_uses_up():
-            found = endless_cycle(
-                model,
-                starts,
-                local_components,
-                self.history,
-                lambda numbers: bool(checker.world(0, numbers) & OUTSIDE),
-            )
+            found = endless_cycle(model, starts, local_components, self.history, is_outside)
         self.misses += self.tables.misses - misses  # do not count these calls for the search
         return found
 

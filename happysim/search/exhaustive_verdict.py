@@ -95,6 +95,9 @@ def _quiescent_verdict(search: CheckedSearch, holds: Holds, repeated: Sequence[C
         if is_partial:
             notes.append(unexplored(ONLY_QUIESCENT))
         return replace(holds, waiting=waiting, endless=tuple(repeated), notes=tuple(notes))
+    if search.checker.cut_worlds:
+        note = info("no run ended, so it was checked only where the horizon cut a run")
+        return replace(holds, waiting=waiting, notes=(note,))
     if is_partial:
         return Unknown(holds.of, reason=f"no state is quiescent, and {ONLY_QUIESCENT}")
     why = "no state is quiescent, so there was nothing to check"

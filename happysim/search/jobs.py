@@ -19,8 +19,8 @@ from happysim.search.initial_states import initial_violations
 from happysim.search.liveness.dispatch import Job, jobs_for, merged, sharing_time
 from happysim.search.liveness.recovery_runs import with_undecided_recoveries
 from happysim.search.programs.adversarial import adversarial
-from happysim.search.programs.cut_off import WithoutCutOff, unless_cut_off
 from happysim.search.programs.exact_sleeps import may_oversleep, with_exact_sleeps
+from happysim.search.programs.horizon_verdicts import within_horizon
 from happysim.search.programs.sampling import with_samples
 from happysim.search.strategies.guided import as_asked
 from happysim.search.vacuity.required import with_more_work, with_work_required
@@ -133,7 +133,6 @@ def run_job(scenario: Scenario, job: Job, progress: Progress | None) -> Report:
     deadline = time.perf_counter() + (bounds.seconds or 0)
     if properties and "worlds" in vars(scenario) and scenario.tables.has_programs:
         scenario = scenario.with_endless_daemons(all(p.scenario.is_endless for p in properties))
-    progress = WithoutCutOff(progress, scenario) if hasattr(progress, "found") else progress
     while True:
         _begin_budget(scenario, bounds.budget)
         try:
@@ -146,8 +145,7 @@ def run_job(scenario: Scenario, job: Job, progress: Progress | None) -> Report:
             for verdict in report.verdicts.values():
                 if isinstance(verdict, Broken):
                     validate(verdict, bounds.by, scenario)
-            verdicts = {p: unless_cut_off(each, scenario) for p, each in report.verdicts.items()}
-            return replace(report, verdicts=verdicts)
+            return within_horizon(report)
         except WrongMerge as error:
             name, how = error.args
             if name in scenario.kept_apart:

@@ -13,6 +13,7 @@ from typing import Any
 
 from happysim.errors import SearchRestart
 from happysim.kernel.contract import DONE, FOUND, LOCAL, OUTSIDE, Numbers
+from happysim.model.program_node import RunPhase
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.search.evaluation_journal import JournaledProperty
@@ -28,6 +29,15 @@ from happysim.worlds.tables.rows import Move, Numbering
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 from happysim.worlds.world_parts import IgnoredNotUsedUp
+
+FALSE_AT_HORIZON = (
+    "it was false when the horizon cut a run whose daemons were still active; raise program(..., "
+    "horizon=), or use a client that waits for their work"
+)
+_FALSE_IN_CYCLE = (
+    "it is false in some of the states that the daemons repeat forever, but may be true in others; "
+    "use `eventually` or `always`"
+)
 
 # The parts of a world that include messages in flight.
 _IN_FLIGHT = frozenset({"inbox", "all"})
@@ -125,6 +135,10 @@ class PropertyChecker:
         self.quiescent_worlds = 0
         # The number of states in which nothing can happen, but a client awaits a response.
         self.waiting_worlds = 0
+        # The number of states in which the horizon of daemons has cut a run.
+        self.cut_worlds = 0
+        # See `ProgramControl.unsettled`.
+        self.unsettled = {} if tables.programs is None else tables.programs.unsettled
         # The parts that the last result read, as in `Evaluation`; and each part's number.
         self._read: list[tuple[tuple[Any, ...], ...]] = []
         self._parts = Numbering()
@@ -308,13 +322,36 @@ class PropertyChecker:
         if prop is not None and why and not is_ignored_exception(prop, why):
             self.findings[prop] = Finding(index, why)
             result |= FOUND | self._done()
+        phase = world.happysim_phase()
+        if phase is RunPhase.CUT:
+            self._without_unsettled(world, FALSE_AT_HORIZON)
+            self.cut_worlds += 1
+            return result
         if not world.is_quiescent:
             self.waiting_worlds += 1
             return result
-        result |= self._evaluate(self._quiescent_checks, index, world)
+        checks = self._quiescent_checks
+        if phase is RunPhase.REPEATED:
+            checks = self._without_unsettled(world, _FALSE_IN_CYCLE)
+        result |= self._evaluate(checks, index, world)
         # Count last: after an interrupt the state is checked again, but must count only once.
         self.quiescent_worlds += 1
         return result
+
+    def _without_unsettled(
+        self, world: World, reason: str
+    ) -> list[tuple[Property, CachedProperty]]:
+        """Return the `quiescent` checks that apply to `world`, whose daemons are still active.
+
+        Each other property that is false there goes to `unsettled`, with this `reason`.
+        """
+        checks = []
+        for prop, cached in self._quiescent_checks:
+            if prop.applies_to(world):
+                checks.append((prop, cached))
+            elif prop not in self.unsettled and cached(world).wrong is not None:
+                self.unsettled[prop] = reason
+        return checks
 
     def raised(self, index: int, slot: int, move: Any) -> int:
         """See `Checker.raised`."""

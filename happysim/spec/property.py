@@ -30,6 +30,7 @@ from happysim.spec.declarations.records import Declaration, declare_property
 from happysim.spec.failure_kinds import is_skipped
 from happysim.spec.liveness.fairness import Fairness, Liveness, Strength
 from happysim.spec.scenario import Scenario, ScenarioLike, scenario_of
+from happysim.worlds.daemon_ends import cycle_of, ends_by_repeating
 from happysim.worlds.past import pasts_of
 from happysim.worlds.views.nodes_by_name import NodesByName
 from happysim.worlds.world import World
@@ -328,7 +329,20 @@ class Property:
         """For the engine: return whether a `quiescent` property is checked in `world`."""
         if self.is_of_deadlock:
             return bool(world.is_terminal)
+        if ends_by_repeating(world):
+            return world.is_quiescent and self._is_constant(world)
         return bool(world.is_quiescent) or self.has_diverged(world)
+
+    def _is_constant(self, world: Any) -> bool:
+        """Return whether it is true in `world`, or false in all the states that its daemons repeat.
+
+        History variables are not tracked through those states, and might make it true.
+        """
+        if self.judge(world) is None:
+            return True
+        if world.tables.pasts is not None:
+            return False
+        return all(self.judge(repeated) is not None for repeated in cycle_of(world))
 
     @property
     def divergence(self) -> Any:

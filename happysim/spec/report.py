@@ -9,7 +9,6 @@ from dataclasses import dataclass, field, replace
 
 from happysim.model.note import (
     SHARED_DRAW,
-    TIMERS_LEFT,
     UNIQUE_DRAWS,
     Note,
     NoteKind,
@@ -26,7 +25,7 @@ from happysim.spec.stop_reason import INTERRUPTED, stop_in
 from happysim.spec.verdict import Unknown, Verdict
 
 # The details of the assumptions that can make correct code violate a property.
-_MAY_ACCUSE = (SHARED_DRAW, TIMERS_LEFT)
+_MAY_ACCUSE = (SHARED_DRAW,)
 _NOT_VARIED = Note(
     NoteKind.ASSUMPTION, "only one value was tried for each UUID and token", "one value per UUID"
 )
@@ -34,8 +33,6 @@ _NOT_VARIED = Note(
 
 def _with_causes(verdict: Verdict, assumed: list[Note]) -> Verdict:
     """Return `verdict` with a warning for each of `assumed` that may be why it is a violation."""
-    if verdict.of.sort is not Sort.QUIESCENT:
-        assumed = [each for each in assumed if each.detail != TIMERS_LEFT]
     if not verdict.broken or verdict.schedule is None or not assumed:
         return verdict
     causes = (Note(NoteKind.WARNING, f"possible cause: {e}", detail=e.detail) for e in assumed)

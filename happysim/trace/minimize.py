@@ -9,7 +9,6 @@ from collections.abc import Callable
 from typing import Any
 
 from happysim.model.choice import Choice
-from happysim.search.programs.cut_off import unless_cut_off
 from happysim.search.schedule import initial_world
 from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.shrink import shrink
@@ -51,9 +50,7 @@ def shrink_and_prove(
     if quick and verdict.minimal:  # Its strategy has shrunk it.
         return verdict
     if initial_world(verdict.of.scenario, verdict.start).tables.has_programs:
-        shrunk = shrink(verdict, prove_worlds=_WORLDS_OF_PROGRAMS, **limits)
-        # Without a fault, a run may fail only because its daemons are stopped.
-        return shrunk if unless_cut_off(shrunk, verdict.of.scenario).broken else verdict
+        return shrink(verdict, prove_worlds=_WORLDS_OF_PROGRAMS, **limits)
     return shrink(verdict, effort_max=_EFFORT, **limits)
 
 

@@ -16,12 +16,11 @@ from happysim.model.external_control import children_stopped
 from happysim.sandbox.intercept import patched
 from happysim.search.liveness.lassos import follow_lasso, follow_stall, stuttering_step
 from happysim.search.liveness.piled_messages import can_pile_up
-from happysim.search.programs.cut_off import unless_cut_off
+from happysim.search.programs.horizon_verdicts import doubt_at_horizon
 from happysim.search.schedule import Run, follow
 from happysim.search.timing.liveness import stuck_run
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Property, PropertyError, Sort
-from happysim.spec.verdict import Broken, Unknown
 from happysim.trace.bug_search import BugSearch, BugSearchResult, Effort
 from happysim.trace.changes import changes, raised
 from happysim.trace.divergence.extra_clock_reads import find_with_extra_reads
@@ -63,7 +62,7 @@ class Replayed:
 
     `stuttering` is a step of the saved cycle that changes nothing, if that makes the cycle unfair.
     `hash_seed_doubt` says why the hash seed of this process may have hidden the bug.
-    `cut_off` says why a violation was withdrawn, if the daemons would have repaired it.
+    `cut_off` is set if the property is still false when the horizon of daemons cuts the run.
     """
 
     trace: Trace
@@ -203,10 +202,8 @@ def _searched(replayed: Replayed, effort: Effort, shared: SharedSearch) -> Repla
         )
     made = replace(replayed, prop=prop, run=run, searched=searched)
     if made.broken:
-        verdict = unless_cut_off(Broken(prop, "", run.schedule, made.start), prop.scenario)
-        if isinstance(verdict, Unknown):
-            return replace(replayed, run=replace(replayed.run, wrong=None), cut_off=verdict.reason)
-    return made
+        return made
+    return replace(made, cut_off=doubt_at_horizon(prop, run.worlds[-1]))
 
 
 def _replay(trace: Trace, prop: Property) -> Replayed:

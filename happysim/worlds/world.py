@@ -35,7 +35,7 @@ from happysim.errors import HandlerRaised, NoClock, ScenarioError, ScheduleError
 from happysim.model.choice import BUDGETS, OF_CUTS, Choice, Faults, Kind
 from happysim.model.network import Delivery
 from happysim.model.node import Node
-from happysim.model.program_node import ProgramNode, members_of
+from happysim.model.program_node import ProgramNode, RunPhase, members_of
 from happysim.model.script import Operation, Request, Script
 from happysim.model.timing import Timing
 from happysim.model.topology import Network
@@ -443,6 +443,7 @@ class World(WorldParts, NodesByName):
 
         Messages whose delivery would change nothing may still be in flight, and so may messages to
         a node that is down. A message that a partition or a cut holds back prevents quiescence.
+        A run that the horizon of its daemons has cut is not quiescent.
         """
         self._read_all()
         try:
@@ -451,10 +452,20 @@ class World(WorldParts, NodesByName):
         except NoClock:
             # A state from a simulation, in which a handler that reads its clock is enabled.
             return False
+        if self.happysim_phase() is RunPhase.CUT:
+            return False
         return not any(
             getattr(self.tables.states[slot].values[self._cell(slot).state], "waiting", False)
             for slot in range(len(self.cells))
         )
+
+    def happysim_phase(self) -> RunPhase:
+        """For the engine: how far daemons have got since the other programs ended."""
+        programs = self.tables.programs
+        if programs is None or not programs.stops_daemons:
+            return RunPhase.AWAITING
+        nodes = (node for node in self.own_nodes() if isinstance(node, ProgramNode))
+        return next(nodes).happysim_phase()
 
     @property
     def is_terminal(self) -> bool:

@@ -20,16 +20,17 @@ from happysim.model.host import Host
 from happysim.model.node import BY_HASH, ENDLESS, ON_LINKS, ONE_NODE, TIMED, Node, durable, on
 from happysim.model.note import joined
 from happysim.model.program_control import Branched
-from happysim.model.program_node import ProgramNode
+from happysim.model.program_node import ProgramNode, RunPhase
 from happysim.model.site import OLD_PACE
 from happysim.model.submission import Submission
 from happysim.programs.config import US_PER_S, ProgramConfig, in_one_world
 from happysim.programs.internal_errors import own_errors_rejected
 from happysim.programs.schedulers.members import joint, timed
 from happysim.programs.schedulers.search.branches import branches
+from happysim.programs.schedulers.search.global_state import Visited
 from happysim.programs.schedulers.search.pauses import PausingSearch
 from happysim.programs.schedulers.search.picks import Picks
-from happysim.programs.schedulers.search.program_search import BEGINS, ProgramSearch, Visited
+from happysim.programs.schedulers.search.program_search import BEGINS, ProgramSearch
 from happysim.programs.schedulers.search.transition import Transition
 from happysim.programs.schedulers.search.with_servers import ServerSearch, faults_with_servers
 from happysim.programs.servers.server_cache import ServerCache
@@ -141,6 +142,12 @@ class Program(ProgramNode, Node):
         if len(found) < len(cls.happysim_fields):
             found.append((tuple, *[each[2] for each in parts]))
         return tuple(found)
+
+    def happysim_phase(self) -> RunPhase:
+        return self._search.phase_of(self.state)
+
+    def happysim_cycle(self) -> Iterator[tuple[Frozen, ...]]:
+        return map(self._fields, self._search.cycle_of(self.state))
 
     def happysim_member(self, name: str) -> Any:
         """Return a read-only view of the program `name`."""

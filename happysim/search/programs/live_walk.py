@@ -51,7 +51,8 @@ class Suspect(NamedTuple):
     """A random run of programs that violated or reached properties, but is not yet replayed.
 
     `found` has the messages by the index of the property. `faults` has the crashes and restarts of
-    a program that is a node, by the number of their step.
+    a program that is a node, by the number of their step. If it `is_cut`, the properties were only
+    false at the horizon, and the replay shows whether the daemons repeat their states there.
     """
 
     script: RunScript
@@ -59,6 +60,7 @@ class Suspect(NamedTuple):
     faults: dict[int, Choice]
     found: dict[int, str]
     has_raised: bool
+    is_cut: bool = False
 
 
 class RunResult(NamedTuple):
@@ -160,6 +162,7 @@ class LiveWalker:
         checker = PropertyChecker(
             starts[0].tables, properties, search.bounds.within, search.history
         )
+        checker.unsettled = {}
         stabilizes, self._has_stabilized = not self._has_stabilized, True
         faults: dict[int, Choice] = {}
         had_choice = len(starts) > 1
@@ -192,7 +195,12 @@ class LiveWalker:
         findings = enumerate(map(checker.findings.get, properties))
         found = {at: each.reason for at, each in findings if each and at not in skip}
         script = RunScript(start, sample, (*recorder.turns,))
-        suspect = Suspect(script, run.decisions, faults, found, walk.has_raised) if found else None
+        is_cut = not found
+        if is_cut:
+            found = {properties.index(prop): text for prop, text in checker.unsettled.items()}
+        suspect = None
+        if found:
+            suspect = Suspect(script, run.decisions, faults, found, walk.has_raised, is_cut)
         had_choice |= bool(run.decisions.picks) or any(each.choosing for each in walk.schedule)
         return RunResult(len(walk.schedule), walk.is_over, had_choice, suspect, seen)
 
@@ -203,6 +211,8 @@ class LiveWalker:
         """
         search, checker = self.search, self.search.checker
         wanted = [search.properties[at] for at in suspect.found]
+        if suspect.is_cut and checker.unsettled.keys() >= {*wanted}:
+            return
         run, count = self.programs.repeating(suspect.decisions), len(checker.findings)
         with interruptible(PATIENCE_SECONDS), search.setting_uses_up():
             walk = _Walk(checker, [*search.starts.values()][suspect.script.start], run)

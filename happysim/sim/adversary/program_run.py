@@ -6,7 +6,6 @@ A style decides when each message arrives, and may decide when clients call. The
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, NamedTuple
@@ -17,6 +16,10 @@ from happysim.sim.faults import Fault
 from happysim.sim.runtime.client import LiveClient
 from happysim.sim.runtime.route import Route
 from happysim.sim.simulation import LossRecordingSimulation
+
+# The trouble lasts for at most this many steps after all programs but daemons have ended. The
+# daemons then go on without faults.
+_DAEMON_STEPS = 128
 
 
 class Period(NamedTuple):
@@ -44,7 +47,6 @@ class _Route(Route):
         self._is_plain, self.fast_path = False, None
 
     def _send_slow_path(self, message: Any, operation: Any, now: int) -> None:
-        self.run.count_request(self, message)
         if self.link is None or self.cuts:
             super()._send_slow_path(message, operation, now)
             return
@@ -78,13 +80,12 @@ class ProgramRun(LossRecordingSimulation):
         self._declared, self.seed = world.tables.declared, rest["seed"]
         # The faults that never end, because the budget for their repair is used up.
         self._permanent, self._awaited = list[Fault](), list[Any]()
-        # By daemon: the packets that other programs have sent it, less its answers.
-        self._unanswered = Counter[str]()
+        self._daemon_steps = 0
         self.draw_style(world)
         # The part of the time between two bursts by which clients may be apart.
         self._spread = self._pick((0, 0.1, 1)) if period.bursts else 0
         super().__init__(world, **rest)
-        # As in a search, a run without scripts is over once only daemons without work are left.
+        # Clients that are scripts may need a daemon at any time.
         programs: list[Any] = [self.processes[name] for name in self._declared.programs]
         awaited = [each for each in programs if not each.kind.happysim_is_daemon]
         may_end = awaited != programs and len(self.nodes) == len(self.processes)
@@ -119,21 +120,11 @@ class ProgramRun(LossRecordingSimulation):
 
     def _step(self, *step: Any) -> None:
         super()._step(*step)
-        is_over = self._awaited and all(each.node.is_done for each in self._awaited)
-        is_over = is_over and not self._unanswered.total()
+        if self._awaited and all(each.node.is_done for each in self._awaited):
+            self._daemon_steps += 1
+        is_over = self._daemon_steps > _DAEMON_STEPS
         if self.now < self.faults_until and (is_over or self.handled >= self._period.steps_max):
             self.faults_until, self.event_queue.stopped = self.now, True
-
-    def count_request(self, route: Route, message: Any) -> None:
-        """Count `message` on `route` if it is a request to a daemon, or its answer."""
-        source, target = route.source, route.target.name
-        if getattr(message, "data", None) and {source, target} <= {*self._declared.programs}:
-            ends: list[Any] = [self.processes[source], self.processes[target]]
-            from_daemon, to_daemon = (each.kind.happysim_is_daemon for each in ends)
-            if to_daemon and not from_daemon:
-                self._unanswered[target] += 1
-            elif self._unanswered[source] and not to_daemon:
-                self._unanswered[source] -= 1
 
     def run_with_faults(self, seconds: float) -> None:
         """Attack, and then end each fault that the budgets let end."""

@@ -1,4 +1,7 @@
-"""Daemons get the requests that are in flight at the end of a run, and liveness lets them go on."""
+"""Daemons get the requests that are in flight at the end of a run, and liveness lets them go on.
+
+`test_daemon_rule.py` tests where a run stops.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +31,6 @@ from happysim import (
     simulated,
     uniform,
 )
-from happysim.notes import NoteKind
 from happysim.trace.minimize import shrink_and_prove
 from tests.support.commands import commands
 from tests.support.redis import connect, needs_redis
@@ -135,15 +137,6 @@ def test_heartbeats_after_an_unanswered_request_come_to_an_end() -> None:
     assert check(quiescent(lambda: World.of(*PROGRAMS["rpc"]()))(has_worked), by=bfs()).holds
 
 
-async def calls():
-    await rpc.call("daemon", "put")
-
-
-def test_a_daemon_that_has_answered_stops_with_its_client() -> None:
-    silent = always(lambda: World.of(daemon(Inbox()), program("client", calls)))
-    assert check(silent(lambda w: w["daemon"].read(lambda: "beat" not in seen))).holds
-
-
 class Primary:
     """Answers at once, and tells `daemon` afterwards, in a task or in an executor's thread."""
 
@@ -206,12 +199,16 @@ def test_liveness_assumes_that_a_daemon_goes_on(others) -> None:
 
 @pytest.mark.slow
 def test_liveness_and_safety_each_get_their_own_end_in_one_search() -> None:
-    idle = quiescent(late)(lambda world: not has_worked(world))
-    goal = leads_to(late, when=lambda world: world["client"].is_done)(has_worked)
-    for scenario in late, goal.scenario:
+    def world():
+        worker = program("daemon", works_late, work, daemon=True, horizon=0)
+        return World.of(worker, program("client", lambda: None))
+
+    idle = always(world)(lambda world: not has_worked(world))
+    goal = leads_to(world, when=lambda world: world["client"].is_done)(has_worked)
+    for scenario in world, goal.scenario:
         report = explore(scenario, idle, goal)
-        assert report[idle].holds
-        assert report[goal].holds
+        assert report[idle].bounds == "a horizon of 0 timers"
+        assert report[goal].exhaustive
 
 
 def test_a_liveness_property_of_daemons_can_be_simulated() -> None:
@@ -300,31 +297,6 @@ def test_a_trace_in_which_a_daemon_goes_on_fails_until_the_fix(bug, tmp_path) ->
         assert run(tmp_path, ["replay", str(trace)])[0] == 0
 
 
-@pytest.mark.slow
-def test_a_job_that_is_too_long_to_wait_for_is_named_in_the_verdict() -> None:
-    class Worker:
-        is_done = False
-
-        async def run(self):
-            rpc.serve(self)
-            await asyncio.Event().wait()
-
-        async def work(self):
-            await asyncio.sleep(30)
-            self.is_done = True
-
-    async def client():
-        rpc.send("worker", "work")
-
-    def world():
-        return World.of(program("worker", Worker(), daemon=True), program("client", client))
-
-    passed = check(always(world)(lambda world: not world["worker"].app.is_done))
-    assert any(e.kind is NoteKind.APPROXIMATION and "a long timer" in e for e in passed.notes)
-    accused = check(quiescent(world)(lambda world: world["worker"].app.is_done == "never"))
-    assert any("possible cause" in each and "daemon worker" in each for each in accused.notes)
-
-
 SLOW_JOB = """
 import asyncio
 from happysim import World, program, quiescent, rpc
@@ -356,9 +328,9 @@ def done(world):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("sleeps", "seconds", "is_done", "code"),
-    [(1, 11, True, 3), (40, 1, True, 3), (1, 11, False, 1)],
+    [(1, 11, True, 0), (40, 1, True, 3), (1, 11, False, 1)],
 )
-def test_a_daemon_that_is_stopped_in_a_job_is_accused_only_if_it_would_not_finish(
+def test_a_daemon_in_a_long_job_is_accused_only_if_it_would_not_finish(
     sleeps, seconds, is_done, code, tmp_path
 ) -> None:
     source = SLOW_JOB.format(sleeps=sleeps, seconds=seconds, is_done=is_done)
@@ -369,17 +341,15 @@ def test_a_daemon_that_is_stopped_in_a_job_is_accused_only_if_it_would_not_finis
 
 
 @pytest.mark.slow
-def test_the_trace_of_a_job_that_a_daemon_would_now_finish_is_not_violated(tmp_path) -> None:
+def test_the_trace_of_a_job_that_is_now_too_long_for_the_horizon_warns(tmp_path) -> None:
     with commands(dict(os.environ), 120) as run:
         (tmp_path / "jobs.py").write_text(SLOW_JOB.format(sleeps=1, seconds=11, is_done=False))
         assert run(tmp_path, ["check", "jobs.py", "--workers", "1", "--save", "traces"])[0] == 1
         assert run(tmp_path, ["replay", "traces"])[0] == 1
-        (tmp_path / "jobs.py").write_text(SLOW_JOB.format(sleeps=1, seconds=11, is_done=True))
+        (tmp_path / "jobs.py").write_text(SLOW_JOB.format(sleeps=40, seconds=11, is_done=True))
         code, said = run(tmp_path, ["replay", "traces"])
-        assert run(tmp_path, ["shrink", "--update", str(next(tmp_path.rglob("*.trace")))])[0] == 0
-        assert "warning" not in run(tmp_path, ["replay", "traces"])[1]
     assert code == 0
-    assert "but true 1 step later" in " ".join(said.split())
+    assert "false when the horizon cut a run" in " ".join(said.split())
 
 
 @pytest.mark.slow

@@ -13,10 +13,10 @@ from random import Random  # noqa: TID251 - it is seeded, and `random()` is the 
 from typing import Any
 
 from happysim.programs import packets
+from happysim.programs.horizon import Progress
 from happysim.programs.net import os_rules
 from happysim.programs.packets import End, Packet, Port
 from happysim.programs.scheduler import Scheduler
-from happysim.programs.schedulers.drain import Drain
 from happysim.programs.shims.files.virtual_disk import first_disk
 from happysim.programs.states.deadlock import deadlock_of
 from happysim.programs.states.instance import BEGIN, DUE, GO_ON, PACKET, Instance
@@ -39,55 +39,49 @@ class RandomRun(Scheduler):
         self.last: dict[End, tuple[int, float]] = {}
         self.flying = defaultdict[End, int](int)
         self.awaited = sum(not each.config.daemon for each in runs) or math.inf
-        self._drain = Drain()
+        self._progress = Progress()
 
     def to_the_end(self, until: float) -> dict[str, Any]:
         for run in self.runs.values():
             self._step(run, BEGIN, first_disk(run.config.folder) if run.config.folder else ())
-        while self.event_queue and (self.awaited or self._is_draining(until)):
+        has_daemons, is_cut = bool(self.inside.config.daemons), False
+        while self.event_queue and (self.awaited or has_daemons):
             at, _, _, run, what = self.event_queue[0]
             busy = self.inside
             if busy.is_busy and not busy.is_done:
                 is_late = busy.loop.has_fired_timer and not _is_timer(run, what)
                 if run is not busy or at > self.now or is_late or self.random() < 0.7:
+                    is_cut = self._reaches_horizon(is_timer=False)
+                    if is_cut:
+                        break
                     self._step(busy, GO_ON, None)
                     continue
             heapq.heappop(self.event_queue)
             if type(what) is Packet or what in run.loop.pending:
-                if at > until:
+                if at > until and self.awaited:
                     raise TimeoutError(
                         "the programs are still running; increase `seconds`, or set daemon=True"
                     )
-                if not self.awaited:
-                    self._drain = self._drain.after_event(_is_sleep(run, what))
-                if run.config.daemons and type(what) is Packet:
-                    self._drain = self._drain.after_arrival(what, run.config)
+                is_cut = at > until or self._reaches_horizon(_is_sleep(run, what))
+                if is_cut:
+                    break
                 self.now = at
                 self._happen(run, what)
             elif not self.event_queue and run.is_busy and not run.is_done:
                 self._step(run, GO_ON, None)
         for run in self.runs.values():
-            if not run.is_done and (error := deadlock_of(run)):
+            # A thread of a daemon that the horizon has cut may yet get the lock that it waits for.
+            failure = Instance.unawaited if is_cut else deadlock_of
+            if not run.is_done and (error := failure(run)):
                 raise error
         return {name: run.main._result for name, run in self.runs.items()}
 
-    def _is_draining(self, until: float) -> bool:
-        """Return whether daemons go on after all other programs have ended; see `drain.py`."""
-        if not self.inside.config.daemons or self.event_queue[0][0] > until:
+    def _reaches_horizon(self, is_timer: bool) -> bool:
+        """Count the next step if only daemons are left, and return whether it is one too many."""
+        if self.awaited:
             return False
-        drain, busy = self._drain, self.inside
-        if busy.is_busy and (drain.is_settling or drain.waits_for(busy.config.name)):
-            return True
-        return any(self._waits_for(run, what) for *_, run, what in self.event_queue)
-
-    def _waits_for(self, run: Instance, what: Any) -> bool:
-        drain = self._drain
-        if type(what) is Packet:
-            return drain.waits_for_packet(what, run.config)
-        if what not in run.loop.pending:
-            return False
-        is_running = drain.is_settling and not _is_sleep(run, what)
-        return is_running or drain.waits_for(run.config.name, run.loop.pending[what][0].least)
+        self._progress = self._progress.after_step(is_timer)
+        return self._progress.is_beyond(self.inside.config.horizon)
 
     def _happen(self, run: Instance, what: Any) -> None:
         is_packet = type(what) is Packet
@@ -131,8 +125,6 @@ class RandomRun(Scheduler):
                     tie = 0
                 heapq.heappush(event_queue, (at, tie, next(self.numbers), run, key))
         for packet in loop.network.sent:
-            if self._drain.working:
-                self._drain = self._drain.after_sending(packet, run.config)
             self._send(packet)
         if run.is_done:
             sandboxed(None, run.isolation.check)

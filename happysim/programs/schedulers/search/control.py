@@ -30,6 +30,7 @@ class Control(ProgramControl):
 
     def __init__(self, caches: dict[str, TransitionCache]) -> None:
         self.caches, self.mode = caches, Mode()
+        self.unsettled: dict[Any, str] = {}
 
     @property
     def draws_by_site(self) -> bool:

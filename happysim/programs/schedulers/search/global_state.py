@@ -11,7 +11,8 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from happysim.programs.packets import Packet
-from happysim.programs.schedulers.drain import Drain
+from happysim.programs.schedulers.search.daemon_phase import DaemonPhase
+from happysim.programs.schedulers.search.option import Option
 from happysim.programs.schedulers.search.timeline import NOW, PlainTimeline, Timeline
 from happysim.programs.states.local_state import LocalState
 
@@ -60,7 +61,7 @@ class GlobalState(NamedTuple):
     drawn: tuple[int, ...] = ()
     # The programs that have yet to start, each with whether it starts after a crash.
     unstarted: tuple[tuple[str, bool], ...] = ()
-    drain: Drain = Drain()
+    daemons: DaemonPhase = DaemonPhase()
 
     @property
     def shown(self) -> tuple[LocalState, ...]:
@@ -70,3 +71,17 @@ class GlobalState(NamedTuple):
             if type(entry) is LastState and not shown[entry.place].is_up:
                 shown = (*shown[: entry.place], entry.local, *shown[entry.place + 1 :])
         return shown
+
+
+class Visited(NamedTuple):
+    """A visited global state, with its fingerprint `name` and its enabled choices by text.
+
+    The last `faults` of the `options` are faults. `wait` is the number of seconds until the first
+    option may happen.
+    """
+
+    name: str
+    state: GlobalState
+    options: dict[str, Option]
+    faults: int
+    wait: float

@@ -4,20 +4,23 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from itertools import combinations, compress
 from operator import attrgetter
-from typing import Any, NamedTuple
+from typing import Any
 
+from happysim.content.overriding import overriding
 from happysim.model.choice import DISK_BUDGETS
 from happysim.model.note import assumption, unexplored
+from happysim.model.program_node import RunPhase
 from happysim.model.program_runs import Guide, GuidedRun
 from happysim.programs import packets
 from happysim.programs.config import US_PER_S, ProgramConfig, seconds
 from happysim.programs.errors import ProgramError
 from happysim.programs.packets import Packet
 from happysim.programs.schedulers.search.control import Control
-from happysim.programs.schedulers.search.global_state import GlobalState
+from happysim.programs.schedulers.search.daemon_rule import DaemonRule
+from happysim.programs.schedulers.search.global_state import GlobalState, Visited
 from happysim.programs.schedulers.search.nontermination import nontermination_notes
 from happysim.programs.schedulers.search.option import Option
 from happysim.programs.schedulers.search.picks import Picks
@@ -29,20 +32,6 @@ from happysim.programs.states.transition_cache import TransitionCache
 from happysim.programs.threads.reductions import SKIPPED, record_worker_fact
 
 BEGINS, GOES_ON, ENDS = "it begins", "it goes on", "no more faults"
-
-
-class Visited(NamedTuple):
-    """A visited global state, with its fingerprint `name` and its enabled choices by text.
-
-    The last `faults` of the `options` are faults. `wait` is the number of seconds until the first
-    option may happen.
-    """
-
-    name: str
-    state: GlobalState
-    options: dict[str, Option]
-    faults: int
-    wait: float
 
 
 def _latency_note(names: list[str], least: float, most: float, overlaps: float) -> str:
@@ -81,6 +70,7 @@ class ProgramSearch(Control):
         self._steps: dict[tuple[str, str, str], None] = {}
         # A cache of the repairs and faults of programs, keyed by everything that they depend on.
         self._idle_options: dict[Any, tuple[list[Option], list[Option]]] = {}
+        self._daemon_rule = DaemonRule(self, self._world)
 
     def begin(self, disks: tuple[str, ...], picks: Picks) -> tuple[Visited, Transition]:
         """Start all programs, and return the resulting state and the transition to it.
@@ -137,9 +127,16 @@ class ProgramSearch(Control):
         return visited, transition
 
     def _visit(self, transition: Transition) -> Visited:
-        if transition.has_only_daemons and not transition.is_draining:
-            transition.note_timers_left()
-            transition.end()
+        # Scripts may need a daemon at any time.
+        if transition.is_over or not transition.has_only_daemons or self._world.scripts:
+            return self.store(transition)
+        if self._world.daemons:
+            return self._daemon_rule.visit(transition)
+        transition.end()
+        return self.store(transition)
+
+    def store(self, transition: Transition) -> Visited:
+        """Return the state after `transition`, and list its choices if it is new."""
         name, state = transition.outcome()
         found = self.known.get(name)
         if found is None:
@@ -152,6 +149,29 @@ class ProgramSearch(Control):
             found = self.known[name] = Visited(name, state, _by_text(options), faults, wait)
             self._spent.update(state.spent)
         return found
+
+    def try_option(self, state: GlobalState, option: Option, picks: Picks) -> Transition:
+        """Apply `option` to `state`, as no step of a run. Call it only in `looking_ahead`."""
+        transition = self.transition_class(self.caches, state, picks)
+        option.method(transition, *option.arguments)
+        return transition
+
+    @contextmanager
+    def looking_ahead(self) -> Iterator[None]:
+        """Keep the steps in this context out of the record of the current run."""
+        with ExitStack() as stack:
+            for cache in self.caches.values():
+                stack.enter_context(overriding(cache, "taken", None))
+            yield
+
+    def phase_of(self, name: str) -> RunPhase:
+        """Return the phase of the state `name`, which is empty before the programs start."""
+        return self.known[name].state.daemons.phase if name else RunPhase.AWAITING
+
+    def cycle_of(self, name: str) -> list[Visited]:
+        """Return the states that the daemons repeat after the last state of a run, `name`."""
+        cycle = self._daemon_rule.cycles[self.known[name].state.daemons.ended_in]
+        return [self.known[member] for member in cycle]
 
     def _cache_of(self, config: ProgramConfig, renumbers: bool) -> TransitionCache:
         return TransitionCache(config, renumbers)
@@ -319,12 +339,13 @@ class ProgramSearch(Control):
         found: list[str] = [_latency_note(names, *latency) for latency, names in by_latency.items()]
         found += [
             assumption(
-                f"a run ended without waiting for program {name}",
+                f"program {name} is a daemon: after the others had ended, it went on until it was "
+                f"idle, repeated its states or reached {config.horizon}",
                 f"{name} need not end",
                 detail="daemon",
             )
             for name in self.caches
-            if (config := self._config(name)).daemon and not (config.server or config.is_endless)
+            if name in (config := self._config(name)).daemons and not config.scripts
         ]
         if "crashes" in self._spent:
             found.append(

@@ -33,8 +33,12 @@ _PICK_KINDS: dict[tuple[Any, ...], PickKind] = {
 class SearchScheduler(Scheduler):
     """A mutable copy of a global state during one step. `Transition` adds the events.
 
-    `records` collects the entries that the step adds to the client history.
+    `records` collects the entries that the step adds to the client history. It `is_open` if a
+    program has read the time or sent a message to a node, so that the state alone does not say what
+    follows.
     """
+
+    is_open = False
 
     def __init__(
         self, caches: Mapping[str, TransitionCache], state: GlobalState, picks: Picks
@@ -44,7 +48,8 @@ class SearchScheduler(Scheduler):
         self.programs = dict(zip(caches, state.programs))  # noqa: B905 - `strict` is slow
         self.timeline, self.unstarted = state.timeline.copy(), state.unstarted
         self.spent, self.side, self.held = list(state.spent), state.side, list(state.held)
-        self.is_over, self.burst, self.drain = False, state.burst, state.drain
+        self.is_over, self.burst, self.daemons = False, state.burst, state.daemons
+        self._before = state
         self.records: list[tuple[str, str, Any]] = []
         # The program that takes the step, and the connections that it has opened in this step.
         self._config = next(iter(caches.values())).config
@@ -100,6 +105,7 @@ class SearchScheduler(Scheduler):
 
     def clock(self, is_exact: bool) -> int:
         """Return the earliest possible time. If `is_exact`, also branch on the latest one."""
+        self.is_open |= self._config.server is None
         now, latest = self._elapsed()
         if is_exact and now != latest:
             kind = "program" if self._config.server is None else "server"

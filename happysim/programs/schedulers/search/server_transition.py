@@ -19,7 +19,6 @@ from happysim.programs.config import US_PER_S, ProgramConfig, without_ticks
 from happysim.programs.packets import End, Packet, Peers
 from happysim.programs.scheduler import Variant
 from happysim.programs.schedulers.search.pauses import PausingTransition
-from happysim.programs.schedulers.search.timeline import EPOCH
 from happysim.programs.schedulers.search.transition import Transition
 from happysim.programs.server_engine import ServerError
 from happysim.programs.servers.machine import Move
@@ -61,15 +60,6 @@ def _used_time(move: Move | None) -> bool:
     return move is not None and move.effect.reads_clock and bool(move.effect.replies)
 
 
-def _timeless_name(local: LocalState) -> bytes:
-    """Return a name for `local` that leaves out the time, or b"" if the time may matter to it."""
-    if type(local) is not ServerLocal:
-        return local.name.encode()
-    if local.state is None or local.state.survey.events or local.state.survey.leases:
-        return b""
-    return local.state.survey.identity or b""
-
-
 class ServerTransition(PausingTransition):
     """A `Transition` in a world with real servers.
 
@@ -104,22 +94,24 @@ class ServerTransition(PausingTransition):
         now = super().clock(is_exact) + max(each.initial.now - each.origin for each in servers)
         return now if is_exact else without_ticks(now)
 
-    def _content(self) -> bytes:
+    @property
+    def _ignores_time(self) -> bool:
         """Leave the time out if nothing has observed it, so that an idle daemon forms a cycle.
 
         Otherwise each timeout of a blocking request would lead to a new state.
         """
-        content = super()._content()
-        if not self._config.is_endless or _TIME_MATTERS in self.spent:
-            return content
-        names = [_timeless_name(each) for each in self.programs.values()]
-        if not all(names):
-            return content
-        timeline = self.timeline.copy()
-        timeline.keep([at for at, each in enumerate(timeline.events) if each != EPOCH])
-        return b"".join(names) + timeline.canonical()
+        is_unobserved = self._config.is_endless and _TIME_MATTERS not in self.spent
+        return is_unobserved or super()._ignores_time
+
+    def _timeless_name(self, local: LocalState) -> bytes:
+        if type(local) is not ServerLocal:
+            return super()._timeless_name(local)
+        if local.state is None or local.state.survey.events or local.state.survey.leases:
+            return b""
+        return local.state.survey.identity or b""
 
     def _keep_time(self) -> None:
+        self.is_open = True
         if self._config.is_endless and _TIME_MATTERS not in self.spent:
             self.spent.append(_TIME_MATTERS)
 

@@ -39,6 +39,11 @@ class Event(NamedTuple):
     text: str = ""
     packet: Packet | None = None
 
+    @property
+    def is_timed(self) -> bool:
+        """True for a timer, and for a sleep or a job that cannot end at once."""
+        return self.packet is None and (self.is_timer or self.least > 0)
+
 
 def _content(value: Any) -> bytes:
     return blake2b(ascii(value).encode(), digest_size=16).digest()

@@ -11,7 +11,7 @@ from operator import attrgetter
 from typing import Any, Self
 
 from happysim.content.overriding import overriding
-from happysim.model.note import TIMERS_LEFT, Note, NoteKind
+from happysim.model.program_node import RunPhase
 from happysim.model.program_runs import PickKind
 from happysim.model.raised import AFTER_RAISE, AfterRaise
 from happysim.programs import packets
@@ -20,14 +20,15 @@ from happysim.programs.net import os_rules
 from happysim.programs.net.connection_numbers import Numbering, renumbered
 from happysim.programs.packets import End, Packet
 from happysim.programs.scheduler import PACES, STEPWISE
-from happysim.programs.schedulers.drain import LONG_US, Drain
 from happysim.programs.schedulers.search.branches import Branch
+from happysim.programs.schedulers.search.daemon_phase import DaemonPhase
 from happysim.programs.schedulers.search.global_state import Burst, GlobalState, LastState
 from happysim.programs.schedulers.search.picks import Mode, Picks
 from happysim.programs.schedulers.search.search_scheduler import SearchScheduler
-from happysim.programs.schedulers.search.timeline import NOW, Event, arrival, pending_events
+from happysim.programs.schedulers.search.timeline import EPOCH, NOW, Event, arrival, pending_events
 from happysim.programs.shims.files.virtual_disk import File, after_crash
 from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET
+from happysim.programs.states.local_state import LocalState
 from happysim.programs.states.replay import Step
 
 # A segment of at most this many bytes is cut at every position.
@@ -36,6 +37,8 @@ CUT_EVERYWHERE_MAX = 32
 
 class Transition(SearchScheduler):
     """Applies one event or fault to a copy of a global state. `outcome` returns the result."""
+
+    has_fired_timer = False
 
     def outcome(self) -> tuple[str, GlobalState]:
         """Return the fingerprint and the canonical form of the resulting state."""
@@ -47,14 +50,35 @@ class Transition(SearchScheduler):
         drawn = () if self.is_over else self.picks.drawn
         spent = tuple(sorted(self.spent))
         rest: Any = spent, self.side, tuple(held), self.is_over, burst, drawn, self.unstarted
-        if self.drain != _NO_DRAIN and not self.is_over:
-            rest += (self.drain,)
+        has_ended = self.is_over and self.daemons.phase in (RunPhase.COUNTED, RunPhase.FINITE)
+        if self.daemons.phase is not RunPhase.AWAITING and not has_ended:
+            rest += (self.daemons,)
         content = _hashed(rest) + self._content()
         return blake2b(content, digest_size=16).hexdigest(), GlobalState(programs, timeline, *rest)
 
     def _content(self) -> bytes:
         """Return bytes that identify the programs' states and their pending events."""
-        return "".join(map(_NAME, self.programs.values())).encode() + self.timeline.canonical()
+        names = "".join(map(_NAME, self.programs.values())).encode()
+        content = names + self.timeline.canonical()
+        return self._without_time(content) if self._ignores_time else content
+
+    @property
+    def _ignores_time(self) -> bool:
+        """True if states that differ only in the time on the clocks are to be merged."""
+        return self.daemons.phase is RunPhase.FINITE and EPOCH in self.timeline.events
+
+    def _without_time(self, content: bytes) -> bytes:
+        """Return `content`, the result of `_content`, without the time if that is possible."""
+        names = [self._timeless_name(local) for local in self.programs.values()]
+        if not all(names):
+            return content
+        timeline = self.timeline.copy()
+        timeline.keep([at for at, each in enumerate(timeline.events) if each != EPOCH])
+        return b"timeless" + b"".join(names) + timeline.canonical()
+
+    def _timeless_name(self, local: LocalState) -> bytes:
+        """Return a name for `local` that leaves out the time, or b"" if the time matters to it."""
+        return local.name.encode()
 
     # -- events and faults -----------------------------------------------------------------------
 
@@ -100,7 +124,6 @@ class Transition(SearchScheduler):
         return trial
 
     def go_on(self, name: str) -> None:
-        self._count(is_timer=False)
         self._step(name, GO_ON, None)
 
     def happen(self, at: int) -> None:
@@ -108,7 +131,7 @@ class Transition(SearchScheduler):
         name, packet = event.owner, event.packet
         if self.picks.journal is not None:
             self.picks.journal.happened(event)
-        self._count(is_timer=packet is None and (event.is_timer or event.least > 0))
+        self.has_fired_timer |= event.is_timed
         self.timeline.pass_until(at, is_busy)
         if self.burst.has_arrival or not event.is_timer:
             counts = is_busy and self.caches[name].config.overlaps != math.inf
@@ -120,8 +143,6 @@ class Transition(SearchScheduler):
 
     def _deliver(self, name: str, packet: Packet) -> None:
         if self.programs[name].is_up:
-            if self._config.daemons:
-                self.drain = self.drain.after_arrival(packet, self._config)
             self._step(name, PACKET, packet)
         elif replies := os_rules.replies_while_down(packet):
             for reply in replies:
@@ -211,6 +232,13 @@ class Transition(SearchScheduler):
 
     # -- the end of a run ------------------------------------------------------------------------
 
+    def repeat(self, daemon: str, state: str) -> None:
+        """End the run in `state`, after which `daemon` and the others only repeat their states."""
+        self.is_over, self.daemons = True, DaemonPhase(RunPhase.REPEATED, ended_in=state)
+
+    def cut_at_horizon(self) -> None:
+        self.is_over, self.daemons = True, DaemonPhase(RunPhase.CUT)
+
     @property
     def has_only_daemons(self) -> bool:
         """True if all the programs that a run waits for have ended."""
@@ -219,50 +247,30 @@ class Transition(SearchScheduler):
         return bool(awaited) and all(are_done) and not self.unstarted
 
     @property
-    def is_draining(self) -> bool:
-        """True if daemons go on even after all other programs have ended; see `drain.py`."""
-        config, drain = self._config, self.drain
-        if not config.daemons:
+    def is_idle(self) -> bool:
+        """True if no event is pending, and no restart or heal could bring one about."""
+        if self._is_busy or any(event.owner for event in self.timeline.events):
             return False
-        events = self.timeline.events
-        flying = [each.packet for each in events if each.packet]
-        flying += self.held if self._has("heals") else []
-        ready = [
-            name
-            for name, each in self.programs.items()
-            if each.is_busy or (not each.is_up and not each.is_done and self._has("restarts"))
-        ]
-        running = (e for e in events if not (e.packet or e.is_timer or e.least))
-        is_running = any(self.programs[name].is_busy for name in config.daemons) or any(
-            each.owner in config.daemons for each in running
-        )
-        return (
-            (is_running and drain.is_settling)
-            or any(drain.waits_for_packet(each, config) for each in flying)
-            or any(drain.waits_for(each.owner, each.least) for each in events if not each.packet)
-            or any(map(drain.waits_for, ready))
-        )
+        is_down = any(not (local.is_up or local.is_done) for local in self.programs.values())
+        return not ((is_down and self._has("restarts")) or (self.held and self._has("heals")))
 
-    def note_timers_left(self) -> None:
-        """Note in the verdict that the run ends although daemons have timers pending."""
-        config = self._config
-        for each in self.timeline.events if config.daemons else ():
-            if each.owner not in config.daemons or each.packet or not each.least:
-                continue
-            # It may be in the middle of a long job, of which nothing more is explored.
-            is_cut = each.owner in self.drain.working and each.least > LONG_US
-            timer = "a long timer" if is_cut else "a timer"
-            text = (
-                f"a run ended while the daemon {each.owner} had {timer} pending; to check what "
-                "it does later, use `eventually` or a client that waits"
-            )
-            brief = f"{timer} of {each.owner} was not waited for"
-            kind = NoteKind.APPROXIMATION if is_cut else NoteKind.ASSUMPTION
-            config.notes.assumptions.add(Note(kind, text, brief, detail=TIMERS_LEFT))
+    @property
+    def may_fire_timer(self) -> bool:
+        """True if no program is busy, and a timer may be the next event."""
+        timeline = self.timeline
+        return not self._is_busy and any(timeline.event(at).is_timed for at in timeline.enabled(""))
 
-    def _count(self, is_timer: bool) -> None:
-        if self._config.daemons and self.has_only_daemons:
-            self.drain = self.drain.after_event(is_timer)
+    @property
+    def is_disturbed(self) -> bool:
+        """True if this step has injected or repaired a fault, or delivered a node's message."""
+        before = self._before
+        has_same_faults = len(self.spent) == len(before.spent) and self.side == before.side
+        return not has_same_faults or self.daemons.messages != before.daemons.messages
+
+    @property
+    def is_live(self) -> bool:
+        """True in a random run, whose states have no fingerprints."""
+        return self.picks.journal is not None and self.picks.journal.is_live
 
     # -- time ------------------------------------------------------------------------------------
 
@@ -283,9 +291,9 @@ class Transition(SearchScheduler):
             if self._inject("wipes", "the disk is there", "the disk is wiped"):
                 disk = tuple(each for each in disk[:1] if not each.contents)
             disk = tuple(self._after_crash(each) if each.contents else each for each in disk)
-        cache, journal = self.caches[name], self.picks.journal
+        cache = self.caches[name]
         self.programs[name] = cache.down(disk)
-        if journal is not None and journal.is_live and cache.live is not None:
+        if self.is_live and cache.live is not None:
             self.programs[name] = cache.live.before_start(self.programs[name])
         self._step(name, BEGIN, disk)
 
@@ -354,8 +362,6 @@ class Transition(SearchScheduler):
             pending = pending_events(name, after.pending, len(self.caches) == 1)
             self.timeline.reschedule(name, step.origins, pending)
         for packet in step.sent:
-            if self.drain.working:
-                self.drain = self.drain.after_sending(packet, self._config)
             self._send(packet)
         if step.numbering:
             self._renumber_connections(name, step.numbering)
@@ -423,7 +429,7 @@ class Transition(SearchScheduler):
 
 
 _IS_BUSY, _NAME, _AT_REST = attrgetter("is_busy"), attrgetter("name"), Burst()
-_IS_DONE, _NO_DRAIN = attrgetter("is_done"), Drain()
+_IS_DONE = attrgetter("is_done")
 
 
 @lru_cache(maxsize=1 << 12)

@@ -8,13 +8,15 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any, ClassVar
 
+from happysim.content.freeze import Frozen, freeze
 from happysim.model.host import Host
 from happysim.model.host_ping import HostPing, HostPong
 from happysim.model.node import on
 from happysim.model.note import assumption, joined
+from happysim.model.program_node import RunPhase
 from happysim.model.script import Response
 from happysim.programs.internal_errors import own_errors_rejected
 from happysim.programs.net.node_messages import letter, send_letter
@@ -41,6 +43,8 @@ class _JointTransition(Transition):
     host: Any = None
 
     def deliver(self, packet: Packet) -> None:
+        if self._config.daemons and self.has_only_daemons and not self._config.scripts:
+            self.daemons = self.daemons._replace(messages=self.daemons.messages + 1)
         self.happen(self._add(self._arrival(packet), 0, math.inf))
 
     def end(self) -> None:
@@ -50,7 +54,9 @@ class _JointTransition(Transition):
     def _send(self, packet: Packet) -> None:
         if packet.kind != LETTER:
             super()._send(packet)
-        elif self.host is not None:
+            return
+        self.is_open = True
+        if self.host is not None:
             send_letter(self.host._of(packet.end.client), packet)
 
     def _enabled_now(self, name: str, may_overlap: bool) -> tuple[bool | None, bool | None]:
@@ -65,6 +71,8 @@ class JointSearch(ProgramSearch):
 
     The world, not this class, decides when a run is over, and injects and heals partitions.
     """
+
+    transition_class = _JointTransition
 
     def _options(self, global_state: GlobalState) -> list[Option]:
         for each in global_state.programs:
@@ -147,6 +155,14 @@ class JointProgram(Member):
         fields = {"tasks": shown.tasks, "own": shown.name, "options": (*options,), "state": state}
         return fields, {flag for flag, holds in flags.items() if holds}
 
+    def happysim_phase(self) -> RunPhase:
+        return self._search.phase_of(self.state)
+
+    def happysim_cycle(self) -> Iterator[tuple[Frozen, ...]]:
+        for visited in self._search.cycle_of(self.state):
+            values, _ = self.happysim_at(visited.name)
+            yield tuple(freeze(values[name]) for name in self.happysim_fields)
+
     @classmethod
     def happysim_step(cls, host: Host, state: str, kind: str, what: Any, paid: list[str]) -> str:
         """Apply a choice in the global state named `state`, and return the next state's name.
@@ -160,6 +176,8 @@ class JointProgram(Member):
     @classmethod
     def _step(cls, host: Host, state: str, kind: str, what: Any, paid: list[str]) -> str:
         global_state, name = cls._global_state(state), cls._cache.config.name
+        if global_state.daemons.ended_in:  # A node's message or a fault takes them out of a cycle.
+            global_state = cls._global_state(global_state.daemons.ended_in)
         transition = _JointTransition(
             cls._search.caches, global_state, Picks(host, cls._search.mode)
         )

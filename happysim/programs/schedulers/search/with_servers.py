@@ -6,10 +6,11 @@ A request is a packet to its server, so the order of requests and their loss are
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
-from typing import Any
+from typing import Any, cast
 
+from happysim.content.overriding import overriding
 from happysim.errors import ScenarioError
 from happysim.model.choice import Faults
 from happysim.model.note import assumption
@@ -17,11 +18,11 @@ from happysim.programs import packets
 from happysim.programs.config import ProgramConfig, seconds
 from happysim.programs.net.server_link import unpacked
 from happysim.programs.packets import Packet
-from happysim.programs.schedulers.search.global_state import GlobalState
+from happysim.programs.schedulers.search.global_state import GlobalState, Visited
 from happysim.programs.schedulers.search.option import Option
 from happysim.programs.schedulers.search.pauses import PausingSearch
 from happysim.programs.schedulers.search.picks import Picks
-from happysim.programs.schedulers.search.program_search import BEGINS, ENDS, Visited, due_events
+from happysim.programs.schedulers.search.program_search import BEGINS, ENDS, due_events
 from happysim.programs.schedulers.search.server_transition import ServerTransition, is_start
 from happysim.programs.schedulers.search.timeline import Event
 from happysim.programs.schedulers.search.transition import Transition
@@ -95,6 +96,19 @@ class ServerSearch(PausingSearch):
     def _visit(self, transition: Any) -> Visited:
         transition.serve_handshakes()
         return super()._visit(transition)
+
+    def try_option(self, state: GlobalState, option: Option, picks: Picks) -> Transition:
+        transition: Any = super().try_option(state, option, picks)
+        transition.serve_handshakes()
+        return cast("Transition", transition)
+
+    @contextmanager
+    def looking_ahead(self) -> Iterator[None]:
+        with super().looking_ahead(), ExitStack() as stack:
+            for server in self._servers.values():
+                stack.enter_context(overriding(server, "last", None))
+                stack.enter_context(overriding(server, "moves", []))
+            yield
 
     def _compute_ahead(self, visited: Visited) -> None:
         for name, each in self._servers.items():
