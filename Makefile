@@ -83,7 +83,7 @@ lock: $(NEEDS) ## Pin the development dependencies of pyproject.toml
 		--output-file $(LOCK) pyproject.toml
 
 # The scripts left out here have their own targets, or need inputs.
-NOT_BENCHMARKS := report_delay sampled verification mutation hazards corpus%
+NOT_BENCHMARKS := report_delay sampled night_variants verification mutation hazards corpus%
 BENCHMARKS := $(filter-out $(NOT_BENCHMARKS),$(sort $(basename $(notdir $(wildcard benchmarks/*.py)))))
 
 # The arguments of each script for `make bench`. With SIZE=full there are none, and it takes hours.
@@ -106,6 +106,7 @@ small_kernels := --quick
 small_known_verdicts := properties/paxos/bugs/safety.py
 small_liveness := --dials 8
 small_logs := --quick
+small_nights := time --for 6s
 small_on_dask := 5
 small_peers := 5 --quick
 small_planted_faults :=

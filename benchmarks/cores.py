@@ -22,6 +22,8 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
 from benchmarks import sampled
 from happysim.runner.long_check import LongCheck, seconds_of
+from happysim.runner.queued_search import QueuedSearch
+from happysim.runner.series import Series
 from happysim.runner.worker_searches import Search
 from happysim.search.check import group_by_scenario
 from happysim.suites import Suite
@@ -31,18 +33,24 @@ KINDS = "nodes", "connected_suite", "timed", "stuck", "program_suite"
 SUITES = "raft", "election"
 
 
-def series_of(kind, check):
+def series_of(kind):
     found = getattr(sampled, kind)
     groups = group_by_scenario([*found] if isinstance(found, Suite) else [found])
-    return [check.series(Search(scenario, group, None, {}), None) for scenario, group in groups]
+    searches = [Search(scenario, group, None, {}) for scenario, group in groups]
+    return [Series(search, QueuedSearch(search).so_far()) for search in searches]
+
+
+def run_jobs(check, every, tick=lambda: None):
+    for ended in filter(None, check.run(every, check.pool(every), tick)):
+        assert not ended.is_news, "a correct model was accused"
 
 
 def steps_per_second(kind, seconds, workers):
     """Return the steps a second, and the cores that were busy, which vary less between runs."""
     used = sum(os.times()[:4])
     check = LongCheck((began := time.perf_counter()) + seconds, 1, workers)
-    every = series_of(kind, check)
-    assert not [*check.run(every)], "a correct model was accused"
+    every = series_of(kind)
+    run_jobs(check, every)
     lasted, used = time.perf_counter() - began, sum(os.times()[:4]) - used
     return sum(each.totals.steps for each in every) / lasted, used / lasted
 
@@ -85,14 +93,14 @@ def memory_mib():
 def night(kind, seconds):
     """Print the peak memory and the speed in each fifth of the time, and the processes left."""
     check, samples = LongCheck((began := time.perf_counter()) + seconds, 1), []
-    every = series_of(kind, check)
+    every = series_of(kind)
 
     def tick():
         if not samples or time.perf_counter() - began > samples[-1][0] + 1:
             steps = sum(each.totals.steps for each in every)
             samples.append((time.perf_counter() - began, memory_mib()[0], steps))
 
-    assert not [*check.run(every, tick)], "a correct model was accused"
+    run_jobs(check, every, tick)
     samples.append((seconds, 0, sum(each.totals.steps for each in every)))
     for end in (seconds * part / 5 for part in range(1, 6)):
         lasted, _, steps = (known := [each for each in samples if each[0] <= end])[-1]
