@@ -270,7 +270,7 @@ MALFORMED = {
     "another file": (1, "happysim trace 2", "#!/bin/sh", "not a trace"),
     "another version": (1, "trace 2", "trace 3", "version '3' of the format; this happysim"),
     "no version": (1, "trace 2", "trace ", "not a trace: it should begin with"),
-    "unknown header": (5, "argument: names", "seed: 7\nx", "expected `name: value`, with"),
+    "unknown header": (5, "argument: names", "seed: 7\nx", "not 'seed: 7'; remove the line"),
     "no value": (2, "property: properties.lock:unfenced", "property:", "expected `name: value`"),
     "header twice": (9, "found: shortest", "reason: b", "`reason` is given twice"),
     "argument twice": (5, "argument: names", "argument: fenced", "argument fenced is given twice"),
