@@ -221,7 +221,8 @@ DEFERRED = tuple(
     f"{PACKAGE}.{each}."
     for each in (
         *("front.reporting.plain_console", "search.distributed", "sim", "smt", "trace.timed"),
-        *("cluster.job_pool", "runner.long_check", "front.plugin.long_session"),
+        *("cluster.job_pool", "runner.long_check", "runner.running_jobs"),
+        "front.plugin.long_session",
         *("cluster.dask_workers", "front.findings", "front.commands.check_findings"),
         *("search.beyond_bound", "search.state_sets", "search.timing"),
     )
