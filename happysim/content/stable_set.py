@@ -10,6 +10,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Set
 from typing import Any, ClassVar
 
+from happysim.sandbox.intercept import here
+
 
 def in_order(elements: Iterable[Any], text: Callable[[Any], str]) -> list[Any]:
     """Return `elements` in canonical order: sorted naturally if possible, otherwise by `text`.
@@ -89,6 +91,8 @@ class StableSet(set[Any]):
     __hash__ = None
 
     def __iter__(self) -> Iterator[Any]:
+        if here.sandbox is not None and len(self) > 1:
+            here.sandbox.note_set_order()
         for sort in _Ordering.faster:
             return iter(sort(set.__iter__(self)))
         return iter(in_order(set.__iter__(self), _Ordering.text))
@@ -149,6 +153,8 @@ class StableFrozenSet(frozenset[Any]):
     _order: list[Any]
 
     def __iter__(self) -> Iterator[Any]:
+        if here.sandbox is not None and len(self) > 1:
+            here.sandbox.note_set_order()
         order = getattr(self, "_order", None)
         if order is None:
             order = self._order = in_order(frozenset.__iter__(self), _Ordering.text)

@@ -50,6 +50,9 @@ LOOP_ADVICE = (
 RANDOMNESS_ASSUMED = unexplored(
     "only one outcome was tried for some random draws of adopted objects"
 )
+SET_ORDER_ASSUMED = assumption(
+    "only one iteration order was tried for the sets of adopted objects", "one order of sets"
+)
 PID_ASSUMED = assumption("all adopted objects had the same process id")
 # A search of the stack for the handler skips their frames, because reading a frame is slow.
 PROXY_MODULES = frozenset({"happysim.model.adopted", "happysim.model.adopted_sharing"})
@@ -197,6 +200,9 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
     def block(self, wait: str) -> None:
         if self._outer is not None:
             self._outer.block(wait)
+
+    def note_set_order(self) -> None:
+        self._assume(SET_ORDER_ASSUMED)
 
     @cached_property
     def _polling(self) -> Polling:

@@ -445,6 +445,11 @@ class Faults:
         return bool(self.partitions or self.cuts)
 
     @property
+    def may_stay_cut(self) -> bool:
+        """For the engine: true if a partition or a cut may never heal."""
+        return self.partitions > (self.heals or 0) or self.cuts > (self.mends or 0)
+
+    @property
     def all_can_end(self) -> bool:
         """For the engine: true if each crash, partition and cut has exactly one repair."""
         return (self.restarts, self.heals, self.mends) == (self.crashes, self.partitions, self.cuts)

@@ -62,6 +62,9 @@ class Sandbox:
     def block(self, wait: str) -> None:
         """Raise if the code may not block in the call that is named `wait`; see `waits.py`."""
 
+    def note_set_order(self) -> None:
+        """Record that the code iterates over a set whose order happysim has chosen."""
+
 
 class _Here(threading.local):
     sandbox: Sandbox | None = None

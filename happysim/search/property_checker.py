@@ -128,9 +128,7 @@ class PropertyChecker:
         # A kernel does not see that a step of one program changes the local states of the others.
         self._local = 0 if tables.joint else LOCAL
         # Nor does it see that a world is terminal if a permanent partition or cut blocks it.
-        faults = tables.faults
-        may_stay = faults.partitions > (faults.heals or 0) or faults.cuts > (faults.mends or 0)
-        self.may_stay_cut = bool(self._deadlock_checks) and may_stay
+        self.may_stay_cut = bool(self._deadlock_checks) and tables.faults.may_stay_cut
         self.judges_bounds = within is not None
         self.quiescent_worlds = 0
         # The number of states in which nothing can happen, but a client awaits a response.

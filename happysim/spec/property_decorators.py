@@ -93,7 +93,8 @@ def quiescent(
     In a quiescent state, no message in flight would change anything, no timer is pending, no action
     is enabled and no client script is waiting. Faults may still be possible, and a crashed node
     need not have restarted, so check `NodeView.is_up` if that matters. A message that its receiver
-    ignored counts as delivered.
+    ignored counts as delivered. A message behind a partition that never heals is still in flight,
+    so such a state is not checked, and the verdict warns of that.
 
     The verdict reports the states in which a client waits forever, but does not fail on them: use
     `no_deadlock` for that. It also says if the first thousand states contain a run that never

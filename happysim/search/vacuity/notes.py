@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from happysim.errors import ScenarioError
 from happysim.model.node import Node
-from happysim.model.note import Note, NoteKind, vacuous
+from happysim.model.note import Note, NoteKind, unexplored, vacuous
 from happysim.search.vacuity.absent_classes import absent_classes, classes_in
 from happysim.search.vacuity.idle_handlers import Idle, idle_handlers
 from happysim.search.vacuity.ineffective_code import (
@@ -80,6 +80,8 @@ def with_vacuity_notes(
     classes = classes_in(starts)
     users = [scenario.function, bounds.within, *(prop.function for prop in properties)]
     notes = [note for kind in classes for note in unused_in_node(kind, users)]
+    if not report.is_simulated and any(start.tables.faults.may_stay_cut for start in starts):
+        notes += _skipped_behind_cuts(passing)
     if not is_of_suite(scenario):
         notes += _ignored_arguments(scenario)
         notes += _dropped_in_scripts(starts[:1])
@@ -87,6 +89,18 @@ def with_vacuity_notes(
         if starts and (scope := _scope(report, passing, bounds, starts[0])) is not None:
             notes += idle_handlers(report, classes, scope)
     return replace(report, warnings=tuple(dict.fromkeys((*report.warnings, *notes))))
+
+
+def _skipped_behind_cuts(properties: Sequence[Property]) -> Iterator[Note]:
+    """Warn that a search does not check `quiescent` while a lasting partition holds a message."""
+    for prop in properties:
+        if prop.sort is Sort.QUIESCENT and not prop.is_of_deadlock:
+            yield unexplored(
+                f"{prop.name} was not checked in states in which a partition or a cut that never "
+                "heals holds a message back; check those with no_deadlock(done=...)",
+                "states behind a lasting partition",
+                prop.name,
+            )
 
 
 def _scope(

@@ -1,0 +1,69 @@
+"""`quiescent` skips the states behind a partition that never heals, and says so."""
+
+from __future__ import annotations
+
+import pytest
+
+from happysim import (
+    Faults,
+    Node,
+    World,
+    bfs,
+    check,
+    dfs,
+    guided,
+    message,
+    no_deadlock,
+    on,
+    quiescent,
+    uniform,
+    unlimited,
+)
+
+
+@message
+class Hello: ...
+
+
+class Greeter(Node):
+    has_heard: bool = False
+
+    def on_start(self, host):
+        host.broadcast(Hello())
+
+    @on(Hello)
+    def hear(self, host, sender, hello):
+        self.has_heard = True
+
+
+def pair(faults):
+    return lambda: World.of(Greeter("a"), Greeter("b"), faults=faults)
+
+
+def all_have_heard(world):
+    return all(node.has_heard for node in world.nodes())
+
+
+def warns(verdict):
+    return any(note.fails_strict and "never heals" in note for note in verdict.notes)
+
+
+@pytest.mark.parametrize(
+    "by", [None, bfs(), dfs(), uniform(1, runs=20), guided(runs=20, workers=1)], ids=str
+)
+@pytest.mark.parametrize("faults", [Faults(partitions=2, heals=1), Faults(cuts=1, mends=0)])
+def test_a_pass_warns_if_links_may_stay_cut(faults, by):
+    verdict = check(quiescent(pair(faults))(all_have_heard), by=by)
+    assert not verdict.broken
+    assert warns(verdict)
+
+
+@pytest.mark.parametrize("faults", [Faults(partitions=1), Faults(cuts=unlimited)])
+def test_nothing_is_skipped_if_all_links_can_heal(faults):
+    assert not warns(check(quiescent(pair(faults))(all_have_heard)))
+
+
+def test_no_deadlock_checks_those_states():
+    scenario = pair(Faults(partitions=1, heals=0))
+    assert check(no_deadlock(scenario, done=all_have_heard)).broken
+    assert not warns(check(no_deadlock(scenario, done=lambda world: bool(world.nodes()))))
