@@ -3,7 +3,8 @@
 Such code bypasses the `socket` module and the virtual disk. There are two guards:
 
 - On Linux, each library has those calls to the C library intercepted during a step.
-  This covers any driver, and connections that were opened before the program started.
+  This covers any driver, connections that were opened before the program started, and the use of a
+  virtual descriptor.
 - The entry points that `libraries/` declares are rejected. This covers other systems, and drivers
   that leave their I/O to threads of their own or load a library only when they connect.
 
@@ -33,6 +34,7 @@ from happysim.programs.libraries.postgres import libpq
 from happysim.programs.libraries.postgres.link import servers_of
 from happysim.programs.library import LIBRARIES, check_version, has_tested_versions, library_of
 from happysim.programs.shims.time_and_random import ProgramSandbox
+from happysim.programs.shims.virtual_descriptors import DESCRIPTOR_FUNCTIONS, reject_in_c_call
 from happysim.sandbox.cpython import mutable
 from happysim.sandbox.elf_imports import Library, imports_of, loaded_libraries, writable_slot
 from happysim.sandbox.finalizers import FINALIZERS, CutOff
@@ -60,6 +62,13 @@ _OF_PYTHON = ("libpython", "_socket.", "libc.", "libc-", "ld-", "libresolv", "li
 _LOOKUPS = {"getaddrinfo": (4, socket.EAI_FAIL), "gethostbyname": (1, 0)}
 _SENDS = {"send": 4, "sendto": 6, "sendmsg": 3, "sendmmsg": 4, "write": 3, "writev": 3}
 _FUNCTIONS = {"connect": (3, -1), **_LOOKUPS, **{name: (n, -1) for name, n in _SENDS.items()}}
+_SIGNATURES = {
+    **{name: (count, -1) for name, count in (DESCRIPTOR_FUNCTIONS | libpq.CALLS).items()},
+    "fdopen": (2, 0),
+    "fdopendir": (1, 0),
+    **FILE_FUNCTIONS,
+    **_FUNCTIONS,
+}
 _ALLOWED_METHODS = ("close", "stop")
 _CTYPES: Any = ctypes
 _IMPORTS: Any = importlib._bootstrap
@@ -114,7 +123,7 @@ def _in_libc(name: str, count: int) -> Any:
 @cache
 def _interceptor(name: str, library: str) -> Any:
     """Return the C callback that guards or emulates libc's function `name` for `library`."""
-    count, failure = _FUNCTIONS.get(name) or FILE_FUNCTIONS.get(name) or (libpq.CALLS[name], -1)
+    count, failure = _SIGNATURES[name]
     is_emulated = library.startswith("libpq") and name in libpq.CALLS
     _in_libc(name, count)
 
@@ -124,7 +133,7 @@ def _interceptor(name: str, library: str) -> Any:
         if is_emulated and (loop := _loop_with_postgres()) and libpq.is_emulated(name, args):
             made, args = libpq.Call(loop, name, args), ()
             return made.run()
-        if name in FILE_FUNCTIONS and not _may_call(name, library, args):
+        if not _may_call(name, library, args):
             ctypes.set_errno(errno.EACCES)
             return failure
         is_cut_off = FINALIZERS.is_cut_off()
@@ -151,9 +160,11 @@ def _interceptor(name: str, library: str) -> Any:
 
 
 def _may_call(name: str, library: str, args: tuple[int, ...]) -> bool:
-    """Return whether `library` may call the file function `name` with `args`."""
+    """Return whether `library` may call `name` with `args`, as far as files are concerned."""
     try:
-        if changes_a_file(name, args):
+        if name in DESCRIPTOR_FUNCTIONS and here.sandbox is not None:
+            reject_in_c_call(name, library, args)
+        if name in FILE_FUNCTIONS and changes_a_file(name, args):
             permit_change(f"{library}: {name}")
     except (HappysimError, CutOff):  # It cannot pass through C. A step ends with it all the same.
         return False
@@ -360,11 +371,13 @@ class CompiledDriverGuard:
         names = {*_FUNCTIONS, *(libpq.CALLS if file.startswith("libpq") else ())}
         if is_threaded or file.startswith(_OF_PYTHON):
             return
-        found = imports_of(library, names | FILE_FUNCTIONS.keys())
-        if FILE_FUNCTIONS.keys() >= dict(found).keys():  # It cannot connect.
+        found = imports_of(library, names | FILE_FUNCTIONS.keys() | DESCRIPTOR_FUNCTIONS.keys())
+        if names.intersection(dict(found)) <= FILE_FUNCTIONS.keys():  # It cannot connect.
             names = set()
         if may_change_files(library.path):
             names |= FILE_FUNCTIONS.keys()
+        if may_change_files(library.path) and not file.startswith("libpq"):
+            names |= DESCRIPTOR_FUNCTIONS.keys()
         for name, address in [each for each in found if each[0] in names]:
             slot = writable_slot(library, address)
             made = ctypes.cast(_interceptor(name, file), ctypes.c_void_p).value or 0

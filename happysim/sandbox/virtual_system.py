@@ -8,6 +8,7 @@ must not change.
 from __future__ import annotations
 
 import datetime
+import math
 import random  # noqa: TID251 - this module emulates it
 import sys
 import time
@@ -205,7 +206,19 @@ def _set_state(system: VirtualSystem, caller: FrameType, state: Any) -> None:
 
 
 def _entropy(system: VirtualSystem, caller: FrameType, size: int, flags: int = 0) -> bytes:
+    if size < 0:
+        raise ValueError("negative argument not allowed")
     return system.entropy(size)
+
+
+def _sleep(system: VirtualSystem, caller: FrameType, seconds: float) -> Any:
+    if not (hasattr(seconds, "__float__") or hasattr(seconds, "__index__")):
+        raise TypeError(f"{type(seconds).__name__!r} object cannot be interpreted as a number")
+    if math.isnan(seconds):
+        raise ValueError("Invalid value NaN (not a number)")
+    if seconds < 0:
+        raise ValueError("sleep length must be non-negative")
+    return None if system.sleep(seconds) else NotImplemented
 
 
 def _uuid4(system: VirtualSystem, caller: FrameType) -> Any:
@@ -247,7 +260,7 @@ _CALLS: dict[str, _Call] = {
     "time.ctime": lambda *given: time.asctime(_calendar(*given)),
     "time.asctime": lambda *given: time.asctime(_calendar(*given)),
     "time.strftime": lambda system, caller, form: time.strftime(form, _calendar(system, caller)),
-    "time.sleep": lambda system, caller, seconds: None if system.sleep(seconds) else NotImplemented,
+    "time.sleep": _sleep,
     "datetime.now": _now,
     "datetime.utcnow": _utc_now,
     **{f"random.{name}": _draw(name) for name in FUNCTIONS["random"]["chance"].split()},

@@ -14,6 +14,8 @@ class Status(enum.Enum):
     EXACT = "exact"
     APPROXIMATED = "approximated"
     REJECTED = "rejected"
+    # The call is real, and neither changes nor depends on anything that differs between runs.
+    HARMLESS = "harmless"
 
 
 @dataclass(frozen=True)
@@ -21,7 +23,7 @@ class Behavior:
     """How faithfully a group of commands or calls, or one aspect of a system, is emulated.
 
     Attributes:
-        status: Whether it is exact, approximated or rejected.
+        status: Whether it is exact, approximated, rejected or harmless.
         title: What it covers, in words.
         names: The commands, functions or options that it covers, if the emulation looks them up.
         test: If it is exact: the differential test that shows it, as a pytest node ID.
@@ -29,6 +31,7 @@ class Behavior:
         brief: If it is approximated: its name in a verdict. `{}` here and in `text` is the name
             of the command or call that the run used.
         pattern: If it is rejected SQL: the regular expression that finds it.
+        allows: If it is rejected: the values of a world's `allows` that let it through.
     """
 
     status: Status
@@ -38,6 +41,7 @@ class Behavior:
     text: str = ""
     brief: str = ""
     pattern: str = ""
+    allows: tuple[str, ...] = ()
 
     def note(self, name: object = "") -> Note:
         """Return the verdict's note for this approximation. `name` is the command or call used."""
@@ -54,9 +58,15 @@ class Table(list[Behavior]):
         made = Behavior(Status.APPROXIMATED, title, tuple(names.split()), text=text, brief=brief)
         return self._add(made)
 
-    def rejected(self, title: str, why: str, names: str = "", pattern: str = "") -> Behavior:
-        made = Behavior(Status.REJECTED, title, tuple(names.split()), text=why, pattern=pattern)
-        return self._add(made)
+    def rejected(
+        self, title: str, why: str, names: str = "", pattern: str = "", allows: str = ""
+    ) -> Behavior:
+        calls, kinds = tuple(names.split()), tuple(allows.split())
+        row = Behavior(Status.REJECTED, title, calls, text=why, pattern=pattern, allows=kinds)
+        return self._add(row)
+
+    def harmless(self, title: str, names: str) -> Behavior:
+        return self._add(Behavior(Status.HARMLESS, title, tuple(names.split())))
 
     def _add(self, row: Behavior) -> Behavior:
         self.append(row)

@@ -84,9 +84,9 @@ CALLS = FILES.exact(
     "Calls of `os` and `fcntl`",
     f"{_FOLDER}/test_calls.py::test_exact_file_calls_behave_as_real_ones",
     "open close read readinto readv pread write writev pwrite lseek fsync fdatasync truncate "
-    "ftruncate sendfile copy_file_range stat lstat fstat access listdir scandir mkdir rmdir unlink "
-    "remove rename replace link symlink readlink chmod fchmod utime listxattr chdir getcwd getcwdb "
-    "pipe pipe2 dup dup2 isatty device_encoding get_blocking set_blocking get_inheritable "
+    "sync ftruncate sendfile copy_file_range stat lstat fstat access listdir scandir mkdir rmdir "
+    "unlink remove rename replace link symlink readlink chmod fchmod utime listxattr chdir getcwd "
+    "getcwdb pipe pipe2 dup dup2 isatty device_encoding get_blocking set_blocking get_inheritable "
     "set_inheritable flock lockf fcntl",
 )
 FILES.exact(

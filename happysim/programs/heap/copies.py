@@ -189,6 +189,8 @@ def _is_bare_tuple(kind: type) -> bool:
     return kind is tuple or (kind.__base__ is tuple and "_fields" in vars(kind))
 
 
+# The classes in `COPIES` whose originals cannot be hashed, and so are not watched for changes.
+UNWATCHED: set[type] = set()
 COPIES: dict[type, Callable[[Any], Any]] = {
     itertools.count: lambda made: itertools.count(*literal_eval(f"[{repr(made)[6:-1]}]")),
     CACHED: _copy_cache,

@@ -18,6 +18,7 @@ from typing import Any, NamedTuple, TypeVar
 
 from happysim.content.overriding import overriding
 from happysim.programs.heap.addresses import without_addresses
+from happysim.programs.heap.isolated_modules import MADE_BY_RUNS
 from happysim.sandbox import itertools_state
 from happysim.sandbox.cpython import ATOMS, base_in_c, dict_of, suspended_state
 
@@ -169,14 +170,14 @@ class HeapEncoder:
     # -- rules -----------------------------------------------------------------------------------
 
     def name(self, value: Any) -> None:
-        """Encode a class or module by name; a module outside `sys.modules` by its globals too."""
+        """Encode a class or module by name, and a module that was not imported by its globals."""
         if not issubclass(type(value), types.ModuleType):
             found = getattr(value, "__qualname__", None) or getattr(value, "name", None)
             self.say(f"{getattr(value, '__module__', '')}.{found or value}")
             return
         space = dict_of(value)  # A module may have a `__getattr__`.
         self.say(str(space.get("__name__")))
-        if sys.modules.get(space.get("__name__", "")) is not value:
+        if sys.modules.get(space.get("__name__", "")) is not value or value in MADE_BY_RUNS:
             self._named({name: each for name, each in space.items() if name[:2] != "__"})
 
     def function(self, value: Any) -> None:

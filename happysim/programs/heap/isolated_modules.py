@@ -12,6 +12,7 @@ import types
 from collections.abc import Iterator
 from functools import lru_cache
 from typing import Any
+from weakref import WeakSet
 
 from happysim.programs.library import library_of
 from happysim.sandbox.cpython import dict_of, is_in_c
@@ -21,6 +22,8 @@ from happysim.sandbox.ownership import Owner, Ownership
 _OWN_TOOLS = frozenset({"happysim", "logging", "typing"})
 # By module name: its generators, each with a name.
 _GENERATORS: dict[str, tuple[tuple[str, Any], ...]] = {}
+# The modules that runs have created, as from a path. Like any other object, each is its run's own.
+MADE_BY_RUNS: WeakSet[types.ModuleType] = WeakSet()
 _Found = Iterator[tuple[str, Any]]
 
 

@@ -21,7 +21,6 @@ DECLARED = [
     Library("hypothesis", is_tool=True),
     Library("kombu", locks_its_caches=True),
     Library("loguru", is_tool=True),
-    Library("numpy", is_framework=True, may_hold_generators=False),
     Library("pandas", is_framework=True, may_hold_generators=False),
     Library("pg8000", is_driver=True),
     Library("rich", is_tool=True),

@@ -76,8 +76,7 @@ class Socket(socket.socket):
         kind = socket.SOCK_STREAM if type == -1 else int(type) & ~(_NONBLOCK | _CLOEXEC)
         family = socket.AF_INET if family == -1 else family
         if fileno is not None:
-            if (endpoint := network.endpoint_of(fileno)) is None:
-                raise error_of(errno.EBADF)
+            endpoint = endpoint_behind(network, fileno)
             self.descriptor = fileno
         elif family in _FAMILIES and kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
             endpoint = Endpoint(network, family, kind == socket.SOCK_DGRAM)
@@ -288,6 +287,15 @@ class Socket(socket.socket):
         data, source = Socket.recvfrom(self, bufsize, flags)
         return data, [], 0, source
 
+    def recvmsg_into(self, buffers: Any, ancbufsize: int = 0, flags: int = 0) -> Any:
+        views = [memoryview(buffer).cast("B") for buffer in buffers]
+        data, source = Socket.recvfrom(self, sum(map(len, views)), flags)
+        rest = data
+        for view in views:
+            part, rest = rest[: len(view)], rest[len(view) :]
+            view[: len(part)] = part
+        return len(data), [], 0, source
+
     # -- writing ---------------------------------------------------------------------------------
 
     def send(self, data: Any, flags: int = 0) -> int:
@@ -405,6 +413,27 @@ def _bytes(data: Any) -> bytes:
     if isinstance(data, str):
         raise TypeError("a bytes-like object is required, not 'str'")
     return data if type(data) is bytes else bytes(memoryview(data))
+
+
+def endpoint_behind(network: Network, descriptor: int) -> Endpoint:
+    """Return the endpoint of the emulated `descriptor`. Raises `OSError` if that is closed."""
+    if (endpoint := network.endpoint_of(descriptor)) is None:
+        raise error_of(errno.EBADF)
+    return endpoint
+
+
+def duplicate(network: Network, descriptor: int) -> int:
+    """Emulate `socket.dup`."""
+    endpoint = endpoint_behind(network, descriptor)
+    endpoint.holders += 1
+    return network.open_descriptor(endpoint)
+
+
+def close_descriptor(network: Network, descriptor: int) -> None:
+    """Emulate `socket.close`."""
+    endpoint = endpoint_behind(network, descriptor)
+    network.close_descriptor(descriptor)
+    endpoint.close()
 
 
 def socket_pair(family: int | None = None, type: int = -1, proto: int = 0) -> tuple[Any, Any]:

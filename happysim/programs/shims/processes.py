@@ -12,9 +12,12 @@ from itertools import count
 from pathlib import Path
 from typing import Any
 
+from happysim.programs.fidelity.calls import BY_PROCESS_ID
 from happysim.programs.frames import callers, is_aside, package_of
 from happysim.programs.shims.time_and_random import ProgramSandbox
-from happysim.sandbox.intercept import LISTENERS, Sandbox, sandboxed
+from happysim.programs.shims.virtual_descriptors import reject_virtual
+from happysim.sandbox.annotations import signature
+from happysim.sandbox.intercept import LISTENERS, InterceptedCall, Sandbox, sandboxed
 from happysim.sandbox.patching import PATCHES
 
 _FORKS = (
@@ -40,14 +43,38 @@ def _check_signal(sandbox: Sandbox, args: tuple[Any, ...]) -> None:
     """Reject a signal to the id of a program, which may be that of any real process."""
     if type(sandbox) is not ProgramSandbox or "processes" not in sandbox.loop.config.allows:
         return
-    config, (pid, number) = sandbox.loop.config, args
-    first = sandbox.pid() - config.names.index(config.name)
-    is_of_program = pid <= 0 or first <= pid < first + len(config.names)
-    if number and is_of_program and "subprocess" not in map(package_of, callers()):
+    pid, number = args
+    is_of_program = (number and pid <= 0) or _is_virtual(sandbox, pid)
+    if is_of_program and "subprocess" not in map(package_of, callers()):
         sandbox.loop.reject(
             "sends a signal to a program, whose process id is virtual",
             "call the signal's handler directly, or inject a crash with Faults(crashes=1)",
         )
+
+
+def _is_virtual(sandbox: ProgramSandbox, pid: object) -> bool:
+    """Return whether `pid` is the id of one of the world's programs."""
+    config = sandbox.loop.config
+    first = sandbox.pid() - config.names.index(config.name)
+    return pid in range(first, first + len(config.names))
+
+
+def _signal_process(sandbox: ProgramSandbox, real: Any, pid: int, number: int, /) -> None:
+    """Emulate `os.kill` if it only asks whether the program itself is alive."""
+    if number or pid != sandbox.pid() or is_aside():
+        real(pid, number)
+
+
+def _query_process(sandbox: ProgramSandbox, real: Any, /, *args: Any, **kwargs: Any) -> Any:
+    """Call `real`, whose last argument is a process id, with 0 in place of a program's id."""
+    *others, pid = *args, *kwargs.values()
+    return real(*others, 0 if _is_virtual(sandbox, pid) and not is_aside() else pid)
+
+
+def _register_at_fork(sandbox: ProgramSandbox, real: Any, **hooks: Any) -> None:
+    """Drop the `hooks` of a run. It cannot fork, and the checker's forks must not call them."""
+    if is_aside():
+        real(**hooks)
 
 
 def _exit(sandbox: ProgramSandbox, real: Any, /, *args: Any, **kwargs: Any) -> None:
@@ -106,7 +133,17 @@ def _popen(sandbox: ProgramSandbox, real: Any, child: Any, /, *args: Any, **kwar
     _end_with_run(sandbox, partial(_close, child))
 
 
+def _execute_child(sandbox: ProgramSandbox, real: Any, /, *args: Any, **kwargs: Any) -> None:
+    if "processes" in sandbox.loop.config.allows:
+        given = signature(real).bind(*args, **kwargs).arguments
+        streams = [given.get(name) for name in ("p2cread", "c2pwrite", "errwrite")]
+        reject_virtual("a child process", [*streams, *given["pass_fds"]])
+    real(*args, **kwargs)
+
+
 def _spawn(sandbox: ProgramSandbox, real: Any, /, *args: Any, **kwargs: Any) -> Any:
+    for action in kwargs.get("file_actions") or ():
+        reject_virtual("a child process", action[1:2])
     pid = real(*args, **kwargs)
     _end_with_run(sandbox, partial(_kill, pid))
     return pid
@@ -117,8 +154,26 @@ def _spawn_or_wait(sandbox: ProgramSandbox, real: Any, mode: int, /, *args: Any)
 
 
 def _start(sandbox: ProgramSandbox, real: Any, process: Any) -> None:
+    """Start the `multiprocessing.Process` `process`, by "spawn" if its method is "forkserver".
+
+    Both give the child a fresh interpreter, but the fork server would outlive the run.
+    """
+    sandbox.permit(InterceptedCall("processes", "multiprocessing.Process.start"))
+    context: Any = sys.modules["multiprocessing.context"]
+    default = context._default_context
+    method = getattr(process, "_start_method", None)
+    if (method or (default._actual_context or default._default_context)._name) == "forkserver":
+        process._Popen = context.SpawnProcess._Popen
     real(process)
+    sandbox.children.append(process)
     _end_with_run(sandbox, partial(_forget, process))
+
+
+def _spawn_passing(sandbox: ProgramSandbox, real: Any, path: Any, args: Any, passfds: Any) -> Any:
+    """Check a call of `spawnv_passfds`, which starts a process without an audit event."""
+    sandbox.permit(InterceptedCall("processes", "multiprocessing.util.spawnv_passfds"))
+    reject_virtual("a child process", passfds)
+    return real(path, args, passfds)
 
 
 def _forget(process: Any) -> None:
@@ -142,6 +197,11 @@ LISTENERS["os.kill"] = LISTENERS["os.killpg"] = _check_signal
 LISTENERS["os.exec"] = partial(_reject, _EXECUTES)
 SHIMS: dict[str, Callable[..., Any]] = {
     "subprocess:Popen.__init__": _popen,
+    "subprocess:Popen._execute_child": _execute_child,
+    **{f"os:{name}": _query_process for name in BY_PROCESS_ID.names},
+    "os:kill": _signal_process,
+    "os:register_at_fork": _register_at_fork,
+    "os:sched_yield": lambda sandbox, real: sandbox.loop.threads.switch(),
     "os:posix_spawn": _spawn,
     "os:posix_spawnp": _spawn,
     "os:_exit": _exit,
@@ -150,5 +210,6 @@ SHIMS: dict[str, Callable[..., Any]] = {
 }
 OF_MULTIPROCESSING: dict[str, Callable[..., Any]] = {
     "multiprocessing.process:BaseProcess.start": _start,
+    "multiprocessing.util:spawnv_passfds": _spawn_passing,
     "multiprocessing.util:Finalize.__init__": _new_finalizer,
 }

@@ -18,7 +18,7 @@ from happysim.programs.heap.fingerprint import register_rules
 from happysim.programs.heap.stable_hashes import replace_identity_hash
 from happysim.programs.net import name_lookup, polling, tls
 from happysim.programs.net.network_loop import SocketMethods
-from happysim.programs.net.socket_api import Socket, socket_pair
+from happysim.programs.net.socket_api import Socket, close_descriptor, duplicate, socket_pair
 from happysim.programs.net.tls_terms import LACKS_FILES
 from happysim.programs.net.transports import Wire
 from happysim.programs.shims.time_and_random import ProgramSandbox
@@ -117,12 +117,20 @@ def _wrap_socket(
     return tls.wrap_socket(context, sandbox.loop._own(sock), *args, **kwargs)
 
 
+def _set_default_timeout(network: Any, seconds: float | None) -> None:
+    if seconds is not None and seconds < 0:
+        raise ValueError("Timeout value out of range")
+    network.keep("timeout", None if seconds is None else float(seconds))
+
+
 def _no_kqueue(network: Any) -> None:
     network.loop.reject("uses select.kqueue()", "use selectors.PollSelector instead")
 
 
 _EMULATED: dict[str, Callable[..., Any]] = {
     "socket:socketpair": lambda network, *args, **kwargs: socket_pair(*args, **kwargs),
+    "socket:dup": duplicate,
+    "socket:close": close_descriptor,
     "socket:getaddrinfo": name_lookup.getaddrinfo,
     "socket:getnameinfo": name_lookup.getnameinfo,
     "socket:gethostbyname": name_lookup.gethostbyname,
@@ -130,7 +138,7 @@ _EMULATED: dict[str, Callable[..., Any]] = {
     "socket:gethostbyaddr": name_lookup.gethostbyaddr,
     "socket:gethostname": lambda network: network.name,
     "socket:getdefaulttimeout": lambda network: network.setting("timeout"),
-    "socket:setdefaulttimeout": lambda network, seconds: network.keep("timeout", seconds),
+    "socket:setdefaulttimeout": _set_default_timeout,
     "select:select": polling.select,
     "select:poll": polling.Poll,
     "select:epoll": lambda network, *args, **kwargs: polling.Epoll(network),

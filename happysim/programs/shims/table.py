@@ -17,19 +17,19 @@ from happysim.programs.shims import (
     captures,
     compression,
     exit_callbacks,
+    multiprocess,
+    process_settings,
     processes,
     sockets,
     threads,
+    unemulated,
+    virtual_descriptors,
 )
 from happysim.programs.shims.install import install_shim_at
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.intercept import apply_patches
 from happysim.sandbox.other_tools import real_modules
 from happysim.sandbox.patching import SHIMS
-
-
-def _reject_multiprocessing(sandbox: ProgramSandbox, *args: Any, **kwargs: Any) -> None:
-    sandbox.loop.reject("waits on a multiprocessing primitive", "use the equivalent from threading")
 
 
 def reject_own_loop(sandbox: ProgramSandbox, *args: Any, **kwargs: Any) -> None:
@@ -65,6 +65,9 @@ _SHIMS: dict[str, Mapping[str, Shim]] = {
         "random:SystemRandom._randbelow": _randbelow,
         "signal:signal": _signal,
         **processes.SHIMS,
+        **process_settings.SHIMS,
+        **unemulated.SHIMS,
+        **virtual_descriptors.SHIMS,
         **threads.SHIMS,
         "asyncio:set_event_loop_policy": reject_own_loop,
     },
@@ -72,9 +75,7 @@ _SHIMS: dict[str, Mapping[str, Shim]] = {
         "unittest.mock:_patch.get_original": patches.mock_patch,
         "unittest.mock:_patch.start": patches.mock_start,
     },
-    "multiprocessing.synchronize": {
-        "multiprocessing.synchronize:Condition.wait": _reject_multiprocessing
-    },
+    **multiprocess.SHIMS,
     "multiprocessing.util": processes.OF_MULTIPROCESSING,
     "zlib": compression.SHIMS,
 }
@@ -106,3 +107,5 @@ def _add_shims(packages: list[str]) -> None:
             install_shim_at(importlib.import_module(module), inside, instead)
         if package == "asyncio":
             sockets.install()
+        elif package in multiprocess.SET_UPS:
+            multiprocess.SET_UPS[package]()

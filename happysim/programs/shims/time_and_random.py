@@ -18,6 +18,7 @@ from happysim.programs.heap.patches import Patches
 from happysim.programs.net.network_loop import ProgramLoop
 from happysim.programs.shims.draw_sites import StepDraws
 from happysim.programs.shims.files.virtual_disk import VirtualDisk
+from happysim.programs.shims.process_settings import ProcessSettings
 from happysim.programs.shims.shim_errors import reject_if_accident, watch_accidents
 from happysim.programs.shims.unseeded_generators import redirect
 from happysim.programs.threads.locks import Locks
@@ -66,6 +67,9 @@ class ProgramSandbox(VirtualSystem, Sandbox):
         if loop.config.real_clocks is not None:
             self.wall_start_ns = loop.config.real_clocks.wall_ns
             self.has_local_zone = True
+        self.settings = ProcessSettings(loop.network, self.has_local_zone)
+        # The `multiprocessing.Process` objects that the run has started.
+        self.children: list[Any] = []
         self.disk: VirtualDisk | None = None
         self.is_replayed = False
         self.output = Output()

@@ -143,6 +143,7 @@ class Instance:
             self.changed.version = -1
         if type(here.sandbox) is not ProgramSandbox:  # which may have redirected them
             mute_streams(self.isolation.reachable.names)
+        self.sandbox.settings.enter()
         self.changed = self.isolation.swap(self.changed)
         self.sandbox.patches.swap(is_pausing=False)
         sys.set_asyncgen_hooks(None, self._finalizer)
@@ -170,6 +171,7 @@ class Instance:
         sys.set_asyncgen_hooks(*hooks)
         self.sandbox.patches.swap(is_pausing=True)
         self.changed = self.isolation.swap(self.changed)
+        self.sandbox.settings.leave()
         FINALIZERS.expect_garbage()
         self._collections = collections()
         if collects:

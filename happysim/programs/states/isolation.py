@@ -20,7 +20,7 @@ from functools import partial
 from itertools import chain
 from operator import call
 from types import GeneratorType, ModuleType
-from typing import Any
+from typing import Any, cast
 from weakref import WeakSet
 
 from happysim.programs.clock import CLOCK_WORDS, monotonic_start_ns
@@ -32,6 +32,7 @@ from happysim.programs.heap.copies import (
     CACHED,
     COPIES,
     ITERATORS,
+    UNWATCHED,
     can_copy,
     holds_any,
     with_copies,
@@ -39,7 +40,7 @@ from happysim.programs.heap.copies import (
 from happysim.programs.heap.drawn_values import DrawnValues
 from happysim.programs.heap.fingerprint import Opaque, digest
 from happysim.programs.heap.fixture_patches import patched_values
-from happysim.programs.heap.isolated_modules import is_isolated, is_tool
+from happysim.programs.heap.isolated_modules import MADE_BY_RUNS, is_isolated, is_tool
 from happysim.programs.heap.places import Held, Place
 from happysim.programs.heap.reachable import Reachable
 from happysim.programs.heap.real_times import RealTimes
@@ -49,6 +50,7 @@ from happysim.programs.shims import repeatable
 from happysim.programs.shims.files.preopened import FILE_TYPES, Preopened
 from happysim.programs.shims.table import install_shims
 from happysim.programs.shims.time_and_random import program_id
+from happysim.programs.shims.virtual_descriptors import guard_ctypes
 from happysim.programs.states import late_imports
 from happysim.sandbox.cpython import dict_of
 from happysim.sandbox.intercept import is_exempt, sandboxed
@@ -107,6 +109,8 @@ class Isolation:
         # Whether a run has found that its event loop needs a thread of its own.
         self.needs_thread = False
         self.loaded: set[str] = set()
+        # The modules that exist outside of runs, by `id`.
+        self._modules = _modules_by_id()
         # Incremented when existing runs become stale.
         self.version = 0
         # For each run that is entered now: the changes that were in effect before it.
@@ -149,6 +153,7 @@ class Isolation:
                 outer.setdefault(place, held)
         self._containers = {id(each.container()) for each in found.places}
         stable_hashes.pin(found.objects)
+        guard_ctypes(found.objects)
         hiding = [
             each
             for each in found.hiding
@@ -167,7 +172,7 @@ class Isolation:
         self.stored_ids = {each for each in values if type(each) is int and each in found.names}
         # An open file has no mark, and each run has a copy of it.
         files = {id(each) for each in hiding if issubclass(type(each), FILE_TYPES)} & copied
-        hiding = [each for each in hiding if id(each) not in files]
+        hiding = [each for each in hiding if id(each) not in files and type(each) not in UNWATCHED]
         # A run uses the original of a cache if its holder cannot be rebuilt, as one written in C.
         self._caches = [
             (each, each.cache_info()) for each in hiding if self._is_library_cache(each)
@@ -308,7 +313,15 @@ class Isolation:
         """Return whether each run needs its own copy of the globals of `module`, and has none."""
         is_new = issubclass(type(module), ModuleType) and id(module) not in self.reachable.names
         is_new = is_new and not is_tool(type(module).__module__.partition(".")[0])
+        is_new = is_new and module not in MADE_BY_RUNS
         return is_new and is_isolated(_name_of(module)) and "state" not in self.config.allows
+
+    def note_if_made(self, module: object) -> None:
+        """Add `module` to `MADE_BY_RUNS` if the run has created it by calling `ModuleType`."""
+        is_known = id(module) in self._modules or id(module) in self.reachable.names
+        is_new = issubclass(type(module), ModuleType) and not is_known
+        if is_new and dict_of(module).get("__spec__") is None:
+            MADE_BY_RUNS.add(cast(ModuleType, module))
 
     def stabilize(self, kinds: list[type]) -> None:
         """Give objects of the classes `kinds` deterministic hashes; invalidate paused runs."""
@@ -330,7 +343,9 @@ class Isolation:
             loaded = load()
         finally:
             has_more = not all(map(is_exempt, sys.modules.keys() - modules))
+            imported = _modules_by_id()
             for isolation, earlier in before.items():
+                isolation._modules = imported
                 roots = [(_name_of(module), module)] if module and isolation is self else []
                 isolation._adopt(earlier, roots, has_more)
             # The run will be discarded, but until then it must not touch the initial state of the
@@ -415,6 +430,10 @@ class Isolation:
                     f"{cannot}: it changes `{name}`, a {type(value).__name__} that existed before "
                     f"it started{self.reachable.where(name)}; {_INSTEAD}"
                 )
+
+
+def _modules_by_id() -> dict[int, object]:
+    return {id(module): module for module in [*sys.modules.values()]}
 
 
 def _name_of(module: ModuleType) -> str:

@@ -20,7 +20,7 @@ from typing import Any, Protocol
 
 from happysim.programs.errors import StartAgain
 from happysim.programs.frames import package_of
-from happysim.programs.heap.isolated_modules import is_isolated
+from happysim.programs.heap.isolated_modules import MADE_BY_RUNS, is_isolated
 from happysim.programs.heap.reachable import Reachable
 from happysim.programs.shims import repeatable
 from happysim.programs.shims.table import install_shims
@@ -30,8 +30,8 @@ from happysim.sandbox.cpython import dict_of
 from happysim.sandbox.intercept import here, sandboxed
 
 _BOOTSTRAP: dict[str, Any] = vars(vars(importlib)["_bootstrap"])
-# The first executes a module that was found, and the second is behind `importlib.import_module`.
-_REAL = {name: _BOOTSTRAP[name] for name in ("_load_unlocked", "_gcd_import")}
+# They execute a module that was found, are behind `importlib.import_module`, and set up a module.
+_REAL = {name: _BOOTSTRAP[name] for name in ("_load_unlocked", "_gcd_import", "_init_module_attrs")}
 _BUILTINS, _MODULES = vars(builtins), sys.modules
 _IMPORT_NAME = dis.opmap["IMPORT_NAME"]
 _PARAMETERS = ("name", "globals", "locals", "fromlist", "level")
@@ -51,6 +51,9 @@ class Importer(Protocol):
 
     def lacks(self, module: ModuleType) -> bool:
         """Return whether each run needs its own copy of the globals of `module`, and has none."""
+
+    def note_if_made(self, module: object) -> None:
+        """Add `module` to `MADE_BY_RUNS` if the run has created it by calling `ModuleType`."""
 
     def extend(self, load: Callable[[], Any], module: ModuleType | None = None) -> Any:
         """Call `load`, which may import modules, outside the run, and return its result.
@@ -113,6 +116,13 @@ def _load(spec: ModuleSpec) -> Any:
     return _outside(load)
 
 
+def _set_up(spec: ModuleSpec, module: Any, *, override: bool = False) -> Any:
+    """Record that a run has created `module` from `spec`, unless it is being reloaded."""
+    if type(here.sandbox) is ProgramSandbox and not override and isinstance(module, ModuleType):
+        MADE_BY_RUNS.add(module)
+    return _REAL["_init_module_attrs"](spec, module, override=override)
+
+
 def _import_module(*args: Any, **how: Any) -> Any:
     return _isolated(_REAL["_gcd_import"](*args, **how))
 
@@ -136,8 +146,10 @@ def _import(real: Callable[..., Any], *args: Any, **how: Any) -> Any:
 
 def _isolated(module: Any) -> Any:
     """Return `module`, after isolating its globals if a running program has looked it up."""
-    if type(here.sandbox) is ProgramSandbox and _entered[-1].lacks(module):
-        _outside(lambda: None, module)
+    if type(here.sandbox) is ProgramSandbox:
+        _entered[-1].note_if_made(module)
+        if _entered[-1].lacks(module):
+            _outside(lambda: None, module)
     return module
 
 
@@ -152,12 +164,17 @@ class _Modules:
     def get(self, name: str, default: Any = None, /) -> Any:
         return self[name] if name in _MODULES else default
 
+    def __setitem__(self, name: str, module: Any) -> None:
+        if _entered:
+            _entered[-1].note_if_made(module)
+        _MODULES[name] = module
+
     def __getattr__(self, name: str) -> Any:
         return getattr(_MODULES, name)
 
     __class__ = dict  # type: ignore[assignment]
     __contains__, __iter__, __len__ = _MODULES.__contains__, _MODULES.__iter__, _MODULES.__len__
-    __setitem__, __delitem__ = _MODULES.__setitem__, _MODULES.__delitem__
+    __delitem__ = _MODULES.__delitem__
     __or__, __eq__, __repr__ = _MODULES.__or__, _MODULES.__eq__, _MODULES.__repr__
 
 
@@ -210,4 +227,4 @@ def _outside(load: Callable[[], Any], module: ModuleType | None = None) -> Any:
         events._set_running_loop(loop)
 
 
-_HOOKS = {"_load_unlocked": _load, "_gcd_import": _import_module}
+_HOOKS = {"_load_unlocked": _load, "_gcd_import": _import_module, "_init_module_attrs": _set_up}

@@ -58,6 +58,7 @@ STEPS = {
     "pread": lambda fd: os.pread(fd, 20, 0),
     "fsync": lambda fd: os.fsync(fd),
     "fdatasync": lambda fd: os.fdatasync(fd),
+    "sync": lambda fd: os.sync(),
     "sendfile": lambda fd: with_other(lambda other: os.sendfile(other, fd, 0, 4)),
     # A Python that was built for an old C library lacks it.
     "copy_file_range": lambda fd: (

@@ -209,7 +209,7 @@ def test_a_subclass_of_socket_is_emulated() -> None:
 @pytest.mark.parametrize(
     ("call", "reason"),
     [
-        (lambda: socket.socket().recvmsg_into([]), "socket.recvmsg_into"),
+        (lambda: socket.socket().sendmsg_afalg(), "socket.sendmsg_afalg"),
         (lambda: socket.socket().recv(1, socket.MSG_OOB), "flags"),
         (lambda: socket.socket(type=socket.SOCK_RAW), "only TCP, UDP and Unix"),
         (lambda: select.select([0], [], []), "real file descriptor 0"),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import importlib
+import importlib.util
 import pickle
 import pkgutil
 import random
@@ -12,6 +13,8 @@ import socket
 import sys
 from importlib.metadata import EntryPoint
 from sys import modules
+from types import ModuleType
+from unittest import mock
 
 import pytest
 
@@ -246,3 +249,46 @@ def test_an_epoll_that_was_bound_at_import_is_emulated(shop) -> None:
             return poller.poll() == [(one.fileno(), select.EPOLLIN)]
 
     assert outcomes_of(main) == {True}
+
+
+def from_path(path):
+    spec = importlib.util.spec_from_file_location("made_settings", path)
+    module = sys.modules["made_settings"] = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(module)
+
+
+def by_hand(path):
+    module = sys.modules["made_settings"] = ModuleType("made_settings")
+    module.order = []
+
+
+def as_mock(path):
+    module = ModuleType("made_settings")
+    module.order = []
+    mock.patch.dict("sys.modules", made_settings=module).start()
+
+
+def imported_again(path):
+    importlib.import_module("made_settings")
+    del sys.modules["made_settings"]
+    importlib.import_module("made_settings")
+
+
+@pytest.mark.parametrize("make", [from_path, by_hand, as_mock, imported_again])
+def test_a_module_that_a_run_makes_is_part_of_its_state(make, tmp_path, monkeypatch):
+    async def append(name):
+        await asyncio.sleep(1)
+        importlib.import_module("made_settings").order.append(name)
+
+    async def main():
+        make(tmp_path / "made_settings.py")
+        await asyncio.gather(append("a"), append("b"))
+        await asyncio.sleep(1)
+        return tuple(sys.modules["made_settings"].order)
+
+    (tmp_path / "made_settings.py").write_text("order = []\n")
+    monkeypatch.syspath_prepend(tmp_path)
+    try:
+        assert outcomes_of(main) == {("a", "b"), ("b", "a")}
+    finally:
+        sys.modules.pop("made_settings", None)

@@ -6,7 +6,6 @@ import asyncio
 import contextvars
 import inspect
 import logging.handlers
-import multiprocessing
 import queue
 import sqlite3
 import sys
@@ -678,12 +677,6 @@ def test_a_rejection_is_reported_even_if_the_program_catches_it_and_then_blocks(
 
     with pytest.raises(ProgramError, match="starts a subprocess"):
         verdict_on(program("main", main))
-
-
-def test_a_wait_for_another_process_is_rejected_at_once() -> None:
-    event = multiprocessing.Event()
-    with pytest.raises(ProgramError, match="multiprocessing primitive"):
-        verdict_on(program("main", lambda: event.wait()))  # noqa: PLW0108
 
 
 def test_a_function_that_returns_a_coroutine_is_run_to_its_end() -> None:

@@ -12,7 +12,8 @@ from happysim.programs.servers.redis import commands
 from happysim.programs.servers.redis.resp import Command
 
 _EXACT, _APPROXIMATED, _REJECTED = (
-    {name.encode(): row for name, row in rows.TABLE.by_name(status).items()} for status in Status
+    {name.encode(): row for name, row in rows.TABLE.by_name(status).items()}
+    for status in (Status.EXACT, Status.APPROXIMATED, Status.REJECTED)
 )
 _CALL = re.compile(rb"""\.p?call\s*\(\s*['"](\w+)['"]""")
 

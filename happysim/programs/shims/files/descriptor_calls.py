@@ -9,7 +9,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from happysim.programs.frames import callers, is_aside, package_of
+from happysim.programs.frames import is_aside
 from happysim.programs.shims.files.overlay import NotEmulated, failure, system
 from happysim.programs.shims.files.virtual_disk import DESCRIPTORS, IsReal, OpenFile, VirtualDisk
 from happysim.programs.threads.thread import Wait
@@ -19,6 +19,7 @@ _LOCK_SH, _LOCK_EX, _LOCK_NB, _LOCK_UN = 1, 2, 4, 8
 _F_GETFD, _F_SETFD, _F_GETFL, _F_SETFL = 1, 2, 3, 4
 # This many bytes fit into a pipe on each of these systems.
 _PIPE_BYTES = 16 << 10
+_SYNC_FLAGS = getattr(os, "RWF_SYNC", 0) | getattr(os, "RWF_DSYNC", 0)
 
 
 def _plain(name: str, disk: VirtualDisk, fd: Any, *args: Any) -> Any:
@@ -26,7 +27,26 @@ def _plain(name: str, disk: VirtualDisk, fd: Any, *args: Any) -> Any:
     return getattr(system, name)(disk.file(fd).real, *args)
 
 
+def _reject_older(name: str, disk: VirtualDisk, fd: Any) -> None:
+    """Reject `os.<name>` on a real descriptor from before the run, because all runs share it."""
+    if type(fd) is not int or fd >= DESCRIPTORS.start or fd in disk.real_descriptors:
+        return
+    if {"files", "processes"}.isdisjoint(disk.loop.config.allows) and not is_aside():
+        system.fstat(fd)  # It raises if `fd` is not open.
+        raise NotEmulated(
+            f"calls os.{name}() on the descriptor {fd}, which was open before it started",
+            "open the file inside the program",
+        )
+
+
+def _seek(disk: VirtualDisk, fd: Any, *args: Any) -> Any:
+    _reject_older("lseek", disk, fd)
+    return _plain("lseek", disk, fd, *args)
+
+
 def _read(name: str, disk: VirtualDisk, fd: Any, *args: Any) -> Any:
+    if name not in ("pread", "preadv"):
+        _reject_older(name, disk, fd)
     if disk.file(fd).pipe is not None:
         return _read_pipe(name, disk, fd, *args)
     if disk.loop.threads.all and _may_race(disk, disk.file(fd)):
@@ -50,10 +70,16 @@ def _write(name: str, disk: VirtualDisk, fd: Any, *args: Any) -> Any:
     return _written(disk, fd, lambda real: getattr(system, name)(real, *args))
 
 
+def _write_with_flags(disk: VirtualDisk, fd: Any, buffers: Any, offset: int, flags: int = 0) -> Any:
+    count = _write("pwritev", disk, fd, buffers, offset, flags)
+    if flags & _SYNC_FLAGS:
+        disk.sync(disk.file(fd).node)
+    return count
+
+
 def _pipe(disk: VirtualDisk, flags: int = 0) -> tuple[int, ...]:
     # Other processes need real descriptors.
-    is_shared = "multiprocessing" in map(package_of, callers())
-    if is_shared or "processes" in disk.loop.config.allows or is_aside():
+    if "processes" in disk.loop.config.allows or is_aside():
         raise IsReal
     unread = bytearray()
     ends = zip(system.pipe(), (os.O_RDONLY, os.O_WRONLY), strict=True)
@@ -67,14 +93,17 @@ def _read_pipe(name: str, disk: VirtualDisk, fd: Any, *args: Any) -> Any:
     disk.switch()
     file = disk.file(fd)
     if not file.flags & (os.O_NONBLOCK | os.O_WRONLY):
-        disk.loop.threads.wait(partial(_is_readable, disk, file))
+        disk.loop.threads.wait(partial(is_readable, disk, file))
     found = _plain(name, disk, fd, *args)
     assert file.pipe is not None
     del file.pipe[: found if isinstance(found, int) else len(found)]
     return found
 
 
-def _is_readable(disk: VirtualDisk, file: OpenFile) -> bool:
+def is_readable(disk: VirtualDisk, file: OpenFile) -> bool:
+    """Return whether a read of `file` would not block. Only that of a pipe can."""
+    if file.pipe is None:
+        return True
     others = disk.open.values()
     return bool(file.pipe) or not any(e.pipe is file.pipe and e.flags & os.O_WRONLY for e in others)
 
@@ -128,6 +157,7 @@ def _copy_file_range(disk: VirtualDisk, src: int, dst: int, *args: Any, **kwargs
 
 
 def _close(disk: VirtualDisk, fd: int) -> None:
+    _reject_older("close", disk, fd)
     if disk.file(fd).lock or disk.file(fd).pipe is not None:
         disk.switch()
         disk.file(fd)
@@ -253,14 +283,14 @@ def _rejected(name: str, disk: VirtualDisk, *args: Any) -> None:
     raise NotEmulated(f"calls os.{name}() on a virtual descriptor", "mock that call")
 
 
-_PLAIN = "lseek posix_fadvise get_blocking fpathconf get_terminal_size device_encoding ttyname"
+_PLAIN = "posix_fadvise get_blocking fpathconf get_terminal_size device_encoding ttyname"
 OS_CALLS: dict[str, Callable[..., Any]] = {
     **{name: partial(_plain, name) for name in _PLAIN.split()},
     **{name: partial(_read, name) for name in ("read", "readinto", "readv", "pread", "preadv")},
-    **{
-        name: partial(_write, name)
-        for name in ("write", "writev", "pwrite", "pwritev", "posix_fallocate")
-    },
+    **{name: partial(_write, name) for name in ("write", "writev", "pwrite", "posix_fallocate")},
+    "pwritev": _write_with_flags,
+    "lseek": _seek,
+    "sync": VirtualDisk.sync_all,
     **dict.fromkeys(("fsync", "fdatasync"), lambda disk, fd: disk.sync(disk.file(fd).node)),
     "splice": partial(_rejected, "splice"),
     "sendfile": _sendfile,

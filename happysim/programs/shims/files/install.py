@@ -152,7 +152,10 @@ def _call(
         raise OSError(error.errno, error.strerror, *names[:1], *(names[1:] and (None, names[1])))
     if cwd := sandbox.disk and sandbox.disk.cwd:
         args = (*(_inside(cwd, each) for each in args[: len(paths)]), *args[len(paths) :])
-    return real(*args, **kwargs)
+    found = real(*args, **kwargs)
+    if sandbox.disk is not None and real.__name__ in ("open", "dup"):
+        sandbox.disk.real_descriptors.add(found)
+    return found
 
 
 def _open_dbm(sandbox: ProgramSandbox, real: Any, *args: Any, **kwargs: Any) -> Any:
@@ -178,11 +181,13 @@ def _check_open(sandbox: Sandbox, args: tuple[Any, ...]) -> None:
 
 def _differs(disk: VirtualDisk, file: Any) -> bool:
     if isinstance(file, int):
-        return file in DESCRIPTORS
+        return file >= DESCRIPTORS.start
     try:
         path = disk.resolve(file)
     except (IsReal, OSError):
         return False
+    except NotEmulated:
+        return True
     if not disk.overlay.owns(path):
         return False
     return _content(path) != _content(disk.overlay.locate(path))
@@ -194,5 +199,5 @@ def _content(real: str) -> bytes | None:
 
 
 def _check_mmap(sandbox: Sandbox, args: tuple[Any, ...]) -> None:
-    if isinstance(sandbox, ProgramSandbox) and args[0] in DESCRIPTORS:
+    if isinstance(sandbox, ProgramSandbox) and args[0] >= DESCRIPTORS.start:
         sandbox.loop.reject("maps a file into memory", "read and write the file instead")

@@ -41,7 +41,7 @@ from happysim.programs.shims.files.overlay import (
 )
 from happysim.programs.shims.sqlite.database_file import BESIDE, committed
 from happysim.sandbox.real_files import CHECKED
-from happysim.sandbox.virtual_system import WALL_START_NS
+from happysim.sandbox.virtual_system import FIRST_PID, WALL_START_NS
 
 __all__ = ["Disk", "File", "IsReal", "Node", "OpenFile", "VirtualDisk", "after_crash", "first_disk"]
 
@@ -87,6 +87,8 @@ class VirtualDisk:
         self.declared = loop.config.folder and os.path.realpath(loop.config.folder)
         self.open: dict[int, OpenFile] = {}
         self.inheritable: set[int] = set()
+        # The real descriptors that the run has opened itself, such as those of files in /proc.
+        self.real_descriptors: set[int] = set()
         # The file objects that the run has opened, and its SQLite connections in order, each with
         # the number of real descriptors that it may use.
         self.files = weakref.WeakSet[Any]()
@@ -146,6 +148,11 @@ class VirtualDisk:
         elif not text.startswith("/"):
             text = f"{self.cwd or system.getcwd()}/{text}"
         if text.startswith(("/dev/", "/proc/", "/sys/")) and not text.startswith("/dev/shm/"):
+            if not is_inside and self._is_of_virtual_process(text):
+                raise NotEmulated(
+                    f"reads {text}, but its process id is virtual",
+                    "use /proc/self, or mock that call",
+                )
             raise failure(errno.ENOENT) if is_inside else IsReal
         found = self.overlay.resolve(text, follows or text.endswith("/"))
         if self.overlay.owns(found) or is_inside:
@@ -154,6 +161,10 @@ class VirtualDisk:
             raise IsReal
         shared_paths.record(self.loop, shared_paths.USES, found)
         return found
+
+    def _is_of_virtual_process(self, path: str) -> bool:
+        pids = range(FIRST_PID, FIRST_PID + len(self.loop.config.names))
+        return any(is_below(path, f"/proc/{pid}") for pid in pids) and not is_aside()
 
     def is_data(self, path: str) -> bool:
         """Return whether `path` is a data file of the program, and not code or a system file.
@@ -339,6 +350,11 @@ class VirtualDisk:
             if self.loop.config.faults.images_kept:
                 node.older = node.unsynced[0]
             node.unsynced, self._scanned = [], None
+
+    def sync_all(self) -> None:
+        """Emulate `os.sync`."""
+        for node in self._nodes.values():
+            self.sync(node)
 
     # -- descriptors -----------------------------------------------------------------------------
 
