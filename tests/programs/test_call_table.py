@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import multiprocessing
 import os
 import pkgutil
@@ -211,6 +212,7 @@ def test_an_older_pipe_is_an_error():
         with pytest.raises(ProgramError, match="existed before"):
             verdict_on(swallowing(lambda: writer.send(1)))
         assert not reader.poll()
+    gc.collect()  # Python 3.12.1 would crash if the message were a view of a BytesIO.
 
 
 @pytest.mark.slow

@@ -197,6 +197,15 @@ def _new_connection(
         sandbox.at_end_if_alive(connection, lambda left: setattr(left, "_handle", None))
 
 
+def _dumps(sandbox: ProgramSandbox, real: Any, /, *args: Any, **kwargs: Any) -> memoryview:
+    """Pickle a message into a view of bytes, instead of a view of a `BytesIO`.
+
+    Python 3.12.1 crashes if it collects the latter in a reference cycle, such as the
+    traceback of a `send` that was rejected or unwound.
+    """
+    return memoryview(bytes(real(*args, **kwargs)))
+
+
 def _descriptor(waitable: Any) -> int:
     return waitable if isinstance(waitable, int) else int(waitable.fileno())
 
@@ -286,6 +295,8 @@ SHIMS: dict[str, dict[str, Callable[..., Any]]] = {
         "multiprocessing.shared_memory:SharedMemory.__init__": _shared_memory
     },
 }
+if (3, 12) <= sys.version_info < (3, 13):
+    SHIMS["multiprocessing.reduction"] = {"multiprocessing.reduction:ForkingPickler.dumps": _dumps}
 # By module: what else to do once it is imported, after its `SHIMS` are installed.
 SET_UPS: dict[str, Callable[[], None]] = {
     "multiprocessing.synchronize": _copy_older_semaphores,
