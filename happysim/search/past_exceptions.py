@@ -23,7 +23,7 @@ from happysim.model.note import Note, NoteKind
 from happysim.model.raised import AfterRaise
 from happysim.search.engines import subject_of
 from happysim.search.validation import flaw_past_exception, run_with
-from happysim.spec.budget import SECONDS, FinalBudget
+from happysim.spec.budget import CAP_FACTOR, SECONDS, SLOW_MODELS, FinalBudget
 from happysim.spec.exception_rule import ExceptionRule
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort
@@ -37,7 +37,7 @@ Search = Callable[[Scenario, Sequence[Property], Bounds], Report]
 # The part of its limits that an ordinary check spends after an exception.
 _SHARE = 0.1
 # Limits are not cut below these, which take little time.
-_STATES_MIN, _RUNS_MIN = 500, 10
+_STATES_MIN, _RUNS_MIN, _CPU_SECONDS_MIN = 500, 10, 3.0
 # The states of a search that has no limit of which to take a part: of nodes, and of programs.
 _STATES, _STATES_OF_PROGRAMS = 100_000, 2_000
 # The values of `Report.stopped` after which no other search may start.
@@ -183,10 +183,10 @@ class FurtherSearches:
         """Return the bounds of a search that gets a `share` of the limits."""
         bounds, can = self._bounds, capabilities(self._bounds.by)
         states = bounds.max_worlds and _part(bounds.max_worlds, share, _STATES_MIN)
-        budget = bounds.budget and FinalBudget(share * bounds.budget.seconds)
+        budget = bounds.budget and self._budget(share * bounds.budget.seconds)
         if not (states or budget or bounds.has_time_limit or can.is_sampling or can.is_simulated):
             if can.has_all_searches:
-                budget = FinalBudget(share * SECONDS)
+                budget = self._budget(share * SECONDS)
             else:
                 states = _STATES_OF_PROGRAMS if self._scenario.tables.has_programs else _STATES
         seconds = bounds.seconds
@@ -195,6 +195,15 @@ class FurtherSearches:
             seconds = min(left, share * seconds) if bounds.has_time_limit else Turn(left)
         limits: dict[str, Any] = {"max_worlds": states, "seconds": seconds, "budget": budget}
         return replace(bounds, by=_smaller(bounds.by, share), coverage=False, **limits)
+
+    def _budget(self, seconds: float) -> FinalBudget:
+        """Return a budget of `seconds` of nominal CPU time for a further search."""
+        programs = self._scenario.tables.programs
+        if programs is not None and programs.has_servers:
+            # The work of a real server is not counted, so only the time can end such a search.
+            return FinalBudget(seconds, cpu_seconds=max(1.0, seconds))
+        cap = max(_CPU_SECONDS_MIN, CAP_FACTOR * SLOW_MODELS * seconds)
+        return FinalBudget(seconds, cpu_seconds=cap)
 
     def _join(self, first: Report, more: Report, verdicts: dict[Property, Verdict]) -> None:
         """Add to `first` the runs among `verdicts`, which are from the search of `more`."""

@@ -196,8 +196,20 @@ class Budget:
         return Decision.FINISH if awaited is Awaited.END else Decision.GO_ON
 
 
+@dataclass(eq=False)
 class FinalBudget(Budget):
-    """A budget after which a search never goes on."""
+    """A small budget after which a search never goes on.
+
+    It is also used up after `cpu_seconds`. Its `cap_seconds` stays longer, because that is also how
+    long one handler may take.
+    """
+
+    cpu_seconds: float = math.inf
+
+    @property
+    def used(self) -> float:
+        """See `Budget.used`."""
+        return max(super().used, self._time_used * self.cap_seconds / self.cpu_seconds)
 
     def _after_budget(self, properties: list[Property], outlook: Callable[[], Outlook]) -> Decision:
         return Decision.STOP

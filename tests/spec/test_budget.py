@@ -7,7 +7,7 @@ import pytest
 
 from happysim import World, always, must_break, reachable
 from happysim.spec import budget as budgets
-from happysim.spec.budget import SECOND, Awaited, Budget, Decision, Outlook, Overrun
+from happysim.spec.budget import SECOND, Awaited, Budget, Decision, FinalBudget, Outlook, Overrun
 
 
 @always(World.of)
@@ -82,6 +82,16 @@ def test_the_cap_ends_a_search_whose_work_is_slow(monkeypatch, clock, enough):
     assert budget.decide(SECOND, *arguments) is Decision.GO_ON
     now[clock] = enough
     assert (budget.decide(2 * SECOND, *arguments), budget.is_capped) == (Decision.STOP, True)
+
+
+def test_a_final_budget_ends_after_its_cpu_time_but_gives_a_handler_the_usual_cap(monkeypatch):
+    now = 0.0
+    monkeypatch.setattr(time, "process_time", lambda: now)
+    budget, arguments = FinalBudget(2, cpu_seconds=4), (lambda: [invariant], lambda: Outlook.ENDING)
+    now = 3.9
+    assert budget.decide(SECOND // 2, *arguments) is Decision.GO_ON
+    now = 4.1
+    assert (budget.decide(SECOND, *arguments), budget.cap_seconds) == (Decision.STOP, 30)
 
 
 def test_a_worker_gets_no_budget_of_its_own():

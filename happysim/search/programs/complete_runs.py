@@ -7,6 +7,9 @@ the same in one process, on forked workers, and on an executor.
 A run goes on to its end. It is cut short only if it has reached no new line of code for a long
 time, and is far longer than any run that has ended. That limit, its *patience*, varies as in Luby's
 restart strategy.
+
+Daemons may go on for far longer than their clients, which would spread faults and stalls thinly.
+Then about half of the steps go to *short runs*, which end with the clients.
 """
 
 from __future__ import annotations
@@ -33,7 +36,7 @@ from happysim.search.programs.mixed_scheduler import MixedScheduler, Profile
 from happysim.search.programs.run_script import RunScript
 from happysim.search.runs.work import budget_of_run_step
 from happysim.spec.evidence import count_run
-from happysim.spec.property import Property
+from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.seen_states import note_states
 from happysim.spec.suite import is_of_suite
@@ -43,6 +46,8 @@ from happysim.spec.verdict import Verdict
 _START_WORK = 4
 # The least patience, in steps.
 _PATIENCE = 16
+# The most short runs for each run that goes on to its end.
+_SHORT_RUNS_MAX = 4
 # A batch goes to other processes only if it would take this many seconds here: without real
 # servers, and with them, because each process must start its own. This decides only where runs are
 # made, so it may depend on a clock.
@@ -52,12 +57,14 @@ _WORTHWHILE_SECONDS, _WORTHWHILE_WITH_SERVERS = 1.0, 8.0
 class _Batch(NamedTuple):
     """The inputs of a batch of random runs, numbered from `first` on, which earlier runs determine.
 
-    `longest` is the most scheduling decisions of a finished run. No run is cut short before
-    `patience_min` steps. `skip` has the indexes of decided properties.
+    `profile_with_clients` describes only the steps before the daemons were left alone. `longest` is
+    the most scheduling decisions of a finished run. No run is cut short before `patience_min`
+    steps. `skip` has the indexes of decided properties.
     """
 
     first: int
     profile: Profile
+    profile_with_clients: Profile
     longest: int
     patience_min: int
     skip: tuple[int, ...]
@@ -66,6 +73,7 @@ class _Batch(NamedTuple):
 class _Result(NamedTuple):
     walked: RunResult
     seen: Profile
+    seen_with_clients: Profile
     # See `ProgramControl.learned`; None for a run that was made in the search's process.
     learned: object
 
@@ -93,14 +101,28 @@ class _Plan:
         """Make the run numbered `batch.first + offset`."""
         number = batch.first + offset
         random = Random(self.seed, f"complete run {number}")
-        mix = MixedScheduler(random, batch.profile, number, self.seed)
+        is_short = self._is_short(batch, random)
+        known = batch.profile_with_clients if is_short else batch.profile
+        mix = MixedScheduler(random, known, number, self.seed)
         patience = max(batch.patience_min, _PATIENCE * _luby(number + 1))
 
         def should_continue(steps: int) -> bool:
+            if is_short and mix.seen_with_clients is not None:
+                return False
             return mix.seen.steps < patience + 2 * max(mix.last_novelty, batch.longest)
 
         walked = self.walker.walk(mix, *self.walker.beginning(random), should_continue, batch.skip)
-        return _Result(walked, mix.seen, None if self._is_home else self.walker.programs.learned())
+        learned = None if self._is_home else self.walker.programs.learned()
+        return _Result(walked, mix.seen, mix.seen_with_clients or mix.seen, learned)
+
+    def _is_short(self, batch: _Batch, random: Random) -> bool:
+        """Draw whether a run of `batch` ends as soon as only daemons are left."""
+        undecided = (prop for at, prop in enumerate(self.properties) if at not in batch.skip)
+        needs_end = any(p.sort is Sort.QUIESCENT and not p.is_of_deadlock for p in undecided)
+        times_longer = batch.profile.steps // max(1, batch.profile_with_clients.steps)
+        if needs_end or batch.patience_min or times_longer < 2:
+            return False
+        return random.below(1 + min(times_longer, _SHORT_RUNS_MAX)) != 0
 
     def result_on_executor(self, batch: _Batch, offset: int) -> _Result | None:
         """Make the run `batch.first + offset` as an executor's task, and return its result.
@@ -141,7 +163,8 @@ class CompleteRuns:
         self._plan = _Plan(search.scenario, search.properties[:-1], bounds, seed, home)
         self._plan.walker = LiveWalker(search)
         self._profile, self._longest = Profile(), 0
-        self._batch, self._batch_end = _Batch(0, Profile(), 0, 0, ()), 0
+        self._profile_with_clients = Profile()
+        self._batch, self._batch_end = _Batch(0, Profile(), Profile(), 0, 0, ()), 0
         self._seconds_a_run = 0.0
 
     @property
@@ -160,7 +183,8 @@ class CompleteRuns:
             if self.runs == self._batch_end:
                 decided = self.decided.union(self.found)
                 skip = tuple(at for at, p in enumerate(self.search.properties) if p in decided)
-                self._batch = _Batch(0, self._profile, self._longest, self.patience_min, skip)
+                profiles = self._profile, self._profile_with_clients
+                self._batch = _Batch(0, *profiles, self._longest, self.patience_min, skip)
                 due = (work - self.work) * self.runs // max(1, self.work)
                 self._batch_end += max(1, min(self.runs, due))
             with self._results(self._batch_end - self.runs) as made:
@@ -197,6 +221,7 @@ class CompleteRuns:
         self.runs, self.work = self.runs + 1, self.work + work
         self.budget_work += work * budget_of_run_step(self.search.tables)
         self._profile |= result.seen
+        self._profile_with_clients |= result.seen_with_clients
         if result.learned is not None:
             self._plan.walker.programs.learn(result.learned)
         if suspect and not {self.search.properties[at] for at in suspect.found} <= {*self.found}:

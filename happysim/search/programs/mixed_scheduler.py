@@ -19,8 +19,10 @@ from dataclasses import dataclass, field
 from itertools import compress
 
 from happysim.content.prng import Random
+from happysim.model.program_node import RunPhase
 from happysim.model.program_runs import Offer, OfferKind, PickKind
 from happysim.search.programs.strand_schedulers import BiasedPicks
+from happysim.worlds.world import World
 
 # A program that polls never lets time pass, so all biases are dropped after at least this many
 # steps.
@@ -54,11 +56,13 @@ class MixedScheduler(BiasedPicks):
     """Schedules the run `number` of programs with a random mix of biases. It implements `Guide`.
 
     `known` has the statistics of earlier runs, and `seen` collects those of this one.
+    `seen_with_clients` is a copy from the moment when only daemons were left, or None before it.
     """
 
     def __init__(self, random: Random, known: Profile, number: int, seed: int) -> None:
         super().__init__(random)
         self._known, self.seen = known, Profile()
+        self.seen_with_clients: Profile | None = None
         # The last step at which this run came to a site for the first time.
         self.last_novelty = 0
         below = random.below
@@ -88,6 +92,11 @@ class MixedScheduler(BiasedPicks):
         # By type of fault: the offers to let pass. By repair: the step at which it is due.
         self._countdowns: dict[Hashable, int] = {}
         self._repairs: dict[Hashable, int] = {}
+
+    def look(self, world: World) -> None:
+        """See the state before a step, and note when only daemons are left in it."""
+        if self.seen_with_clients is None and world.happysim_phase() is not RunPhase.AWAITING:
+            self.seen_with_clients = Profile() | self.seen
 
     def pick(self, kind: PickKind, count: int, site: Hashable) -> int:
         """See `Guide`."""

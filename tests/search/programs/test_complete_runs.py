@@ -97,6 +97,47 @@ def test_later_runs_take_no_fingerprints(monkeypatch):
     assert len([*runs.advance(100)]) > 1
 
 
+async def counts_forever():
+    count = 0
+    while True:
+        await asyncio.sleep(random.choice((1, 2)))
+        count += 1
+
+
+def outlives_its_client():
+    return World.of(program("client", sleeps, 3), program("d", counts_forever, daemon=True))
+
+
+def lengths_of_runs(monkeypatch, prop):
+    """Return the steps of 20 runs, after those that measure how long a run is."""
+    lengths, take = [], CompleteRuns._take
+
+    def record(self, result):
+        lengths.append(result.walked.steps)
+        take(self, result)
+
+    monkeypatch.setattr(CompleteRuns, "_take", record)
+    runs = runs_of(prop.scenario, prop)
+    runs.patience_min = 100
+    next(runs.advance(1))
+    runs.patience_min = 0
+    turns = runs.advance(10_000)
+    for _ in range(20):
+        next(turns)
+    return lengths[1:]
+
+
+def test_most_runs_end_with_the_client_if_a_daemon_goes_on_for_long(monkeypatch):
+    lengths = lengths_of_runs(monkeypatch, always(outlives_its_client)(lambda world: True))
+    short = [steps for steps in lengths if steps < 20]
+    assert len(lengths) / 2 < len(short) < len(lengths)
+
+
+def test_no_run_ends_with_the_client_if_a_property_needs_its_end(monkeypatch):
+    prop = quiescent(outlives_its_client)(lambda world: True)
+    assert min(lengths_of_runs(monkeypatch, prop)) > 30
+
+
 async def sleeps(count, is_wrong=False):
     for _ in range(count):
         await asyncio.sleep(1)
