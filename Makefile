@@ -25,7 +25,7 @@ unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
-.PHONY: help check quick test test-rust lint docs lock bench corpus verify mutate soak clean
+.PHONY: help check quick test test-rust lint docs picture lock bench corpus verify mutate soak clean
 
 help: ## List these targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-9s %s\n", $$1, $$2 }' Makefile
@@ -74,6 +74,9 @@ lint: $(READY) ## Check style, formatting, types and (if actionlint is installed
 docs: $(DOCS) ## Build the manual as a website in build/docs
 	@PYTHONPATH=. $(RUN) -m sphinx -W --keep-going -q docs build/docs
 	@echo "open build/docs/index.html"
+
+picture: $(NEEDS) ## Draw the README's picture from the counterexample of the tutorial
+	@PYTHONPATH=. $(RUN) docs/picture.py docs/images/counterexample.svg
 
 # Existing pins are kept; `make lock UPGRADE=--upgrade` moves all of them to the newest releases.
 lock: $(NEEDS) ## Pin the development dependencies of pyproject.toml

@@ -39,7 +39,7 @@ def stuck(world):
 
 
 class Voter:
-    """That of the README."""
+    """A small sans-I/O election."""
 
     def __init__(self, name, peers, send):
         self.peers, self.send = peers, send

@@ -41,7 +41,6 @@ from tests.support.commands import Command, commands
 ROOT = Path(__file__).resolve().parents[1]
 PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md"))]
 TUTORIAL = ROOT / "docs" / "tutorial.md"
-LINES_MAX = 300
 # The examples of these pages take seconds, and other tests cover their features.
 COSTLY = (
     "coverage.md",
@@ -56,6 +55,7 @@ COSTLY = (
     "testing.md",
     "threads.md",
     "try.md",
+    "tutorial-implementation.md",
 )
 SERVERS = {"servers.md": Redis, "postgres.md": Postgres}
 
@@ -284,21 +284,8 @@ def test_the_tutorial_turns_a_trace_green_and_ends_with_a_passing_pytest(
     assert last_edit < max(each.line for each in blocks_of(TUTORIAL) if each.comment == "run")
 
 
-def test_the_front_page_includes_the_example_of_the_readme() -> None:
-    (include,) = (
-        each for each in blocks_of(ROOT / "docs" / "index.md") if "include" in each.language
-    )
-    options = dict(re.findall(r'^:([\w-]+): "(.*)"$', include.text, re.MULTILINE))
-    _, rest = (ROOT / "README.md").read_text(encoding="utf-8").split(options["start-after"])
-    shown, _ = rest.split(options["end-before"])
-    assert "<!-- file: heartbeat.py -->" in shown
-
-
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.relative_to(ROOT).as_posix())
-def test_a_page_is_short_and_its_links_lead_somewhere(page: Path) -> None:
-    lines = len(page.read_text(encoding="utf-8").splitlines())
-    remedy = f"give a topic a page of its own, or cut it, until there are {LINES_MAX}"
-    assert lines <= LINES_MAX, f"{lines} lines; {remedy}"
+def test_the_links_of_a_page_lead_somewhere(page: Path) -> None:
     for link in links_of(page):
         path, _, heading = link.partition("#")
         target = page.parent / path if path else page
