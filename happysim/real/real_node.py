@@ -28,8 +28,9 @@ from happysim.real.errors import SpawnError
 from happysim.real.real_host import SYSTEM_RANDOM, RealHost, Receivers
 from happysim.real.storage import Storage
 from happysim.sim.runtime.values import STABLE, hints_of, promise_of
+from happysim.step.handler_result import reject_result
 from happysim.step.local_step import described
-from happysim.step.process import NodeProcess, reject_result
+from happysim.step.process import NodeProcess
 
 
 class NodeContext(NamedTuple):

@@ -8,8 +8,9 @@ from contextlib import AbstractContextManager
 from happysim.errors import ProtocolError
 from happysim.model.actions import action_name
 from happysim.model.disk import DiskFault
+from happysim.step.handler_result import other_picks
 from happysim.step.local_step import Event, NodeState, Version
-from happysim.step.process import NodeProcess, _other_picks
+from happysim.step.process import NodeProcess
 
 
 def repeat_guard(process: NodeProcess, state: NodeState, action: str) -> None:
@@ -53,10 +54,10 @@ def _picks(
     while pending:
         picks = pending.pop()
         try:
-            outcome, options, used = process._run_once(state, event, name, picks)
+            run = process._run_once(state, event, name, picks)
         except ProtocolError:  # The error ends the step, regardless of the handler's picks.
             return picks
-        if outcome.choosing == choosing and (outcome.state or outcome.raised):
-            return used
-        pending += _other_picks(len(picks), options, used)
+        if run.outcome.choosing == choosing and (run.outcome.state or run.outcome.raised):
+            return run.picks
+        pending += other_picks(run.options, run.picks, len(picks))
     return None

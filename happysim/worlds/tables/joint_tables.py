@@ -18,8 +18,9 @@ from happysim.content.freeze import freeze, thaw
 from happysim.errors import HappysimError, ProtocolError
 from happysim.model.choice import BUDGETS, Choice, Faults, Kind
 from happysim.model.host import Host, picks_text
+from happysim.step.handler_result import other_picks
 from happysim.step.local_step import DOWN, UP, Event, NodeState, Outcome, raised_by
-from happysim.step.process import NodeProcess, Process, _other_picks
+from happysim.step.process import NodeProcess, Process
 from happysim.worlds.tables.fault_budgets import FaultBudgets
 from happysim.worlds.tables.rows import FREE, IGNORED, PAID, Cell, Effect, FaultState, Numbering
 from happysim.worlds.tables.tables import Tables
@@ -112,7 +113,7 @@ class JointProcess(NodeProcess):
                 outcome = Outcome(None, raised=raised_by(where, error))
             chosen = picks_text(host._options, host._picks)
             found.append((outcome._replace(choosing=chosen), paid, host))
-            pending += _other_picks(len(picks), host._options, tuple(host._picks))
+            pending += other_picks(host._options, tuple(host._picks), len(picks))
         return sorted(found, key=lambda each: each[2]._picks)
 
 
