@@ -1,11 +1,18 @@
 """The reference kernel: exact exhaustive search in plain Python, over integers only.
 
-A world is packed into one integer, with 29 bits for each of its numbers. A step is an addition: the
-change to the acting process's cell is precomputed, and the change to each receiver's inbox is
-looked up. So most steps cost one or two additions and one lookup in the visited set.
+It is an ordinary breadth-first or depth-first search. `advance` takes states from a queue, `expand`
+takes every step from one of them, and `visit` checks and queues each state that is new.
+
+A state is packed into one integer, its `key`, with 29 bits for each of its numbers: the cell of
+each process, the fault state and the history. A step is then an addition: the change to the acting
+process's cell is precomputed, and the change to each receiver's inbox is looked up. So most steps
+cost one or two additions and one lookup in the visited set.
 
 `local` packs only the local states and the history in the same way. Most properties depend on
 nothing else, and it has few distinct values, so it is the cache key for their results.
+
+A state's `index` is its position in the order of visits. `contract.py` declares the `Model` that
+supplies the steps, the `Checker` of the properties, and the `Plan` with the limits.
 """
 
 from __future__ import annotations
@@ -24,6 +31,7 @@ from happysim.kernel.contract import (
     Checker,
     Exploration,
     Model,
+    Move,
     Numbers,
     Plan,
     Search,
@@ -42,6 +50,8 @@ _WORLDS_PER_TICK = 512
 
 # A precomputed move: the increment of the world, the increment of `local`, and the messages sent.
 SimpleMove = tuple[int, int, tuple[tuple[int, int], ...]]
+# The same for a move that needs more than additions, and then that move and its process's slot.
+SpecialMove = tuple[int, int, tuple[tuple[int, int], ...], Move, int]
 
 
 class _Cache(dict[int, Any]):
@@ -52,35 +62,36 @@ class _Cache(dict[int, Any]):
         self._compute = compute
 
     def __missing__(self, key: int) -> Any:
-        made = self[key] = self._compute(key)
-        return made
+        value = self[key] = self._compute(key)
+        return value
 
 
 def _moves(
     model: Model, slot: int, partitions: bool, cell: int
-) -> tuple[list[SimpleMove], list[Any], list[Any]]:
+) -> tuple[list[SimpleMove], list[SpecialMove], list[SpecialMove]]:
     """Return the steps of process `slot`, given the number of its local state and inbox.
 
     There are three lists: the steps that need only additions to the packed world; those that raise
     or need the partition or the history; and the faults.
     """
 
-    def prepare(move: Any) -> SimpleMove:
-        if move.cell < 0:
+    def prepare(move: Move) -> SimpleMove:
+        if move.cell < 0:  # Its handler raises, so no state follows.
             return 0, 0, ()
         shift = _BITS * slot
         change = model.state(slot, move.cell) - model.state(slot, cell)
         return (move.cell - cell) << shift, change << shift, move.sends
 
-    free, faults = model.moves(slot, cell)
-    plain, other = [], []
-    for move in free:
-        # A move is not plain if it raises, or needs the fault state or the history.
-        if move.record or move.cell < 0 or (partitions and move.source >= 0):
-            other.append((*prepare(move), move))
+    ordinary, faults = model.moves(slot, cell)
+    simple, special = [], []
+    for move in ordinary:
+        raises = move.cell < 0
+        may_be_blocked = partitions and move.source >= 0
+        if move.record or raises or may_be_blocked:
+            special.append((*prepare(move), move, slot))
         else:
-            plain.append(prepare(move))
-    return plain, other, [(*prepare(move), move) for move in faults]
+            simple.append(prepare(move))
+    return simple, special, [(*prepare(move), move, slot) for move in faults]
 
 
 def _arrivals(model: Model, slot: int, cell: int) -> _Cache:
@@ -101,7 +112,10 @@ class _SeenOrbits(set[int]):
         key: Callable[[Numbers], int],
     ) -> None:
         super().__init__()
-        self.orbits, self.numbers, self.key = orbits, numbers, key
+        self.orbits = orbits
+        self.numbers = numbers
+        self.key = key
+        # The number of states that the visited ones stand for.
         self.in_full = 0
 
     def canonical(self, key: int) -> int:
@@ -128,49 +142,72 @@ class ReferenceSearch:
         plan: Plan,
         progress: Callable[[Exploration], None] | None,
     ) -> None:
-        self.model, self.checker, self.plan, self.progress = model, checker, plan, progress
-        slots = self.slots = len(starts[0]) - 2
-        self.fault_state_shift, self.history_shift = _BITS * slots, _BITS * (slots + 1)
+        self.model = model
+        self.checker = checker
+        self.plan = plan
+        self.progress = progress
+        self.found = Exploration(path=self.path)
+
+        # Where each number lies in a key.
+        slots = len(starts[0]) - 2
+        self.shifts = [_BITS * slot for slot in range(slots)]
+        self.fault_state_shift = _BITS * slots
+        self.history_shift = _BITS * (slots + 1)
+        # By slot and cell: the results of `_moves` and of `_arrivals`.
         self.rows = [_Cache(partial(_moves, model, slot, plan.partitions)) for slot in range(slots)]
         self.puts = [_Cache(partial(_arrivals, model, slot)) for slot in range(slots)]
-        self.shifts = [_BITS * slot for slot in range(slots)]
-        self.found = Exploration(path=self.path)
+
         self.seen: set[int] = set()
         if plan.symmetric and model.symmetry is not None:
             self.seen = _SeenOrbits(Orbits(model.symmetry, slots), self.numbers, self.key)
+        # By index: each visited state, and the index of the state that led to it, or -1.
         self.keys: list[int] = []
         self.parents = array("q")
+        # The (key, local, index, depth) of each state that waits to be expanded.
         self.queue: deque[tuple[int, int, int, int]] = deque()
         self.take = self.queue.pop if plan.depth_first else self.queue.popleft
+
         # A depth-limited DFS must expand a state again if it reaches it at a smaller depth. This
-        # maps each state to its index and its smallest depth so far.
+        # maps each state to its index and its smallest depth so far. Other searches have None.
         self.nearest: dict[int, tuple[int, int]] | None = (
             {} if plan.depth_first and plan.depth is not None else None
         )
+        # The indexes of the states that such a search has expanded, and checked as quiescent.
         self.expanded: set[int] = set()
         self.checked_quiescent: set[int] = set()
+
+        # The values of `local`, and the pairs of them, for which all properties are known to pass.
         self.passed: set[int] = set()
         self.passed_steps: set[tuple[int, int]] = set()
         # Outside the bounds: values of `local` that are always outside, and individual worlds.
         self.outside_locals: set[int] = set()
         self.outside: set[int] = set()
-        self.started, self.until_tick = time.perf_counter(), _WORLDS_PER_TICK
+
+        self.started = time.perf_counter()
+        self.until_tick = _WORLDS_PER_TICK
         for start in starts:
-            history = start[-1] if plan.histories else 0
-            key, local = self.key((*start[:-1], history)), history << self.history_shift
-            for slot, cell in enumerate(start[:-2]):
-                local += model.state(slot, cell) << self.shifts[slot]
-            if key not in self.seen:
-                self.visit(key, local, -1, 1)
+            self.visit_initial(start)
 
     # -- visiting a state ------------------------------------------------------------------------
+
+    def visit_initial(self, numbers: Numbers) -> None:
+        """Visit the initial state `numbers`, unless it equals an earlier one."""
+        *cells, fault_state, history = numbers
+        if not self.plan.histories:
+            history = 0
+        key = self.key((*cells, fault_state, history))
+        local = history << self.history_shift
+        for slot, cell in enumerate(cells):
+            local += self.model.state(slot, cell) << self.shifts[slot]
+        if key not in self.seen:
+            self.visit(key, local, parent=-1, depth=1)
 
     def visit(self, key: int, local: int, parent: int, depth: int) -> bool:
         """Check and queue the new state `key`, of which `local` has only local states and history.
 
         Return False if the state constraint or the limit on the number of states excludes it.
         """
-        bits = LOCAL
+        bits = LOCAL  # The flags that the checker returns; see `contract.py`.
         if local not in self.passed:
             if local in self.outside_locals or key in self.outside:
                 return False
@@ -237,7 +274,8 @@ class ReferenceSearch:
 
     def numbers(self, key: int) -> Numbers:
         """Unpack the state `key` into numbers: each process, the fault state, the history."""
-        fault_state, history = key >> self.fault_state_shift & _MASK, key >> self.history_shift
+        fault_state = key >> self.fault_state_shift & _MASK
+        history = key >> self.history_shift
         return (*[key >> shift & _MASK for shift in self.shifts], fault_state, history)
 
     def key(self, numbers: Numbers) -> int:
@@ -260,7 +298,7 @@ class ReferenceSearch:
     # -- the loop --------------------------------------------------------------------------------
 
     def advance(self, expanded: int | None = None) -> Exploration:
-        """See `Search`."""
+        """Search until `expanded` states are expanded, or by default to the end; see `Search`."""
         found = self.found
         try:
             self.count()
@@ -268,11 +306,7 @@ class ReferenceSearch:
                 left = self.until_tick if expanded is None else expanded - found.expanded
                 if left <= 0:
                     break
-                for _ in range(min(left, self.until_tick)):
-                    if not self.queue or found.stopped is not None:
-                        break
-                    self.expand(*self.take())
-                    self.until_tick -= 1
+                self.expand_some(min(left, self.until_tick))
                 self.count()
                 if not self.until_tick:
                     self.until_tick = _WORLDS_PER_TICK
@@ -284,8 +318,16 @@ class ReferenceSearch:
         self.count()
         return found
 
+    def expand_some(self, count: int) -> None:
+        """Expand the next `count` states of the queue, unless the search ends first."""
+        for _ in range(count):
+            if not self.queue or self.found.stopped is not None:
+                return
+            self.expand(*self.take())
+            self.until_tick -= 1
+
     def finish(self) -> Exploration:
-        """See `Search`."""
+        """End the search, and return its final counts and its paths; see `Search`."""
         if self.queue and self.found.stopped is None:
             self.found.stopped = "interrupt"
         if self.nearest is not None:
@@ -305,18 +347,25 @@ class ReferenceSearch:
             return
         depth += 1
         cells = [key >> shift & _MASK for shift in self.shifts]
+        # Local variables are faster than attributes.
         rows, puts, seen = self.rows, self.puts, self.seen
-        judges_steps, is_depth_limited_dfs = self.checker.judges_steps, self.nearest is not None
-        steps, is_active, special = 0, False, []
+        judges_steps = self.checker.judges_steps
+        is_depth_limited_dfs = self.nearest is not None
+        steps_before = -1
         if is_depth_limited_dfs:
             # If it was expanded before at a greater depth, its steps are already counted.
-            steps_before = self.found.steps if index in self.expanded else -1
+            if index in self.expanded:
+                steps_before = self.found.steps
             self.expanded.add(index)
+        steps = 0
+        is_quiescent = True
+        all_special: list[SpecialMove] = []
         for slot, cell in enumerate(cells):
-            plain, other, faults = rows[slot][cell]
-            if plain:
-                is_active = True
-            for change, local_change, sends in plain:
+            simple, special, faults = rows[slot][cell]
+            if simple or special:
+                is_quiescent = False
+            # The body of this loop is `take_step`, inlined.
+            for change, local_change, sends in simple:
                 after = key + change
                 for target, batch in sends:
                     after += puts[target][cells[target]][batch]
@@ -330,25 +379,31 @@ class ReferenceSearch:
                     self.revisit(after, local + local_change, index, depth)
                 if judges_steps:
                     self.check_step(index, key, after, local, local + local_change)
-            if other:
-                is_active = True
-                special += [(slot, *move) for move in other]
+            if special:
+                all_special += special
             if faults:
-                special += [(slot, *move) for move in faults]
+                all_special += faults
         self.found.steps += steps
-        if special:
-            self.special_steps(key, local, index, depth, cells, special)
+        if all_special:
+            self.special_steps(key, local, index, depth, cells, all_special)
+        # Partitions and heals change only the fault state.
         fault_state = key >> self.fault_state_shift & _MASK
         for faults_after in self.model.ledger_moves(fault_state):
             change = (faults_after - fault_state) << self.fault_state_shift
             self.take_step(key, local, index, depth, key + change, local)
-        if not is_active:
+        if is_quiescent:
             self.check_quiescent(index, key)
-        if is_depth_limited_dfs and steps_before >= 0:
+        if steps_before >= 0:
             self.found.steps = steps_before
 
     def special_steps(
-        self, key: int, local: int, index: int, depth: int, cells: list[int], special: list[Any]
+        self,
+        key: int,
+        local: int,
+        index: int,
+        depth: int,
+        cells: list[int],
+        special: list[SpecialMove],
     ) -> None:
         """Take the `special` steps from the state `key`, which need more than additions to it.
 
@@ -356,17 +411,18 @@ class ReferenceSearch:
         history.
         """
         model = self.model
-        fault_state, history = key >> self.fault_state_shift & _MASK, key >> self.history_shift
-        for slot, change, local_change, sends, move in special:
-            paid = 0
+        fault_state = key >> self.fault_state_shift & _MASK
+        history = key >> self.history_shift
+        for change, local_change, sends, move, slot in special:
             if move.source >= 0 and model.blocked(fault_state, move.source, slot):
                 continue
+            paid = 0
             if move.cost:
                 faults_after = model.pay(fault_state, move.cost)
-                if faults_after < 0:
+                if faults_after < 0:  # Its budget is used up.
                     continue
                 paid = (faults_after - fault_state) << self.fault_state_shift
-            if move.cell < 0:
+            if move.cell < 0:  # Its handler raises.
                 self.found.steps += 1
                 self.stop_if_done(self.checker.raised(index, slot, move))
                 continue
@@ -378,9 +434,8 @@ class ReferenceSearch:
                 after += self.puts[target][cells[target]][batch]
             # Step properties do not see a delivery that only consumes an ignored message.
             is_checked_step = not (move.cost and move.source >= 0 and move.is_ignored)
-            self.take_step(
-                key, local, index, depth, after, local + local_change + recorded, is_checked_step
-            )
+            local_after = local + local_change + recorded
+            self.take_step(key, local, index, depth, after, local_after, is_checked_step)
 
     def take_step(
         self,
@@ -403,7 +458,8 @@ class ReferenceSearch:
             self.revisit(after, local_after, index, depth)
         if not is_inside and self.found.stopped is not None:
             return
-        self.found.steps += is_inside
+        if is_inside:
+            self.found.steps += 1
         if is_checked_step and self.checker.judges_steps:
             self.check_step(index, key, after, local, local_after)
 
@@ -412,7 +468,7 @@ class ReferenceSearch:
         # Computing these steps could dominate the search, so do it only if they are needed.
         if self.checker.judges_quiescence:
             rows = [self.rows[slot][key >> shift & _MASK] for slot, shift in enumerate(self.shifts)]
-            if not any(plain or other for plain, other, _ in rows):
+            if not any(simple or special for simple, special, _ in rows):
                 self.check_quiescent(index, key)
         if self.nearest is None and not self.found.depth_limited:
             self.found.depth_limited = self.has_step(key)
@@ -421,13 +477,14 @@ class ReferenceSearch:
         """Return whether the state `key` has an enabled step, which a depth limit would omit."""
         fault_state = key >> self.fault_state_shift & _MASK
         for slot, shift in enumerate(self.shifts):
-            plain, other, faults = self.rows[slot][key >> shift & _MASK]
-            moves = [m[-1] for m in (*other, *faults)]
-            unblocked = [m for m in moves if not self.model.blocked(fault_state, m.source, slot)]
-            if plain or any(
-                not m.cost or self.model.pay(fault_state, m.cost) >= 0 for m in unblocked
-            ):
+            simple, special, faults = self.rows[slot][key >> shift & _MASK]
+            if simple:
                 return True
+            for _, _, _, move, _ in (*special, *faults):
+                if self.model.blocked(fault_state, move.source, slot):
+                    continue
+                if not move.cost or self.model.pay(fault_state, move.cost) >= 0:
+                    return True
         return bool(self.model.ledger_moves(fault_state))
 
     def tick(self) -> None:
@@ -441,6 +498,7 @@ class ReferenceSearch:
             self.progress(self.found)
 
     def count(self) -> None:
+        """Bring the counts of states in `found` up to date."""
         if isinstance(self.seen, _SeenOrbits):
             self.found.in_full = self.seen.in_full
         self.found.worlds = len(self.keys)

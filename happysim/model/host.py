@@ -79,25 +79,35 @@ class Host:
         operation: Operation | None = None,
         drawing: str = "",
     ) -> None:
+        # What the handler is given: its node's place in the world, and its own name for errors.
         self._site = site
         self._where = where
-        self._timers = set(timers)
-        # The range of seconds of each timer that this handler sets.
-        self._delays: dict[str, tuple[float, float]] = {}
-        self._picks = list(picks)
-        self._options: list[list[Frozen]] = []
         self._sender = sender
         self._operation = operation
+
+        # The effects so far. `_timers` has all pending timers, and `_delays` has the range of
+        # seconds of those that this handler has set.
         self._sends: list[tuple[str, Frozen, Operation | None]] = []
+        self._timers = set(timers)
+        self._delays: dict[str, tuple[float, float]] = {}
+        # Entries for the clients' history, and messages sent under another node's name.
         self._events: tuple[tuple[str, str, Frozen], ...] = ()
-        # The recorded readings to replay: clock values, and "full" for a full disk.
-        self._readings: tuple[int | str, ...] = ()
+        self._forged: tuple[tuple[str, str, Frozen], ...] = ()
+
+        # The options of each `choose` so far, and the index of the one that it returns. The engine
+        # gives the first `picks`, to run the handler again with other results.
+        self._options: list[list[Frozen]] = []
+        self._picks = list(picks)
         # The recorded draws of a simulated program, to replay.
         self._draws_left = list(draws_in(drawing)) if drawing else None
+
+        # The engine sets these before it calls the handler. `_readings` are recorded results to
+        # replay: clock values, and `FULL` for a sync that found the disk full.
+        self._readings: tuple[int | str, ...] = ()
         self._disk_is_full = False
         self._bad_records: tuple[BadRecord, ...] = ()
-        self._forged: tuple[tuple[str, str, Frozen], ...] = ()
         self._on_sync: Callable[[], object] = _nothing
+        # It sets this once the handler has returned.
         self._closed = False
         # Under a timing, the step is taken again with a reading, even if the handler catches this.
         self._no_clock: NoClock | None = None
@@ -283,6 +293,7 @@ class Host:
         Raises:
             ProtocolError: If the timer has no handler, or `seconds` is not a valid delay.
         """
+        # The fast path, for a known timer with the default delay.
         if data is ... and seconds is ... and name in self._site.timers and not self._closed:
             self._delays[name] = self._site.delays[name] = _DEFAULT_RANGE
             self._timers.add(name)
@@ -290,7 +301,8 @@ class Host:
         where = self._use("set_timer")
         if seconds is ...:
             # With two arguments, the second is the delay.
-            seconds, data = DEFAULT_DELAY if data is ... else data, ...
+            seconds = DEFAULT_DELAY if data is ... else data
+            data = ...
         self._check_timer(name, where)
         timer = name if data is ... else self._timer_with(name, data, where)
         self._delays[timer] = self._site.delays[timer] = seconds_pair(seconds, where)
@@ -327,10 +339,10 @@ class Host:
         if data is ...:
             self._timers.discard(name)
             self._delays.pop(name, None)
-            gone = named(name, self._timers) if self._timers else []
+            cancelled = named(name, self._timers) if self._timers else []
         else:
-            gone = [self._timer_with(name, data, where)]
-        for timer in gone:
+            cancelled = [self._timer_with(name, data, where)]
+        for timer in cancelled:
             self._timers.discard(timer)
             self._delays.pop(timer, None)
 
@@ -359,13 +371,14 @@ class Host:
         return self._reading("wall_time")
 
     def _reading(self, clock: str) -> int:
+        """Return the next recorded reading, for the property `clock`, or raise `NoClock`."""
         where = self._use(clock)
-        if self._readings and isinstance(self._readings[0], int):
-            shown, *rest = self._readings
-            if rest or not self._site.has_timing:
-                self._readings = tuple(rest)
-            assert isinstance(shown, int)
-            return shown
+        reading = self._readings[0] if self._readings else None
+        if isinstance(reading, int):
+            # Under a timing, the last reading also answers all later reads.
+            if len(self._readings) > 1 or not self._site.has_timing:
+                self._readings = self._readings[1:]
+            return reading
         if self._site.has_timing:
             self._no_clock = NoClock(
                 f"{where}: these steps are untimed, although the world has a timing; `check` and "
@@ -388,8 +401,9 @@ class Host:
         Under a timing, `own` is 0 unless a sleep or `adopt.advance` has moved it.
         """
         if self._readings and self._drives_object_clock:
-            shown, self._readings = str(self._readings[0]), self._readings[1:]
-            return int(shown.removeprefix(OF_OBJECT))
+            reading = str(self._readings[0])
+            self._readings = self._readings[1:]
+            return int(reading.removeprefix(OF_OBJECT))
         if not self._site.has_timing:
             return None
         return max(self._reading(clock), own) if own else self._reading(clock)
@@ -408,14 +422,14 @@ class Host:
         Raises:
             ProtocolError: If `options` is empty in any other handler.
         """
-        kept, frozen = self._distinct(options, self._use("choose"))
-        if len(kept) == 1:
-            return kept[0]
+        values, frozen = self._distinct(options, self._use("choose"))
+        if len(values) == 1:
+            return values[0]
+        position = len(self._options)
         self._options.append(frozen)
-        at = len(self._options) - 1
-        if at == len(self._picks):
+        if position == len(self._picks):  # The engine has given no pick for this call.
             self._picks.append(0)
-        return kept[self._picks[at]]
+        return values[self._picks[position]]
 
     def _record_choice(self, option: object) -> None:
         """Record `option` in this step's text, as if `choose` had had only that option."""
@@ -500,6 +514,7 @@ class Host:
     # -- for the engine --------------------------------------------------------------------------
 
     def _use(self, what: str) -> str:
+        """Check that the handler is still running, and describe its call of `what` for errors."""
         where = f"{self._where}, host.{what}"
         if self._closed:
             raise ProtocolError(f"{where}: a host cannot be used after its handler has returned")
@@ -556,4 +571,5 @@ UNNAMED = "\0unnamed"
 
 def picks_text(options: Sequence[Sequence[Frozen]], picks: Sequence[int]) -> str:
     """Format the results of a handler's `choose` calls. `picks` indexes each of `options`."""
-    return ", ".join([describe(each) for each in map(getitem, options, picks) if each != UNNAMED])
+    results = map(getitem, options, picks)
+    return ", ".join([describe(result) for result in results if result != UNNAMED])

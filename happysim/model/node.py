@@ -100,11 +100,15 @@ class Node:
 
     name: str
 
+    # What the engine knows about a subclass. The prefix keeps it apart from the user's fields.
     happysim_handlers: ClassVar[Handlers] = Handlers({}, {}, {})
+    # The names of its fields without `name`, and for each of them whether it is `durable`.
     happysim_fields: ClassVar[tuple[str, ...]] = ()
     happysim_durable: ClassVar[tuple[bool, ...]] = ()
+    # The fields that were declared with `ghost` and with `optional`.
     happysim_ghosts: ClassVar[frozenset[str]] = frozenset()
     happysim_optional: ClassVar[frozenset[str]] = frozenset()
+    # The direct subclass of `Node` that it derives from. Nodes of one family are peers.
     happysim_family: ClassVar[type]
     # For a base class that declares another class's fields: the class name that traces use for
     # them.
@@ -118,6 +122,7 @@ class Node:
     happysim_is_costly: ClassVar[bool] = False
     # Whether its nodes are known to hold adopted objects.
     happysim_adopts: ClassVar[bool] = False
+    # For a node that runs in a child process: the interface to that process.
     happysim_external: ClassVar[ExternalControl | None] = None
     # The cached results for the class of a program; see `class_cache.py`.
     happysim_cached: ClassVar[dict[Any, Any] | None] = None
@@ -135,31 +140,21 @@ class Node:
 
     def __init_subclass__(cls, **kwargs: Any) -> None:
         super().__init_subclass__(**kwargs)
-        for taken in sorted(_RESERVED_FIELDS.keys() & annotations_of(cls).keys()):
-            raise ProtocolError(f"{cls.__name__}.{taken}: {_RESERVED_FIELDS[taken]}")
+        _reject_reserved_fields(cls)
         copy_mutable_defaults(cls)
         if is_program(cls):
             cls.happysim_cached = {}
         # Each check makes a class for its programs, which mostly inherits all fields.
         if not is_program(cls) or annotations_of(cls):
             dataclass(eq=False)(cls)
-        declared = dataclasses.fields(cls)
-        cls.happysim_fields = tuple(each.name for each in declared if each.name != "name")
-        cls.happysim_durable = tuple(
-            bool(each.metadata.get("durable")) for each in declared if each.name != "name"
-        )
-        cls.happysim_ghosts = frozenset(
-            each.name for each in declared if each.metadata.get("ghost")
-        )
-        cls.happysim_optional = frozenset(
-            each.name for each in declared if each.metadata.get("optional")
-        )
+        _describe_fields(cls)
         # Peers are nodes of one protocol; a broken variant still is a peer of the correct class.
         if Node in cls.__bases__:
             cls.happysim_family = cls
         cls.happysim_handlers = handlers_of(cls)
-        if foreign := cls.happysim_handlers.messages.get(Foreign):
-            setattr(cls, foreign, unwrapping(getattr(cls, foreign)))
+        # A library's own message, such as a dict, travels wrapped in a `Foreign`.
+        if handler_name := cls.happysim_handlers.messages.get(Foreign):
+            setattr(cls, handler_name, unwrapping(getattr(cls, handler_name)))
 
     @classmethod
     def happysim_where(cls, handler: str, name: str) -> str:
@@ -193,3 +188,20 @@ class Node:
 
 
 Node.happysim_family = Node
+
+
+def _reject_reserved_fields(kind: type[Node]) -> None:
+    reserved = _RESERVED_FIELDS.keys() & annotations_of(kind).keys()
+    if reserved:
+        name = min(reserved)
+        raise ProtocolError(f"{kind.__name__}.{name}: {_RESERVED_FIELDS[name]}")
+
+
+def _describe_fields(kind: type[Node]) -> None:
+    """Set the class attributes that list the fields of the dataclass `kind`."""
+    marks = {declared.name: declared.metadata for declared in dataclasses.fields(kind)}
+    del marks["name"]
+    kind.happysim_fields = tuple(marks)
+    kind.happysim_durable = tuple(bool(marks[name].get("durable")) for name in marks)
+    kind.happysim_ghosts = frozenset(name for name in marks if marks[name].get("ghost"))
+    kind.happysim_optional = frozenset(name for name in marks if marks[name].get("optional"))

@@ -10,6 +10,11 @@ It follows four rules:
    from the seed. A change in one place does not shift the draws elsewhere.
 4. The steps are those of a search, so a search can replay and shrink a schedule found here.
 
+`Simulation` connects the parts. The `EventQueue` holds what happens next, and the `Cluster` has the
+running (*live*) processes and the routes between them, which add events to that queue. The
+`Nemesis` injects the planned faults. After each step, `_step` informs the `Recorder` of the
+schedule and the `StepChecker` of the properties.
+
 Source of the idea: FoundationDB's simulation (Zhou et al. 2021) and Jefferson 1985 for the name.
 """
 
@@ -120,34 +125,39 @@ class Simulation(Controls):
         link: Callable[[Link], Link] | None = None,
         trace: bool = False,
     ) -> None:
-        if not isinstance(world, World):
-            raise ScenarioError(
-                f"Simulation({type(world).__name__}): give it a World; for a scenario, call it"
-            )
-        if callable(properties):
-            raise ScenarioError(f"properties={properties!r}: give a list, properties=[...]")
-        for prop in properties:
-            check_property(prop)
-        faults, world = _of_each_program(plans_of(faults), world), in_form(world)
+        _check_arguments(world, properties)
+        faults = _of_each_program(plans_of(faults), world)
+        world = in_form(world)  # In a simulation, each program is a node of its own.
         reject_causal(world.tables.network, "a simulation", "sample it with by=guided()")
         check_timeouts(world)
-        event_queue, delivery = EventQueue(), world.tables.network.kind
+
+        event_queue = EventQueue()
         # Entered once for many steps, because entering it for each handler would be slow.
         self._sandbox = RejectingSandbox("", world.tables.allows)
-        recorder = Recorder(event_queue, delivery, world, self._keeps_losses) if trace else None
-        super().__init__(self._new_cluster(world, event_queue, seed, link, recorder), recorder)
-        self.initial_world, self.seed = world, seed
+        recorder = None
+        if trace:
+            recorder = Recorder(event_queue, world.tables.network.kind, world, self._keeps_losses)
+        cluster = self._new_cluster(world, event_queue, seed, link, recorder)
+        super().__init__(cluster, recorder)
+
+        self.initial_world = world
+        self.seed = seed
         self.world = LiveWorld(self.cluster)
         self.broken: tuple[Property, str] | None = None
-        self._deadlock = next((each for each in properties if each.is_of_deadlock), None)
-        self._no_raise = next((each for each in properties if each.sort is Sort.NO_RAISE), None)
+        # The properties that report a deadlock and an exception, if they are to be checked.
+        self._deadlock = next((prop for prop in properties if prop.is_of_deadlock), None)
+        self._no_raise = next((prop for prop in properties if prop.sort is Sort.NO_RAISE), None)
         self._checker: StepChecker | None = None
         self._nemesis_watches = False
         # For the engine: it is shown each step, if there are properties.
         self.observer: RunObserver | None = None
+
+        # Start the nodes. Only the recorder sees these steps.
         self._observe()
         self._prepare(disks, faults)
         self._start()
+
+        # From here on, the nemesis and the properties see each step too.
         self.nemesis = Nemesis(self, faults, seed)
         self._nemesis_watches = self.nemesis.watches_steps
         if properties:
@@ -184,30 +194,35 @@ class Simulation(Controls):
     ) -> None:
         """Let nodes crash on a full disk, and give them simulated disks if the run needs them."""
         by_name = disks if isinstance(disks, Mapping) else {}
-        for name, each in by_name.items():
-            self.node(name, "disks")
-            check_disk(each)
-        general = Disk() if disks is None or isinstance(disks, Mapping) else check_disk(disks)
-        faulty = any(getattr(plan.fault, "needs_disk", False) for plan in faults)
-        faulty = faulty or any(self.cluster.initial_state(live).full for live in self.nodes)
+        for name, disk in by_name.items():
+            self.node(name, "disks")  # Raises if there is no such node.
+            check_disk(disk)
+        default = Disk() if disks is None or isinstance(disks, Mapping) else check_disk(disks)
+        needs_disks = (
+            disks is not None
+            or any(getattr(plan.fault, "needs_disk", False) for plan in faults)
+            or any(self.cluster.initial_state(live).full for live in self.nodes)
+        )
         for live in self.nodes:
             live.fail = self.crash
-            policy = by_name.get(live.name, general)
-            for wanted, budget in (policy.loses_unsynced, "unsynced_loss"), (policy.tears, "tears"):
-                if wanted:
-                    self.check_declared(budget, str(policy))
-            if disks is not None or faulty:
-                live.mount(policy, Random(self.seed, f"disk of {live.name}"))
-            if policy.sync_seconds:
+            disk = by_name.get(live.name, default)
+            if disk.loses_unsynced:
+                self.check_declared("unsynced_loss", str(disk))
+            if disk.tears:
+                self.check_declared("tears", str(disk))
+            if needs_disks:
+                live.mount(disk, Random(self.seed, f"disk of {live.name}"))
+            if disk.sync_seconds:
                 self.note(Kind.DISK, "is slow", live.name)
 
     def _start(self) -> None:
         """Start the cluster, and load its disks from the initial world."""
-        starts = [*self._clock_starts()]
-        for name, clock in clocks_of(self.initial_world, starts, {}, {}).items() if starts else ():
-            self.node(name, "clock").timers.clock = clock
-        for each in starts:
-            self.note(Kind.CLOCK, each.what, each.node)
+        clock_steps = list(self._clock_starts())
+        if clock_steps:
+            for name, clock in clocks_of(self.initial_world, clock_steps, {}, {}).items():
+                self.node(name, "clock").timers.clock = clock
+        for step in clock_steps:
+            self.note(Kind.CLOCK, step.what, step.node)
         if self._drives_object_clocks:
             self.cluster.drive_object_clocks()
         self.cluster.start()
@@ -221,8 +236,10 @@ class Simulation(Controls):
 
     def _clock_starts(self) -> Iterable[Choice]:
         """Return the steps that start the clocks which are not exact."""
-        timing, names = self.cluster.declared.timing, [live.name for live in self.nodes]
-        return () if timing is None else drawn_clocks(timing, names, self.seed)
+        timing = self.cluster.declared.timing
+        if timing is None:
+            return ()
+        return drawn_clocks(timing, [live.name for live in self.nodes], self.seed)
 
     def check_declared(self, budget: str, what: str) -> None:
         """Raise `ScenarioError` if a recorded run needs a fault budget that its world lacks."""
@@ -242,6 +259,7 @@ class Simulation(Controls):
             live.observe = self._step if wanted else None
 
     def _step(self, kind: Any, process: Any, source: str, what: Any, operation: Any) -> None:
+        """Report a step of `kind`, which `process` has just taken, to all who watch the run."""
         if self.observer is not None and process.raised is None:
             self.observer.step(self.world)
         if self.recorder is not None:
@@ -268,7 +286,9 @@ class Simulation(Controls):
             self.broken = self._checker.violation
         for live in self.processes.values():
             if live.raised is not None and self.broken is None:
-                prop = (live.raised.is_deadlock and self._deadlock) or self._no_raise
+                prop = self._no_raise
+                if live.raised.is_deadlock and self._deadlock is not None:
+                    prop = self._deadlock
                 if prop is None:
                     raise HandlerRaised(f"at {self.seconds} s: {live.raised}")
                 self.broken = prop, live.raised.reason
@@ -344,6 +364,7 @@ class Simulation(Controls):
 
     @patched()
     def _run_to(self, limit: int) -> Simulation:
+        """Process the events up to the time `limit` in nanoseconds, or to the first violation."""
         if self.broken is None:
             tables = self.initial_world.tables
             locks = tables.programs.patching_locks() if tables.programs else nullcontext()
@@ -398,7 +419,7 @@ class Simulation(Controls):
     @property
     def handled(self) -> int:
         """The number of handler calls so far."""
-        return sum(each.calls for each in self.nodes)
+        return sum(live.calls for live in self.nodes)
 
     @property
     def judged(self) -> dict[Property, int]:
@@ -442,11 +463,23 @@ class LossRecordingSimulation(Simulation):
         """Return the next pending deliveries, each with its time."""
         found: list[Choice] = []
         for at, _, call, message, operation, epoch in self.event_queue.queue.entries():
+            # A delivery is a method of its route. A broken link has begun a new epoch.
             route = getattr(call, "__self__", None)
             if isinstance(route, Route) and epoch == route.epoch and len(found) < _COMING_MAX:
                 text = message_text(freeze(message), operation)
                 found.append(Choice(Kind.DELIVER, route.target.name, route.source, text, at=at))
         return tuple(found)
+
+
+def _check_arguments(world: object, properties: Sequence[Property]) -> None:
+    if not isinstance(world, World):
+        raise ScenarioError(
+            f"Simulation({type(world).__name__}): give it a World; for a scenario, call it"
+        )
+    if callable(properties):
+        raise ScenarioError(f"properties={properties!r}: give a list, properties=[...]")
+    for prop in properties:
+        check_property(prop)
 
 
 def _of_each_program(plans: Sequence[Any], world: World) -> list[Any]:
@@ -457,7 +490,7 @@ def _of_each_program(plans: Sequence[Any], world: World) -> list[Any]:
     timed = in_form(world)
     if timed is world or "programs" in timed.tables.names:
         return list(plans)
-    names = [each.name for each in timed.nodes() if isinstance(each, ProgramNode)]
+    names = [node.name for node in timed.nodes() if isinstance(node, ProgramNode)]
     found = []
     for plan in plans:
         if getattr(plan.fault, "node", "") == "programs":

@@ -5,6 +5,9 @@ A property is a function of one world (`always`, `reachable`, `quiescent`) or of
 (`together`). It returns True if it is satisfied, and otherwise False or a failure message; or it
 uses `assert`. It may read only its worlds, and a search calls it once for each combination of the
 values that it reads.
+
+The engine evaluates a property with `judge`, which calls its function in a sandbox. `meaning` or
+`meaning_of_error` then turns the result into None for a pass, or else into a message.
 """
 
 from __future__ import annotations
@@ -169,9 +172,14 @@ class Property:
             name: The name of the new property, by default the same.
             arguments: Keyword arguments for the scenario.
         """
-        made = scenario_of(scenario, arguments)
-        kept: dict[str, Any] = {"liveness": self.liveness, "declaration": self.declaration}
-        return Property(self.sort, made, self.function, name or self.name, **kept)
+        return Property(
+            sort=self.sort,
+            scenario=scenario_of(scenario, arguments),
+            function=self.function,
+            name=name or self.name,
+            liveness=self.liveness,
+            declaration=self.declaration,
+        )
 
     def assuming(self, *fair: Fairness | Strength) -> Property:
         """Return the same property under other fairness rules: `prop.assuming(patient("retry"))`.
@@ -234,10 +242,10 @@ class Property:
         if self._prepared_in is not _THIS_PROCESS:
             self.prepare()
         try:
-            said = self.sandbox.run(function, *arguments)
+            answer = self.sandbox.run(function, *arguments)
         except BaseException as error:
             return self.meaning_of_error(error, function)
-        return self.meaning(said, arguments[0])
+        return self.meaning(answer, arguments[0])
 
     def meaning_of_error(self, error: BaseException, function: object) -> str | None:
         """For the engine: return the result of `judge` for an `error` that `function` has raised.
@@ -274,30 +282,34 @@ class Property:
             raise error  # From a part of `together`. Its message already names that part.
         if isinstance(error, HappysimError):
             raise PropertyError(f"property {self.name}: {error}", of=self) from error
-        said = f": {error}" if str(error) else ""
+        detail = f": {error}" if str(error) else ""
         raise PropertyError(
-            f"property {self.name} raised {type(error).__name__}{said}; a property returns True, "
+            f"property {self.name} raised {type(error).__name__}{detail}; a property returns True, "
             "False or a message that says what is wrong",
             of=self,
         ) from error
 
-    def meaning(self, said: Any, world: NodesByName | None = None) -> str | None:
-        """For the engine.
+    def meaning(self, answer: Any, world: NodesByName | None = None) -> str | None:
+        """For the engine: convert the function's `answer` in `world` to None or a message.
 
-        Convert `said`, the function's return value in `world`, to None or a failure message.
+        A message ends the search for this property. It reports a violation, or for `reachable`
+        that the goal is reached.
         """
-        if said is None and (self._may_return_none or self._asserts(world)):
-            said = True
-        if said is True or said is False:
-            return self._violation("") if said is (self.sort is _REACHABLE) else None
-        if isinstance(said, str) and said and self.sort is not Sort.REACHABLE:
-            return self._violation(said)
-        forgot = " (is a `return` missing?)" if said is None else ""
+        if answer is None and (self._may_return_none or self._asserts(world)):
+            answer = True
+        is_reachable = self.sort is _REACHABLE
+        if answer is True:
+            return self._violation("") if is_reachable else None
+        if answer is False:
+            return None if is_reachable else self._violation("")
+        if isinstance(answer, str) and answer and not is_reachable:
+            return self._violation(answer)
+        hint = " (is a `return` missing?)" if answer is None else ""
         wanted = "True, False or a message that says what is wrong"
-        if self.sort is Sort.REACHABLE:
+        if is_reachable:
             wanted = "True or False"
         raise PropertyError(
-            f"property {self.name} returned {said!r:.60}{forgot}; return {wanted}", of=self
+            f"property {self.name} returned {answer!r:.60}{hint}; return {wanted}", of=self
         )
 
     def _violation(self, message: str) -> str | None:
@@ -312,8 +324,9 @@ class Property:
         return message
 
     def _asserts(self, world: NodesByName | None) -> bool:
+        """Return whether the function, or a helper that it names, contains an assertion."""
         by_name = {} if world is None else world.node_classes
-        classes = [kind for each in by_name.values() for kind in each]
+        classes = [kind for kinds in by_name.values() for kind in kinds]
         self._may_return_none = may_return_none(self.function, classes)
         return self._may_return_none
 

@@ -21,6 +21,12 @@ These rules are the semantics that searching, simulation, shrinking and diagrams
 
 A world consists of the nodes' states, the messages in flight, the remaining fault budgets and the
 clients' history. Worlds are compared by value, regardless of how they were reached.
+
+A world stores only numbers. All worlds of a scenario share its `tables`, which hold the values
+behind the numbers and cache each local step. `cells[slot]` numbers the local state and inbox of the
+process at `slot`, `ledger` the fault state, and `history_number` the history. `enabled` and `take`
+implement the rules above. The calls of `_read` and `_read_all` log which parts a property reads,
+because its result is cached by those parts.
 """
 
 from __future__ import annotations
@@ -39,7 +45,7 @@ from happysim.model.program_node import ProgramNode, RunPhase, members_of
 from happysim.model.script import Operation, Request, Script
 from happysim.model.timing import Timing
 from happysim.model.topology import Network
-from happysim.step.local_step import NEW, NodeState
+from happysim.step.local_step import NEW, NodeState, ScriptState
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.assembly import tables_of
 from happysim.worlds.client_history.history import History
@@ -150,19 +156,21 @@ class World(WorldParts, NodesByName):
         Raises:
             ScenarioError: If an argument is invalid, or symmetric nodes start in different states.
         """
-        make = partial(tables_of, processes, faults, network, symmetric, allows)
-        tables = make(timing=timing)
+        make_tables = partial(tables_of, processes, faults, network, symmetric, allows)
+        tables = make_tables(timing=timing)
         if tables.has_programs and not tables.declared.programs:
-            tables.in_form = cache(lambda form: cls._first(make(form)))
+            # A simulation needs the same programs in another form; see `program_forms.py`.
+            tables.in_form = cache(lambda form: cls._first(make_tables(form)))
         return cls._first(tables)
 
     @classmethod
     def _first(cls, tables: Tables) -> World:
-        cells = tuple(
-            tables.cells[slot].number(Cell(tables.states[slot].number(each.initial()), ()))
-            for slot, each in enumerate(tables.processes)
-        )
-        world = _started(cls(tables, cells))
+        """Return the initial state of the scenario that has these `tables`."""
+        cells = []
+        for slot, process in enumerate(tables.processes):
+            state = tables.states[slot].number(process.initial())
+            cells.append(tables.cells[slot].number(Cell(state, ())))
+        world = _started(cls(tables, tuple(cells)))
         tables.first = world.numbers
         if tables.symmetry is not None:
             tables.symmetry.check_first(world.numbers)
@@ -190,14 +198,12 @@ class World(WorldParts, NodesByName):
         found = find(self, choice)
         if found is None:
             raise ScheduleError(not_enabled(choice, self))
-        after, tables = self.take(*found), self.tables
-        sites = (each.site for each in tables.processes)
-        if (
-            tables.declared.timing
-            and after != self
-            and all(e.initial_delays is None for e in sites)
-        ):
-            tables.came_from.setdefault(after.numbers, (self, after, *found[:2]))
+        step, slot, move = found
+        after = self.take(step, slot, move)
+        tables = self.tables
+        if tables.declared.timing and after != self and _is_being_built(tables):
+            # A scenario may start from `after`, and a timed run needs the steps that led there.
+            tables.came_from.setdefault(after.numbers, (self, after, step, slot))
         return after
 
     def after(self, *schedule: Choice | str) -> World:
@@ -206,12 +212,15 @@ class World(WorldParts, NodesByName):
         A scenario can use this to start the search from a later state. On a duplicating network, an
         ignored message stays in flight if `schedule` delivers it again.
         """
-        world, is_duplicating = self, self.tables.network.kind == "duplicating"
-        last = {str(each): at for at, each in enumerate(schedule, 1)} if is_duplicating else {}
+        last_number = {}  # by the text of a step
+        if self.tables.network.kind == "duplicating":
+            last_number = {str(choice): number for number, choice in enumerate(schedule, 1)}
+        world = self
         for number, choice in enumerate(schedule, 1):
             try:
-                again = find(world, choice) if last.get(str(choice), 0) > number else None
-                world = world if again and is_ignored(again[2]) else world.step(choice)
+                comes_again = last_number.get(str(choice), 0) > number
+                if not (comes_again and _is_ignored_delivery(world, choice)):
+                    world = world.step(choice)
             except (ScheduleError, HandlerRaised) as error:
                 error.add_note(f"at step {number} of {len(schedule)}")
                 raise
@@ -252,14 +261,14 @@ class World(WorldParts, NodesByName):
         """
         self._read_all()
         tables = self.tables
-        costly = []
+        all_faults = []
         for slot, cell in enumerate(self.cells):
-            free, faults = tables.moves(slot, cell)
-            for move in free:
+            ordinary, faults = tables.moves(slot, cell)
+            for move in ordinary:
                 if not tables.blocked(self.ledger, move.source, slot):
                     yield move.choice, slot, move
-            costly += [(slot, move) for move in faults]
-        for slot, move in costly:
+            all_faults += [(slot, move) for move in faults]
+        for slot, move in all_faults:
             if tables.can_take(self.ledger, move, slot):
                 yield move.choice, slot, move
         for fault_state, choice in tables.fault_budgets.network_faults(self.ledger):
@@ -268,8 +277,10 @@ class World(WorldParts, NodesByName):
     def arriving(self, name: str) -> Iterator[tuple[str, str]]:
         """For the engine: yield the sender and text of each message in flight to `name`."""
         self._read_all()
-        slot = self.tables.slot_of.get(name, -1)
-        for envelope, _ in self._waiting(slot) if slot >= 0 else ():
+        slot = self.tables.slot_of.get(name)
+        if slot is None:
+            return
+        for envelope, _ in self._waiting(slot):
             yield self.tables.names[envelope.source], envelope.text
 
     def _waiting(self, slot: int) -> Iterator[tuple[Envelope, int]]:
@@ -294,7 +305,7 @@ class World(WorldParts, NodesByName):
         """For the engine: return the next world, given one of the triples that `enabled` yields."""
         tables = self.tables
         tables.taken += 1
-        if not isinstance(move, Move):
+        if not isinstance(move, Move):  # A fault of the network changes only the fault state.
             return World(tables, self.cells, move, self.history_number)
         if move.raised is not None:
             raise HandlerRaised(f"{choice}: {move.raised}")
@@ -315,10 +326,10 @@ class World(WorldParts, NodesByName):
         slot = self.tables.slot_of.get(name)
         if slot is None:
             programs = [node for node in self.own_nodes() if isinstance(node, ProgramNode)]
-            members = {each: node for node in programs for each in node.happysim_members}
+            members = {member: node for node in programs for member in node.happysim_members}
             if name in members:
-                member: NodeView = members[name].happysim_member(name)
-                return member
+                view: NodeView = members[name].happysim_member(name)
+                return view
             known = ", ".join([*self.tables.names, *members])
             raise ScenarioError(f"there is no node {name!r} in this world; it has {known}")
         if isinstance(self.tables.processes[slot], ScriptProcess):
@@ -328,8 +339,10 @@ class World(WorldParts, NodesByName):
     @property
     def node_classes(self) -> dict[str, tuple[type[Node], ...]]:
         """For the engine: for each node, its first class and those it may be upgraded to."""
-        nodes = self.tables.nodes
-        return {each.name: (each.kind, *(later.kind for later in each.upgrades)) for each in nodes}
+        return {
+            node.name: (node.kind, *(upgrade.kind for upgrade in node.upgrades))
+            for node in self.tables.nodes
+        }
 
     @overload
     def nodes(self) -> tuple[NodeView, ...]: ...
@@ -340,21 +353,22 @@ class World(WorldParts, NodesByName):
 
         Client scripts are not included. Type checkers treat the results as instances of `kind`.
         """
-        fixed = self.tables.slots_of(kind)
-        if fixed is not None and not self.tables.has_programs:
-            return views_of(self, fixed)
-        return tuple(
-            each
-            for node in self.own_nodes(kind)
-            for each in [self[name] for name in members_of(node)] or [node]
-        )
+        slots = self.tables.slots_of(kind)
+        if slots is not None and not self.tables.has_programs:
+            return views_of(self, slots)
+        views: list[NodeView] = []
+        for node in self.own_nodes(kind):
+            programs = [self[name] for name in members_of(node)]
+            views += programs or [node]
+        return tuple(views)
 
     def own_nodes(self, kind: type[Node] = Node) -> tuple[NodeView, ...]:
         """For the engine: like `nodes`, but list the node that hosts programs, not the programs."""
-        fixed = self.tables.slots_of(kind)
-        if fixed is not None:
-            return views_of(self, fixed)
-        slots = tuple(self.tables.slot_of[each.name] for each in self.tables.nodes)
+        slots = self.tables.slots_of(kind)
+        if slots is not None:
+            return views_of(self, slots)
+        # An upgrade may change the class of a node, so the answer depends on this state.
+        slots = tuple(self.tables.slot_of[node.name] for node in self.tables.nodes)
         return tuple(view for view in views_of(self, slots) if isinstance(view, kind))
 
     @property
@@ -402,7 +416,8 @@ class World(WorldParts, NodesByName):
             for (name, kind), budget in zip(BUDGETS.items(), fault_state.budgets, strict=True)
             if kind not in OF_CUTS or self.tables.faults.cuts
         }
-        return left | self._of_programs()[0]
+        of_programs, _ = self._faults_of_programs()
+        return left | of_programs
 
     @property
     def cut_links(self) -> frozenset[tuple[str, str]]:
@@ -421,13 +436,12 @@ class World(WorldParts, NodesByName):
     def happysim_sides(self) -> tuple[tuple[str, ...], ...]:
         """For the engine: the names on each side of the partition, or () if there is none."""
         fault_state: FaultState = self._read(("ledger",))
-        return (
-            self.tables.fault_budgets.sides(fault_state.cut)
-            if fault_state.cut
-            else self._of_programs()[1]
-        )
+        if fault_state.cut:
+            return self.tables.fault_budgets.sides(fault_state.cut)
+        _, sides = self._faults_of_programs()
+        return sides
 
-    def _of_programs(self) -> tuple[dict[str, float], tuple[tuple[str, ...], ...]]:
+    def _faults_of_programs(self) -> tuple[dict[str, float], tuple[tuple[str, ...], ...]]:
         """Return the remaining budgets and the partition of a world that has only programs.
 
         Such programs track both themselves. For other worlds, both results are empty.
@@ -447,17 +461,21 @@ class World(WorldParts, NodesByName):
         """
         self._read_all()
         try:
-            if any(self.tables.moves(slot, cell)[0] for slot, cell in enumerate(self.cells)):
-                return False
+            for slot, cell in enumerate(self.cells):
+                ordinary, _ = self.tables.moves(slot, cell)
+                if ordinary:
+                    return False
         except NoClock:
             # A state from a simulation, in which a handler that reads its clock is enabled.
             return False
         if self.happysim_phase() is RunPhase.CUT:
             return False
-        return not any(
-            getattr(self.tables.states[slot].values[self._cell(slot).state], "waiting", False)
-            for slot in range(len(self.cells))
-        )
+        states = map(self._local_state, range(len(self.cells)))
+        return not any(getattr(state, "waiting", False) for state in states)
+
+    def _local_state(self, slot: int) -> NodeState | ScriptState:
+        state: NodeState | ScriptState = self.tables.states[slot].values[self._cell(slot).state]
+        return state
 
     def happysim_phase(self) -> RunPhase:
         """For the engine: how far daemons have got since the other programs ended."""
@@ -471,13 +489,14 @@ class World(WorldParts, NodesByName):
     def is_terminal(self) -> bool:
         """For the engine: True if only new faults can happen, whether or not a client waits."""
         try:
-            return not any(
-                choice.kind in (Kind.RESTART, Kind.HEAL, Kind.MEND)
-                or not getattr(move, "cost", True)
-                for choice, _, move in self.enabled()
-            )
+            for choice, _, move in self.enabled():
+                is_repair = choice.kind in (Kind.RESTART, Kind.HEAL, Kind.MEND)
+                is_ordinary = isinstance(move, Move) and not move.cost
+                if is_repair or is_ordinary:
+                    return False
         except NoClock:
             return False
+        return True
 
     @property
     def script_calls(self) -> dict[str, Request | None]:
@@ -549,26 +568,41 @@ class World(WorldParts, NodesByName):
         return World(self.tables, self.cells, self.ledger, self.history_number, log)
 
 
+def _is_being_built(tables: Tables) -> bool:
+    """Return whether the scenario's function may still be taking steps towards its start."""
+    return all(process.site.initial_delays is None for process in tables.processes)
+
+
+def _is_ignored_delivery(world: World, choice: Choice | str) -> bool:
+    """Return whether `choice` would only consume a message that its receiver ignores."""
+    found = find(world, choice)
+    if found is None:
+        return False
+    _, _, move = found
+    return is_ignored(move)
+
+
 def _started(world: World) -> World:
     """Run every deterministic `on_start` in `world`, and leave the others as choices.
 
     An `on_start` is also left if it reads a clock whose first reading is not known, or if
     `partial_sends` is set and the node can crash inside it.
     """
+    tables = world.tables
     for slot in range(len(world.cells)):
-        state = world.tables.states[slot].values[world._cell(slot).state]
+        state = world._local_state(slot)
         if not isinstance(state, NodeState) or state.status != NEW:
             continue
         try:
-            free, faults = world.tables.moves(slot, world.cells[slot])
+            starts, faults = tables.moves(slot, world.cells[slot])
         except NoClock:
             world = _started_at_zero(world, slot)
             continue
-        may_crash = world.tables.faults.partial_sends and any(e.choice.crashing for e in faults)
-        if len(free) == 1 and not may_crash:
-            if outcome := world.tables.interruptible.get(slot):
-                world.tables.early_starts[slot] = outcome
-            world = world.take(free[0].choice, slot, free[0])
+        may_crash = tables.faults.partial_sends and any(move.choice.crashing for move in faults)
+        if len(starts) == 1 and not may_crash:
+            if outcome := tables.interruptible.get(slot):
+                tables.early_starts[slot] = outcome
+            world = world.take(starts[0].choice, slot, starts[0])
     return world
 
 
@@ -578,4 +612,9 @@ def _started_at_zero(world: World, slot: int) -> World:
     if timing is None or {*timing.offsets} != {0} or world.tables.faults.partial_sends:
         return world
     found = find(world, Choice(Kind.START, world.tables.names[slot], reading="0"))
-    return world if found is None or getattr(found[2], "raised", None) else world.take(*found)
+    if found is None:
+        return world
+    choice, _, move = found
+    if isinstance(move, Move) and move.raised:
+        return world
+    return world.take(choice, slot, move)
