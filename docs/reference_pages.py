@@ -9,7 +9,8 @@ import inspect
 import os
 import shutil
 import textwrap
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from enum import Enum
 from pathlib import Path
 from types import ModuleType
 from typing import TYPE_CHECKING
@@ -20,7 +21,7 @@ from sphinx.ext.napoleon import GoogleDocstring
 
 import happysim
 from happysim.front.cli import parser
-from happysim.search.engines import ENGINES
+from happysim.search.engines import ENGINES, Engine
 
 if TYPE_CHECKING:
     from sphinx.application import Sphinx
@@ -182,13 +183,12 @@ def help_sections(command: argparse.ArgumentParser) -> Iterator[str]:
 def engine_table() -> Iterator[str]:
     """Yield the table of which engine checks a property, after its explanation."""
 
-    def cell(words: str) -> str:
-        return ", ".join(each.replace("_", " ") for each in words.split()) or "any"
+    def cell(members: Iterable[Enum | None]) -> str:
+        return ", ".join(member.value for member in members if member is not None) or "any"
 
-    def options(words: str) -> str:
-        return ", ".join(
-            "its arguments" if each == "own" else f"`{each}`" for each in words.split()
-        )
+    def options(engine: Engine) -> str:
+        names = [f"`{name}`" for name in engine.obeys]
+        return ", ".join(["its arguments", *names] if engine.obeys_strategy else names)
 
     yield (
         "The first matching row checks a property. Each obeys `seed`, `seconds` and `memory_mib`. "
@@ -197,8 +197,8 @@ def engine_table() -> Iterator[str]:
         "*simulated* includes `swarm`."
     )
     rows = [
-        [*map(cell, (each.strategies, each.subjects, each.kinds)), each.name, options(each.obeys)]
-        for each in ENGINES
+        [cell(row.families), cell([row.subject]), cell(row.kinds), row.name, options(row)]
+        for row in ENGINES
     ]
     yield suite_pages.table(("Strategy", "Subject", "Property", "Engine", "Also obeys"), rows)
 

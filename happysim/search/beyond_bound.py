@@ -24,7 +24,7 @@ from happysim.model.external_control import children_stopped
 from happysim.model.note import Note, NoteKind, RunBeyondBound, info
 from happysim.sandbox.watchdog import Watchdog, interruptible, suspended_watchdog
 from happysim.search import outside_bound
-from happysim.search.engines import subject_of
+from happysim.search.engines import Subject, subject_of
 from happysim.search.exhaustive import OBJECTS_PER_COLLECTION
 from happysim.search.jobs import run_job, under_timing
 from happysim.search.liveness.dispatch import jobs_for
@@ -129,7 +129,7 @@ class _Sample:
         scenario, work = report.scenario.with_new_tables(), _work_for(report, properties)
         # A replay takes its steps in the scenario of its property.
         self._open = {replace(prop, scenario=scenario): prop for prop in properties}
-        if subject_of(scenario) == "nodes" and not scenario.tables.externals:
+        if subject_of(scenario) is Subject.NODES and not scenario.tables.externals:
             depth = report.depth + _DEPTH_BEYOND
             self._check(scenario, ShortBfs(work=_WORK_OF_BFS), _WORK_OF_BFS, depth)
         else:
@@ -241,7 +241,7 @@ def _work_for(report: Report, properties: Sequence[Property]) -> int:
     Its handler calls would be a better measure, but they depend on the workers.
     """
     price = 1
-    if subject_of(report.scenario) != "nodes":
+    if subject_of(report.scenario) is not Subject.NODES:
         price = step_price(report.scenario)
     elif all(prop.sort is Sort.MONITOR for prop in properties):
         price = prices.MONITOR_STEP

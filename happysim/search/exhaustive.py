@@ -25,10 +25,10 @@ from happysim.search.by_field.search import OneNodeSearch, covers, is_in_one_nod
 from happysim.search.checked_search import CheckedSearch, Progress
 from happysim.search.dead_messages import ReducedModel, objection_to_reducing
 from happysim.search.dict_order import dict_order_hint
-from happysim.search.engines import ignored, symmetry_notes
 from happysim.search.exhaustive_verdict import verdict_without_finding
 from happysim.search.kernel_path import choices_along, enabled_raising_choice
 from happysim.search.nontermination import cyclic_components, endless_cycle
+from happysim.search.option_notes import ignored, symmetry_notes
 from happysim.search.partitions import UNUSED_BUDGETS, WithoutPartitions, left_out_text
 from happysim.search.property_checker import Finding, PropertyChecker, diverging_in
 from happysim.search.runs.meter import Meter, MeteredTables

@@ -24,9 +24,9 @@ from happysim.sandbox.signals import ctrl_c_passed_on
 from happysim.sandbox.watchdog import Hang, OutOfBudget, Watchdog, interruptible
 from happysim.search.checked_search import FilteredProgress, Progress
 from happysim.search.coverage import coverage_of, handlers_run, tracing_handlers
-from happysim.search.engines import with_assumption, with_ignored
 from happysim.search.external_nodes import audited, errors_traced, external_nodes_used
 from happysim.search.jobs import search
+from happysim.search.option_notes import with_assumption, with_ignored
 from happysim.search.past_exceptions import (
     FurtherSearches,
     ends_early,

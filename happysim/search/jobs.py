@@ -13,7 +13,7 @@ from happysim.model.note import FIRST_START, UNUSED_BUDGET, NoteKind, as_notes, 
 from happysim.model.program_control import WrongMerge
 from happysim.model.uncaught import Uncaught
 from happysim.search.checked_search import FilteredProgress, Progress
-from happysim.search.engines import ADVERSARY, engine_for, subject_of
+from happysim.search.engines import ADVERSARY, Subject, engine_for, subject_of
 from happysim.search.exhaustive import OBJECTS_PER_COLLECTION
 from happysim.search.initial_states import initial_violations
 from happysim.search.liveness.dispatch import Job, jobs_for, merged, sharing_time
@@ -115,7 +115,7 @@ def plan(scenario: Scenario, properties: Sequence[Property], bounds: Bounds) -> 
 
 def under_timing(scenario: Scenario, job: Job, chosen: Policy) -> Job:
     """Return `job` such that it obeys the timing of `scenario`. `chosen` is the user's strategy."""
-    if capabilities(chosen).is_simulated or subject_of(scenario) != "timed_nodes":
+    if capabilities(chosen).is_simulated or subject_of(scenario) is not Subject.TIMED_NODES:
         return job
     from happysim.search.timing.strategy import UnderTiming  # noqa: PLC0415 - for a quick start
 
@@ -173,8 +173,8 @@ def _begin_budget(scenario: Scenario, budget: Budget | None) -> None:
 def _is_slow_model(scenario: Scenario) -> bool:
     """Return whether `scenario` is timed, or a cluster of programs."""
     subject, tables = subject_of(scenario), scenario.tables
-    if subject != "programs":
-        return subject != "nodes"
+    if subject is not Subject.PROGRAMS:
+        return subject is not Subject.NODES
     return len(tables.names) > 1 or (tables.programs is not None and not tables.programs.is_alone)
 
 

@@ -21,7 +21,7 @@ from typing import Any
 from happysim.errors import HappysimError
 from happysim.model.note import Note, NoteKind
 from happysim.model.raised import AfterRaise
-from happysim.search.engines import subject_of
+from happysim.search.engines import Subject, subject_of
 from happysim.search.validation import flaw_past_exception, run_with
 from happysim.spec.budget import CAP_FACTOR, SECONDS, SLOW_MODELS, FinalBudget
 from happysim.spec.exception_rule import ExceptionRule
@@ -97,7 +97,7 @@ class FurtherSearches:
     def _make_searches(self) -> None:
         can = capabilities(self._bounds.by)
         has_avoided = self._exception is None or self._report.complete
-        if can.is_sampling or can.is_simulated or subject_of(self._scenario) != "nodes":
+        if can.is_sampling or can.is_simulated or subject_of(self._scenario) is not Subject.NODES:
             # Time or chance may force the exception, and the runs with a crash include the others.
             covered = self._search_with_crashes(self._share)
             if not has_avoided:

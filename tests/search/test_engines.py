@@ -29,7 +29,7 @@ from happysim import (
 from happysim.front import policy_options
 from happysim.model.note import NoteKind
 from happysim.programs.schedulers.node import _SEARCHES
-from happysim.search import engines
+from happysim.search import option_notes
 from happysim.spec.policy import POLICIES
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds
@@ -125,7 +125,7 @@ def test_every_option_is_obeyed_or_noted(subject, kind):
         bounds = Bounds(by=POLICIES[name](), **BOUNDS)
         lacking = {each for each in flags if each != "seed" and not hasattr(bounds.by, each)}
         wanted = expected_notes(name, subject, kind) & {*flags, *BOUNDS} | lacking
-        assert noted(engines.with_ignored(report, bounds, flags)[prop]) == wanted, name
+        assert noted(option_notes.with_ignored(report, bounds, flags)[prop]) == wanted, name
 
 
 def observed(prop, by, **bounds):

@@ -15,7 +15,6 @@ from typing import Any, NamedTuple
 
 from happysim.sandbox.watchdog import interruptible
 from happysim.search.checked_search import Progress
-from happysim.search.engines import symmetry_notes
 from happysim.search.liveness.graph import ASKED, HOT
 from happysim.search.liveness.graph_search import (
     DeadStateRuns,
@@ -24,6 +23,7 @@ from happysim.search.liveness.graph_search import (
     seeks_dead_states,
 )
 from happysim.search.liveness.temporal_search import TemporalSearch
+from happysim.search.option_notes import symmetry_notes
 from happysim.spec.evidence import Evidence
 from happysim.spec.policy import LivenessSearch, Policy, capabilities
 from happysim.spec.property import Property, PropertyError

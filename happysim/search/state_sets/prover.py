@@ -13,7 +13,7 @@ from happysim.kernel.state_sets.contract import Counts
 from happysim.model.note import Note, info
 from happysim.sandbox.watchdog import AbandonedCall, abandoning_calls
 from happysim.search.checked_search import CheckedSearch
-from happysim.search.engines import symmetry_notes
+from happysim.search.option_notes import symmetry_notes
 from happysim.search.property_checker import bound
 from happysim.search.runs import work as prices
 from happysim.search.state_sets.attempt import Attempt, Findings

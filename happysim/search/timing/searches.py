@@ -12,8 +12,8 @@ from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice, unlimited
 from happysim.model.note import assumption, info
 from happysim.search.checked_search import CheckedSearch
-from happysim.search.engines import symmetry_notes
 from happysim.search.liveness.stuck_search import has_timers, stuck_work
+from happysim.search.option_notes import symmetry_notes
 from happysim.search.outlook import Frontier
 from happysim.search.runs import work as prices
 from happysim.search.timing.guided_runs import GuidedRuns

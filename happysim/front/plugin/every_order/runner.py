@@ -30,7 +30,7 @@ from happysim.front.policy_options import policy_text
 from happysim.front.pytest_plugin import FAILURE, MARK
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.programs.errors import ProgramError
-from happysim.search.engines import ignored
+from happysim.search.option_notes import ignored
 
 _UNSUPPORTED = (ProgramError, DeterminismError, NotReproduced)
 # Each example of a Hypothesis test gets the state budget of `--every-order` divided by this.
