@@ -125,7 +125,7 @@ class _RandomRun(ServerRun):
         self, runs: list[Instance], draw: Draw, records: bool, servers: list[ProgramConfig]
     ) -> None:
         super().__init__(runs, draw.seed, servers)
-        self.app, self.draw, self.records = runs[0], draw, records
+        self.app, self.drawn, self.records = runs[0], draw, records
         self.steps: list[Step] = []
         self.requests = self.opportunities = self.restarts = 0
         self.was_interrupted = False
@@ -135,7 +135,7 @@ class _RandomRun(ServerRun):
 
     def boots(self) -> int:
         # The program's entropy depends on this count.
-        return 2 * self.draw.entropy + self.restarts
+        return 2 * self.drawn.entropy + self.restarts
 
     def choose(self, options: Sequence[_T]) -> _T:
         """Pick one of `options`. Preempt a thread only while several requests are in progress."""
@@ -163,7 +163,7 @@ class _RandomRun(ServerRun):
         A thread switch takes no time, so threads interleave only if events are simultaneous. With
         seed 0 they alternate, which makes two identical requests both read before either writes.
         """
-        seed = self.draw.seed
+        seed = self.drawn.seed
         if not seed:
             return self.now + least, 0
         disorder = _DISORDERS[(seed - 1) % len(_DISORDERS)]
@@ -205,8 +205,8 @@ class _RandomRun(ServerRun):
             pending = run.loop.pending[what][0]
             step = Step(pending.text, is_routine=not pending.is_timer)
         self._take(step, kind, what)
-        if self.draw.interrupted == self.requests - 1 and not self.was_interrupted:
-            if self.draw.crashes:
+        if self.drawn.interrupted == self.requests - 1 and not self.was_interrupted:
+            if self.drawn.crashes:
                 self._perhaps_crash()
             elif (tasks := run.cancellable()) and self._is_due():
                 self._take(Step(cancel_text(tasks[0])), CANCEL, tasks[0]._happysim_number)
@@ -225,7 +225,7 @@ class _RandomRun(ServerRun):
                 replies and f" => {replies}"
             )
             self.steps.append(Step(f"{text}{line and f' ({line})'}"))
-        is_served = self.draw.crashes and self.draw.interrupted == self.requests - 1
+        is_served = self.drawn.crashes and self.drawn.interrupted == self.requests - 1
         has_changed = given.request and move.after is not move.before
         if is_served and has_changed and not self.was_interrupted and self._is_due():
             self._restart("crash", self._disk(), loses=False)
@@ -237,7 +237,7 @@ class _RandomRun(ServerRun):
 
     def _is_due(self) -> bool:
         """Count a point at which to cancel or crash. Return True if it is the chosen one."""
-        self.was_interrupted = self.opportunities == self.draw.at
+        self.was_interrupted = self.opportunities == self.drawn.at
         self.opportunities += 1
         return self.was_interrupted
 
@@ -282,7 +282,7 @@ class _RandomRun(ServerRun):
         super()._step(self.app, kind, what)
         # The first run reads best if the app finishes with each event before the next one comes.
         for _ in range(_TURNS_AT_ONCE):
-            if self.draw.seed or self.draw.interrupted is not None or not self.app.is_busy:
+            if self.drawn.seed or self.drawn.interrupted is not None or not self.app.is_busy:
                 break
             super()._step(self.app, GO_ON, None)
         if self.preempted is not None:
