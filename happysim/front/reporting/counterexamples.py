@@ -1,11 +1,20 @@
-"""Draws a counterexample, and folds a long one."""
+"""Draws the run of a verdict as a diagram that fits on a screen.
+
+`trace/render/diagram.py` draws whichever steps it is given. This module adds what explains the
+verdict, such as the values that the property has read, and chooses the steps. It takes the first of
+these that fits:
+
+1. All steps.
+2. The steps that the violation depends on, as `outline_of` ranks them. The others are folded.
+3. As many of those as fit if their texts are cut short.
+"""
 
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from functools import cache, partial
+from functools import cached_property
 from importlib import import_module
 from itertools import islice
 from typing import Any
@@ -31,22 +40,28 @@ from happysim.trace.render.values_read import last_values
 
 # The most lines of a diagram with its conclusion. With all else that a command prints about a
 # failure, they are at most 100.
-DIAGRAM_LINES_MAX, _REPORT_LINES_MAX = 80, 100
+DIAGRAM_LINES_MAX = 80
+_REPORT_LINES_MAX = 100
 # A run of up to so many steps is folded only if it does not fit.
 _SHORT_MAX = 40
 # The most steps that are drawn of a run that is not minimal, and the least of any run.
-_STEPS_MAX, _STEPS_MIN = 30, 5
+_STEPS_MAX = 30
+_STEPS_MIN = 5
 # More routine steps than this are folded if time passes in them.
 _ROUTINE_MAX = 5
 # One in so many steps of an abridged diagram keeps its details.
 _DETAILED_SHARE = 4
 # The most characters of the values that the property reads, and of each.
-_READ_MAX, _VALUE_MAX = 400, 100
+_READ_MAX = 400
+_VALUE_MAX = 100
 _ABRIDGED = " (abridged; `happysim show TRACE` draws all)"
 _DEAD = "stuck from here on; one run without new faults continues:"
 _GOES_ON = "the run continues without new faults:"
 # The most undelivered messages that are named below one step, and the most characters of each.
-_UNDELIVERED_MAX, _MESSAGE_MAX = 2, 60
+_UNDELIVERED_MAX = 2
+_MESSAGE_MAX = 60
+
+_LinesByStep = Mapping[int, Sequence[str]]
 
 
 def show(verdict: Verdict | Run, *, fold: bool = True, **look: Any) -> str:
@@ -91,56 +106,109 @@ def drawing(
     violation. The last call of `render` draws the chosen steps.
     """
     if not isinstance(verdict, Broken | Holds) or verdict.schedule is None:
-        whole = [each for each in verdict.notes if getattr(each, "detail", None) is Suite]
-        return plain("\nnote: ".join([f"{verdict.of.name}: {verdict}", *whole]))
-    run = run_of(verdict)
-    if isinstance(verdict, Broken) and (reason or run.wrong == ""):
-        # The reason of a timed property covers the whole period in which it was not satisfied.
-        run = replace(run, wrong=reason or verdict.reason)
-    dead, run = len(run.schedule), with_aftermath(run, verdict)
-    is_stuck = (verdict.broken and verdict.of.is_of_liveness) or run.stall is not None
-    has_programs, given = run.world.tables.has_programs, look.pop("below", None)
-    is_open = is_stuck and not has_programs and (run.stall is not None or has_times(verdict))
-    is_long = has_times(verdict) or dead > _STEPS_MAX
-    if verdict.broken and (is_open or ((is_long or has_programs) and run.wrong == "")):
-        run = _with_values(run, verdict)
-    # The reason is printed in full below the run.
-    heading = replace(verdict, reason="") if isinstance(verdict, Broken) else verdict
-    start = f", from the initial state {verdict.start!r}" if verdict.start else ""
-    if given is None:  # A search has muted adopted objects, so their output is shown here.
-        given = import_module("happysim.front.debugging.step_notes").output_of_adopted(run)
-    is_decided = verdict.broken and is_long and dead and not (is_stuck or has_programs)
-    if is_decided and (inputs := _listed(last_inputs(run))):
-        given = {**given, dead: [*given.get(dead, ()), f"with {inputs}"]}
-    undelivered = never_taken(run) if is_open else {}
-    fate = "not delivered" if run.stall is None else "still in flight"
-    outline = cache(partial(outline_of, run, verdict.of, dead))
+        suite_notes = [note for note in verdict.notes if getattr(note, "detail", None) is Suite]
+        return plain("\nnote: ".join([f"{verdict.of.name}: {verdict}", *suite_notes]))
+    picture = _Picture(verdict, reason, render, look)
+    return picture.draw() if is_whole else _fitted(picture, lines, spare)
 
-    def draw(shown: Container[int] | None = None, note: str = "", **more: Any) -> str:
-        below = {number: [*each] for number, each in given.items()}
-        for number, messages in undelivered.items():
-            if number <= dead and (shown is None or number in shown or not number):
+
+class _Picture:
+    """The run of a `verdict` with its explanations. `draw` draws any choice of its steps.
+
+    Attributes:
+        run: The run. One that is stuck is continued past its violation, to show the damage.
+        length: The number of its steps up to the violation.
+    """
+
+    def __init__(
+        self, verdict: Broken | Holds, reason: str, render: Callable[..., str], look: dict[str, Any]
+    ) -> None:
+        self.verdict = verdict
+        self._render = render
+        self._look = look
+
+        run = run_of(verdict)
+        if isinstance(verdict, Broken) and (reason or run.wrong == ""):
+            # The reason of a timed property covers the whole period in which it was not satisfied.
+            run = replace(run, wrong=reason or verdict.reason)
+        self.length = len(run.schedule)
+        run = with_aftermath(run, verdict)
+
+        self.has_programs = run.world.tables.has_programs
+        is_stuck = (verdict.broken and verdict.of.is_of_liveness) or run.stall is not None
+        is_long = has_times(verdict) or self.length > _STEPS_MAX
+        # Nodes that stop short of their goal, without a cycle of steps that would show why.
+        stops_short = (
+            is_stuck and not self.has_programs and (run.stall is not None or has_times(verdict))
+        )
+        lacks_reason = run.wrong == "" and (is_long or self.has_programs)
+        if verdict.broken and (stops_short or lacks_reason):
+            run = _with_values(run, verdict)
+        self.run = run
+
+        # By the number of a step: the lines to print below it.
+        self._below: dict[int, Sequence[str]] = dict(_lines_below(run, look.pop("below", None)))
+        if verdict.broken and is_long and self.length and not (is_stuck or self.has_programs):
+            # The fields that the last step has read may have been set in steps that are folded.
+            self._add_last_inputs()
+        self._undelivered = never_taken(run) if stops_short else {}
+
+    def _add_last_inputs(self) -> None:
+        if inputs := _listed(last_inputs(self.run)):
+            self._below[self.length] = [*self._below.get(self.length, ()), f"with {inputs}"]
+
+    @cached_property
+    def outline(self) -> Outline:
+        """The steps and fields that matter most."""
+        return outline_of(self.run, self.verdict.of, self.length)
+
+    def draw(self, shown: Container[int] | None = None, note: str = "", **options: Any) -> str:
+        """Draw the steps `shown`, by default all, with `options` of `diagram`.
+
+        `note` ends the title.
+        """
+        below = self._below_steps(shown)
+        options["dead"] = self.length
+        options["read"] = self.outline.fields if self.run.stall else ()
+        return self._render(
+            self.run,
+            title=f"{self._title()}{note}",
+            shown=shown,
+            below=below,
+            ending="broken" if self.verdict.broken else "reached",
+            **(self._look | options),
+        )
+
+    def _title(self) -> str:
+        verdict = self.verdict
+        # The reason is printed in full below the run.
+        heading = replace(verdict, reason="") if isinstance(verdict, Broken) else verdict
+        start = f", from the initial state {verdict.start!r}" if verdict.start else ""
+        return f"{verdict.of.name}: {heading}{start}"
+
+    def _below_steps(self, shown: Container[int] | None) -> dict[int, list[str]]:
+        """Return the lines below each step, by its number, for a diagram of the steps `shown`."""
+        below = {number: list(lines) for number, lines in self._below.items()}
+        fate = "not delivered" if self.run.stall is None else "still in flight"
+        for number, messages in self._undelivered.items():
+            # Number 0 is the initial state, which is always drawn.
+            is_drawn = shown is None or number in shown or number == 0
+            if is_drawn and number <= self.length:
                 below.setdefault(number, []).extend(_undelivered_lines(messages, fate))
-        goes_on = _DEAD if run.stall else _GOES_ON
-        below.setdefault(dead, []).extend([goes_on] if dead < len(run.schedule) else [])
-        more |= {"dead": dead, "read": outline().fields if run.stall else ()}
-        title = f"{verdict.of.name}: {heading}{start}{note}"
-        ending = "broken" if verdict.broken else "reached"
-        return render(run, title=title, shown=shown, below=below, ending=ending, **look | more)
+        below_violation = below.setdefault(self.length, [])
+        if self.length < len(self.run.schedule):
+            below_violation.append(_DEAD if self.run.stall else _GOES_ON)
+        return below
 
-    if is_whole:
-        return draw()
-    # The routine steps of an untimed run were not shrunk away, so they are needed.
-    needed = range(0 if has_times(verdict) else dead, 0, -1)
-    is_minimal = needed and (verdict.holds or verdict.minimal or verdict.shortest)
-    room = lines
-    most = lines if is_minimal or has_programs else _STEPS_MAX
-    is_short = len(run.schedule) <= min(len(needed) + _ROUTINE_MAX, most) and not cluster_of(run)
-    if dead == len(run.schedule) <= _SHORT_MAX:
-        is_short, most, room = True, _SHORT_MAX, lines + spare
-    if is_short and _height(text := draw()) <= room:
-        return text
-    return _cut(_folded(run, outline(), needed, most, draw, lines), lines)
+
+def _lines_below(run: Run, given: _LinesByStep | None) -> _LinesByStep:
+    """Return the lines that the caller has `given`, or else what adopted objects have printed."""
+    if given is not None:
+        return given
+    # A search has muted adopted objects, so their output is shown here.
+    step_notes = import_module("happysim.front.debugging.step_notes")
+    output: _LinesByStep = step_notes.output_of_adopted(run)
+    return output
 
 
 def _with_values(run: Run, verdict: Verdict) -> Run:
@@ -152,38 +220,92 @@ def _with_values(run: Run, verdict: Verdict) -> Run:
 
 
 def _listed(values: Iterable[str]) -> str:
-    return clip(", ".join(clip(readable(e), _VALUE_MAX, "...") for e in values), _READ_MAX, "...")
+    texts = (clip(readable(value), _VALUE_MAX, "...") for value in values)
+    return clip(", ".join(texts), _READ_MAX, "...")
 
 
-def _folded(
-    run: Run, outline: Outline, needed: range, most: int, draw: Callable[..., str], lines: int
-) -> str:
-    """Return the diagram of `run` with as much as fits into `lines`, and at most `most` steps.
+def _fitted(picture: _Picture, lines: int, spare: int) -> str:
+    """Draw as much of `picture` as fits into `lines`, or all of a short run with `spare` more."""
+    verdict = picture.verdict
+    steps = len(picture.run.schedule)
+    # The routine steps of an untimed run were not shrunk away, so they are needed.
+    needed = _last_first(0 if has_times(verdict) else picture.length)
+    is_minimal = bool(needed) and (isinstance(verdict, Holds) or _is_shrunk(verdict))
+    steps_max = lines if is_minimal or picture.has_programs else _STEPS_MAX
+    is_mostly_needed = steps <= min(len(needed) + _ROUTINE_MAX, steps_max)
+    tries_whole = is_mostly_needed and not cluster_of(picture.run)
+    room = lines
+    if steps == picture.length and steps <= _SHORT_MAX:
+        tries_whole = True
+        steps_max = _SHORT_MAX
+        room = lines + spare
+    if tries_whole:
+        text = picture.draw()
+        if _height(text) <= room:
+            return text
+    return _cut(_folded(picture, needed, steps_max, lines), lines)
 
-    Routine steps go first, unless they are `needed`. Then texts are cut short, and then the steps
-    go that `outline` ranks last. `draw` takes the steps to show, a note for the title and options
-    of `diagram`.
-    """
-    every, is_cluster = range(len(run.schedule), 0, -1), cluster_of(run) is not None
-    is_routine = sum(each not in needed for each in outline.routine) > _ROUTINE_MAX
-    rest = needed if is_routine or len(every) > most else every
-    more = () if is_cluster or len(rest) > most else rest
-    ranked = [*dict.fromkeys([*outline.ranked, *more])]
-    ranked = ranked if run.world.tables.has_programs else ranked[:most]
-    whole = {*every} - {*outline.routine} if is_cluster else {*ranked}
-    note = _ABRIDGED if len(whole) < len(every) and not is_cluster else ""
-    if (len(whole) <= _STEPS_MAX or not is_cluster) and _height(text := draw(whole, note)) <= lines:
+
+def _is_shrunk(verdict: Broken) -> bool:
+    return verdict.minimal or verdict.shortest
+
+
+def _last_first(steps: int) -> range:
+    """Return the numbers of the first `steps` steps, in descending order."""
+    return range(steps, 0, -1)
+
+
+def _folded(picture: _Picture, needed: range, steps_max: int, lines: int) -> str:
+    """Draw the steps of `picture` that matter, or else as many as fit into `lines` if cut short."""
+    ranked = _ranked_steps(picture, needed, steps_max)
+    steps = len(picture.run.schedule)
+    if cluster_of(picture.run) is not None:
+        # In a cluster of programs, a routine step only carries a message, so nothing is lost.
+        shown = set(_last_first(steps)) - set(picture.outline.routine)
+        text = picture.draw(shown) if len(shown) <= _STEPS_MAX else None
+        size_max = min(len(ranked), steps_max)
+    else:
+        shown = set(ranked)
+        text = picture.draw(shown, _ABRIDGED if len(shown) < steps else "")
+        size_max = 2 * len(ranked)
+    if text is not None and _height(text) <= lines:
         return text
 
-    def abridged(size: int) -> str:
-        """Draw `size` steps briefly. The first are in detail, and one more for each beyond all."""
-        # A short run shows all its steps before it shows details.
-        least = 1 if len(every) <= _SHORT_MAX else min(size, len(ranked)) // _DETAILED_SHARE
-        detailed = ranked[: max(size - len(ranked), least)]
-        return draw({*ranked[:size]}, _ABRIDGED, brief=outline.fields, detailed=detailed)
+    # The height grows with the size, so a binary search finds the greatest size that fits.
+    sizes = range(_STEPS_MIN + 1, size_max + 1)
+    fitting = bisect_right(sizes, lines, key=lambda size: _height(_abridged(picture, ranked, size)))
+    return _abridged(picture, ranked, _STEPS_MIN + fitting)
 
-    sizes = range(_STEPS_MIN + 1, (min(len(ranked), most) if is_cluster else 2 * len(ranked)) + 1)
-    return abridged(_STEPS_MIN + bisect_right(sizes, lines, key=lambda e: _height(abridged(e))))
+
+def _ranked_steps(picture: _Picture, needed: range, steps_max: int) -> list[int]:
+    """Return the numbers of the steps to draw, the most important first.
+
+    They are those that the violation depends on, and then the others if there are few. Many routine
+    steps are left out, unless they are `needed`.
+    """
+    outline = picture.outline
+    all_steps = _last_first(len(picture.run.schedule))
+    needless_routine = [number for number in outline.routine if number not in needed]
+    is_too_long = len(needless_routine) > _ROUTINE_MAX or len(all_steps) > steps_max
+    others = needed if is_too_long else all_steps
+    if cluster_of(picture.run) is not None or len(others) > steps_max:
+        others = range(0)
+    ranked = list(dict.fromkeys([*outline.ranked, *others]))
+    return ranked if picture.has_programs else ranked[:steps_max]
+
+
+def _abridged(picture: _Picture, ranked: list[int], size: int) -> str:
+    """Draw the first `size` of the steps `ranked` with short texts, but the very first in detail.
+
+    If `size` is more than there are steps, each further unit gives one more step its details.
+    """
+    if len(picture.run.schedule) <= _SHORT_MAX:
+        detailed_min = 1  # A short run shows all its steps before it shows details.
+    else:
+        detailed_min = min(size, len(ranked)) // _DETAILED_SHARE
+    detailed = ranked[: max(size - len(ranked), detailed_min)]
+    shown = set(ranked[:size])
+    return picture.draw(shown, _ABRIDGED, brief=picture.outline.fields, detailed=detailed)
 
 
 def _height(text: str) -> int:
@@ -192,7 +314,8 @@ def _height(text: str) -> int:
 
 def _cut(text: str, most: int) -> str:
     """Leave out the middle of `text` if it has more than `most` lines."""
-    lines, half = text.split("\n"), (most - 1) // 2
+    lines = text.split("\n")
+    half = (most - 1) // 2
     if len(lines) > most:
         lines[half:-half] = [f"... {len(lines) - 2 * half} lines{_ABRIDGED}"]
     return "\n".join(lines)

@@ -69,9 +69,9 @@ class Scatter(_Rounds):
         self._calls = self._pick((2, 4, 8, 12))
         self._pauses: dict[str, float] = {}
 
-    def time_of_call(self, client: str, made: int) -> int:
+    def time_of_call(self, client: str, calls_made: int) -> int:
         """Let each client call at a pace of its own."""
-        if made >= self._calls:
+        if calls_made >= self._calls:
             return self.faults_until + self._unit
         pause = self._pauses.setdefault(client, self._pick((0, 0.03, 0.1, 0.3, 1)) * self._least)
         return max(self.now, self._period.begin) + int(2 * pause * self._draw())
@@ -137,13 +137,13 @@ class Chase(_Rounds):
         self._states: dict[str, Any] = {}
         self._values: dict[str, list[object]] = {}
 
-    def time_of_call(self, client: str, made: int) -> int:
+    def time_of_call(self, client: str, calls_made: int) -> int:
         """See `ProgramRun`."""
-        if made < self._prompted.get(client, 0):
+        if calls_made < self._prompted.get(client, 0):
             return 0
         if self._calls_only_on_change:
             return self.now + int(16 * self._unit * self._draw())
-        return super().time_of_call(client, made)
+        return super().time_of_call(client, calls_made)
 
     def _step(self, kind: Any, process: Any, *rest: Any) -> None:
         super()._step(kind, process, *rest)
