@@ -34,8 +34,9 @@ from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario, Turn
+from happysim.spec.search_size import Unit
 from happysim.spec.seen_states import HASHES, note_states, sample_of
-from happysim.spec.verdict import Broken, Verdict
+from happysim.spec.verdict import Broken, Verdict, found_after
 
 # Each job has twice the size of the last, up to this many times that of the first.
 _SIZE_MAX = 8
@@ -184,6 +185,7 @@ class Job:
                 part = Part(seed, size << number - restarts)
                 with skipping(failures.is_known):
                     report, work = self._explore(part, deadline, progress)
+                report = self._with_sizes(report)
                 total = report if total is None else with_job(total, report)
                 is_stopped = report.stopped not in ENDED_BY_ITSELF
                 if failures.take(report):
@@ -201,6 +203,12 @@ class Job:
         assert total is not None
         total = replace(total, stopped=report.stopped)
         return JobResult(total, sample_of(hashes), tuple(failures.distinct), part)
+
+    def _with_sizes(self, report: Report) -> Report:
+        """Return `report` with the jobs up to this one as the size of each violation's search."""
+        verdicts = report.verdicts.items()
+        sized = {prop: found_after(verdict, self.number, Unit.JOBS) for prop, verdict in verdicts}
+        return replace(report, verdicts=sized)
 
     def steps_to_hang(self, part: Part, seconds: float) -> Broken | None:
         """Repeat the `part` of this job that hung, and return the run to that call, if it can."""

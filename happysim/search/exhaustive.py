@@ -36,8 +36,9 @@ from happysim.search.traversal import Traversal
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.search_size import Unit
 from happysim.spec.suite import is_of_suite
-from happysim.spec.verdict import Verdict
+from happysim.spec.verdict import Verdict, found_after
 from happysim.worlds.world import World
 
 # The ways to store a visited state; see `bfs`.
@@ -208,7 +209,7 @@ class Exhaustive(CheckedSearch):
             last = max(finding.at for finding in found.values())
             exploration.path = self.visit_again(plan, last).path
         return {
-            prop: self.verdict_found(prop, finding, exploration, is_shortest)
+            prop: self.verdict_found(prop, finding, exploration, plan, is_shortest)
             for prop, finding in found.items()
         }
 
@@ -288,7 +289,7 @@ class Exhaustive(CheckedSearch):
                 return self.decided[prop]
             asked = time.perf_counter()
             visited = self.visit_again(again, finding.at)
-            made = self.verdict_found(prop, finding, visited, is_shortest=not plan.depth_first)
+            made = self.verdict_found(prop, finding, visited, plan, not plan.depth_first)
             spent += time.perf_counter() - asked
             return made
 
@@ -372,11 +373,19 @@ class Exhaustive(CheckedSearch):
         return visited
 
     def verdict_found(
-        self, prop: Property, finding: Finding, exploration: Exploration, is_shortest: bool
+        self,
+        prop: Property,
+        finding: Finding,
+        exploration: Exploration,
+        plan: Plan,
+        is_shortest: bool,
     ) -> Verdict:
         """Return the verdict on a property that was violated or reached."""
         start, schedule = self._schedule_to(finding, exploration)
-        return self.verdict(prop, finding, schedule, start, shortest=is_shortest)
+        verdict = self.verdict(prop, finding, schedule, start, shortest=is_shortest)
+        if plan.depth_first and not is_shortest:
+            return found_after(verdict, finding.at + 1, Unit.STATES)
+        return found_after(verdict, len(schedule), Unit.LEVELS)
 
     def _schedule_to(
         self, finding: Finding, exploration: Exploration

@@ -32,9 +32,10 @@ from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.search_size import Unit
 from happysim.spec.stop_reason import stop_in
 from happysim.spec.suite import is_of_suite
-from happysim.spec.verdict import Broken, Unknown, Verdict
+from happysim.spec.verdict import Broken, Unknown, Verdict, found_after, lacks_size
 from happysim.worlds.confirmation import confirm
 from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp
 
@@ -138,7 +139,7 @@ def run_job(scenario: Scenario, job: Job, progress: Progress | None) -> Report:
         try:
             counted = counted_by(seen := RunsSeen(), bounds)
             report = bounds.by.explore(scenario, properties, counted, progress)
-            report = _with_evidence(report, seen, bounds.budget)
+            report = _with_evidence(_with_sizes(report, bounds.by), seen, bounds.budget)
             if not capabilities(bounds.by).confirms_schedules:
                 _confirm_all(scenario, report)
             report = _with_merges_audited(scenario, with_samples(report, bounds, progress))
@@ -163,6 +164,20 @@ def run_job(scenario: Scenario, job: Job, progress: Progress | None) -> Report:
                     "history=False, but a property or `within` reads the history; leave it out"
                 ) from None
             bounds = replace(bounds, history=True)
+
+
+def _with_sizes(report: Report, policy: Policy) -> Report:
+    """Return `report` with its totals as the size of each counterexample that has none.
+
+    A user's strategy records none. Totals do not count if a clock or the memory has set them.
+    """
+    is_repeatable = report.stopped in (None, "done", "runs", "worlds", "budget")
+    lacking = [prop for prop, verdict in report.verdicts.items() if lacks_size(verdict)]
+    if not (lacking and is_repeatable) or capabilities(policy).has_schedule:
+        return report
+    amount, unit = (report.runs, Unit.RUNS) if report.runs else (report.worlds, Unit.STATES)
+    sized = {prop: found_after(report[prop], amount, unit) for prop in lacking}
+    return replace(report, verdicts={**report.verdicts, **sized})
 
 
 def _begin_budget(scenario: Scenario, budget: Budget | None) -> None:

@@ -50,10 +50,11 @@ from happysim.spec.exception_rule import is_ignored_exception
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.search_size import Unit
 from happysim.spec.seen_states import note_states
 from happysim.spec.stop_reason import after_runs
 from happysim.spec.suite import advice, is_of_suite
-from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
+from happysim.spec.verdict import Broken, Holds, Unknown, Verdict, found_after
 from happysim.spec.witness import in_runs, is_companion
 from happysim.worlds.program_forms import in_form
 
@@ -449,7 +450,8 @@ class RunSeries:
         course = course_of(simulation, prop, world, knobs, self.policy.faults)
         if prop.sort is Sort.EVENTUALLY and isinstance(knobs.calm, DefaultCalm):
             course = replace(course, has_overtime=True)
-        return Broken(of, reason=reason, schedule=schedule, start=start, notes=notes, course=course)
+        found = Broken(of, reason, schedule, start, notes=notes, course=course)
+        return found_after(found, number + 1, Unit.RUNS)
 
     def _causes(self, prop: Property, result: RunResult | None) -> list[Note]:
         """Return a warning for each thread or task that died in a run that missed a goal."""

@@ -142,6 +142,7 @@ class Report:
         is_simulated: True if the runs were in virtual time.
         evidence: What happened in the runs of a suite's scenario or of programs, or None.
         jobs: What the jobs of a long check have added, or None.
+        levels: The length up to which a breadth-first search has tried all runs, or 0.
     """
 
     scenario: Scenario
@@ -168,6 +169,7 @@ class Report:
     is_simulated: bool = False
     evidence: Evidence | None = None
     jobs: JobTotals | None = None
+    levels: int = field(default=0, compare=False, repr=False)
 
     def __post_init__(self) -> None:
         notes = as_notes(self.warnings, NoteKind.WARNING)

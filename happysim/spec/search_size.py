@@ -9,18 +9,20 @@ from __future__ import annotations
 import enum
 from dataclasses import dataclass
 
+from happysim.content.plain_text import count_of
+
 
 class Unit(enum.Enum):
     """What a search counts. The values are saved in traces."""
 
     # A breadth-first search or a solver has tried all runs up to a length.
-    LEVELS = "levels"
+    LEVELS = "level"
     # Any other exhaustive search.
-    STATES = "states"
-    # Random and guided runs, which differ in length.
-    STEPS = "steps"
-    # Simulations, and a suite's own executions.
-    RUNS = "runs"
+    STATES = "state"
+    # Random, guided or simulated runs.
+    RUNS = "run"
+    # The jobs of a long check, which follow a whole ordinary one.
+    JOBS = "job"
 
 
 @dataclass(frozen=True)
@@ -31,5 +33,4 @@ class SearchSize:
     unit: Unit
 
     def __str__(self) -> str:
-        noun = self.unit.value.removesuffix("s") if self.amount == 1 else self.unit.value
-        return f"{self.amount} {noun}"
+        return count_of(self.amount, self.unit.value)

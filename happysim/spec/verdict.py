@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from happysim.content.plain_text import count_of
 from happysim.model.choice import Choice
 from happysim.model.note import Note, NoteKind, as_notes, kind_of
+from happysim.spec.search_size import SearchSize, Unit
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -15,7 +16,6 @@ if TYPE_CHECKING:
     from happysim.model.link import Link
     from happysim.spec.liveness.stall import Stall
     from happysim.spec.property import Property
-    from happysim.spec.search_size import SearchSize
     from happysim.worlds.world import World
 
 
@@ -235,6 +235,22 @@ class Unknown(Verdict):
 
     def __str__(self) -> str:
         return f"Unknown ({self.reason})"
+
+
+_V = TypeVar("_V", bound=Verdict)
+
+
+def found_after(verdict: _V, amount: int, unit: Unit) -> _V:
+    """Return `verdict` with this size of its search, if it is a violation."""
+    if not isinstance(verdict, Broken):
+        return verdict
+    return replace(verdict, search_size=SearchSize(amount, unit))
+
+
+def lacks_size(verdict: Verdict) -> bool:
+    """Return whether `verdict` has a counterexample, but not the size of its search."""
+    is_counterexample = isinstance(verdict, Broken) and verdict.schedule is not None
+    return is_counterexample and getattr(verdict, "search_size", None) is None
 
 
 def _steps(schedule: tuple[Choice, ...]) -> str:

@@ -6,6 +6,7 @@ An untimed run goes to `search/shrinking/`, and a simulated one to `trace/timed/
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 
 from happysim.model.choice import Choice
@@ -46,7 +47,8 @@ def shrink_and_prove(
         # The longer run may shrink further.
         if not found or len(found[0].schedule) > SHORT_ENOUGH:
             found.append(shrink_in_time(verdict, **limits | {"seconds": deadline.seconds_left}))
-        return min(found, key=lambda each: len(each.schedule))
+        shortest = min(found, key=lambda each: len(each.schedule))
+        return replace(shortest, search_size=verdict.search_size)
     if quick and verdict.minimal:  # Its strategy has shrunk it.
         return verdict
     if initial_world(verdict.of.scenario, verdict.start).tables.has_programs:

@@ -36,7 +36,8 @@ from happysim.search.schedule import follow
 from happysim.spec.evidence import count_run
 from happysim.spec.property import Property
 from happysim.spec.report import Report
-from happysim.spec.verdict import Verdict
+from happysim.spec.search_size import Unit
+from happysim.spec.verdict import Verdict, found_after
 
 # The work before which no worker starts, and that for which the first episode runs alone.
 _WORK_ALONE, _WORK_FIRST = 7 * SECOND // 2, SECOND
@@ -328,6 +329,7 @@ class GuidedSearch:
                 return None
             raise NotReproduced.of(prop.name)
         verdict = search.verdict(prop, Finding(0, run.wrong), run.schedule, start)
+        verdict = found_after(verdict, self.runs, Unit.RUNS)
         return replace(verdict, notes=(info(f"found in guided run {self.runs:,}"),))
 
 

@@ -29,6 +29,7 @@ from happysim.spec.policy import LivenessSearch, Policy, capabilities
 from happysim.spec.property import Property, PropertyError
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.search_size import Unit
 from happysim.spec.stop_reason import INTERRUPTED, STOPPED, after_runs
 from happysim.spec.verdict import Unknown
 from happysim.spec.witness import in_runs
@@ -193,6 +194,7 @@ def _at_random(search: TemporalSearch, how: LivenessSearch) -> Unknown:
     timed = f" and {guided.summary}" if guided else ""
     result = f"no violation in {search.runs:,} random runs{timed}"
     search.runs = max(search.runs, counted.runs if counted else 0)
+    search.note_size(search.runs, Unit.RUNS)
     return Unknown(search.prop, reason=after_runs(result, done.stopped, runs=search.runs))
 
 

@@ -28,6 +28,7 @@ from happysim.search.runs.sampler import HEAD_START, Sampler, Searcher, Turn, ma
 from happysim.search.runs.side_jobs import SideJobs
 from happysim.search.runs.walk import RandomStrategy
 from happysim.spec.policy import LivenessSearch
+from happysim.spec.search_size import Unit
 from happysim.spec.stop_reason import Stop
 from happysim.spec.suite import advice
 from happysim.spec.verdict import Holds, Unknown, Verdict
@@ -283,6 +284,7 @@ class GraphSearch:
         search = self.search
         for _ in sampler.advance(work) if search.should_continue() else ():
             search.found |= sampler.found
+            search.note_size(sampler.runs, Unit.RUNS)
             if not self._wants_runs():
                 break
 

@@ -17,7 +17,8 @@ from happysim.spec.liveness.fairness import Liveness, eventual_synchrony
 from happysim.spec.liveness.recovery_search import RecoverySearch, recoveries_in
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
-from happysim.spec.verdict import Holds, Unknown, Verdict
+from happysim.spec.search_size import Unit
+from happysim.spec.verdict import Holds, Unknown, Verdict, found_after
 
 
 class RecoveryRuns:
@@ -64,7 +65,8 @@ class RecoveryRuns:
                     run = follow(search.starts[start], found.schedule, prop, skip_missing=True)
                 if run.wrong is not None:
                     finding = Finding(0, run.wrong)
-                    self.found[prop] = search.verdict(prop, finding, run.schedule, start)
+                    verdict = search.verdict(prop, finding, run.schedule, start)
+                    self.found[prop] = found_after(verdict, stuck.runs, Unit.RUNS)
             yield
 
     def report(self) -> Report:

@@ -33,8 +33,9 @@ from happysim.spec.liveness.stall import Suspicion
 from happysim.spec.property import Property, PropertyError
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.search_size import Unit
 from happysim.spec.suite import advice, is_of_suite
-from happysim.spec.verdict import Broken, Unknown, Verdict
+from happysim.spec.verdict import Broken, Unknown, Verdict, found_after, lacks_size
 from happysim.worlds.confirmation import confirm
 
 _TOO_EARLY = "the goal is reached from here if timers keep their delays"
@@ -100,6 +101,12 @@ class TemporalSearch(CheckedSearch):
         elif exploration.stopped is None and self.is_over_budget():
             exploration.stopped = "budget"
         return exploration.stopped is None
+
+    def note_size(self, amount: int, unit: Unit) -> None:
+        """Record this size of the search for each counterexample that has none yet."""
+        for prop, verdict in self.found.items():
+            if lacks_size(verdict):
+                self.found[prop] = found_after(verdict, amount, unit)
 
     def note_lasso(self, start: str, lasso: Lasso) -> None:
         confirm(self.starts[start], lasso.schedule)
@@ -261,6 +268,7 @@ class TemporalSearch(CheckedSearch):
     def conclude(self, otherwise: Verdict, *warnings: str) -> Report:
         """Return the report. `otherwise` is the verdict if there is no counterexample."""
         self.check_monitor_class()
+        self.note_size(self.exploration.worlds, Unit.STATES)
         questions = self.space.inside, self.space.good, self.space.asks
         if self.exploration.stopped != "interrupt":
             for each in questions:

@@ -38,9 +38,10 @@ from happysim.search.runs.work import budget_of_run_step
 from happysim.spec.evidence import count_run
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.search_size import Unit
 from happysim.spec.seen_states import note_states
 from happysim.spec.suite import is_of_suite
-from happysim.spec.verdict import Verdict
+from happysim.spec.verdict import Verdict, found_after
 
 # Starting and closing the programs costs about as much as this many steps.
 _START_WORK = 4
@@ -233,6 +234,7 @@ class CompleteRuns:
         for prop, finding in search.checker.findings.items():
             if prop not in self.found:
                 verdict = search.verdict(prop, finding, (*schedule,), [*search.starts][start])
+                verdict = found_after(verdict, self.runs, Unit.RUNS)
                 self.found[prop] = replace(verdict, notes=(how,))
 
 

@@ -42,7 +42,8 @@ from happysim.spec.policy import announcer_of
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
-from happysim.spec.verdict import Broken, Unknown, Verdict
+from happysim.spec.search_size import Unit
+from happysim.spec.verdict import Broken, Unknown, Verdict, found_after
 
 # The states of the first two searches. Each later one has `_GROWTH` times as many as the last.
 _FIRST_WORLDS, _SECOND_WORLDS, _GROWTH = 16, 128, 4
@@ -255,7 +256,12 @@ class ProgramRounds:
             explored = traversal.finish()
         report = report_of(search, plan, replace(explored, stopped=stopped))
         verdicts = report.verdicts.items()
-        return report, {p: v for p, v in verdicts if getattr(v, "schedule", None) is not None}
+        found = {p: v for p, v in verdicts if getattr(v, "schedule", None) is not None}
+        if scenario is not self.scenario:  # The levels of a narrowed search are much smaller.
+            for prop in found.keys() & search.checker.findings.keys():
+                states = search.checker.findings[prop].at + 1
+                found[prop] = found_after(found[prop], states, Unit.STATES)
+        return report, found
 
     def _advance_in_turns(self, search: Exhaustive, traversal: Search, worlds: int) -> str | None:
         """Advance `traversal`, with turns for the timed runs. Return why it has stopped early."""

@@ -24,8 +24,9 @@ from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario, Turn
+from happysim.spec.search_size import Unit
 from happysim.spec.stop_reason import INTERRUPTED
-from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
+from happysim.spec.verdict import Broken, Holds, Unknown, Verdict, found_after
 
 # Without a budget, sampling ends after this many samples, or after this many steps.
 _SAMPLES, _STEPS = 100, 3000
@@ -80,7 +81,8 @@ class Samples:
             if getattr(verdict, "schedule", None) is not None and prop not in self.found:
                 if isinstance(verdict, Broken):
                     verdict = replace(verdict, shortest=False)  # noqa: PLW2901
-                self.found[prop] = replace(verdict, notes=(info("found by sampling random draws"),))
+                noted = replace(verdict, notes=(info("found by sampling random draws"),))
+                self.found[prop] = found_after(noted, self.count, Unit.RUNS)
         return report.stopped
 
 

@@ -26,7 +26,8 @@ from happysim.search.strategies.pct import pct
 from happysim.search.strategies.uniform import uniform
 from happysim.spec.property import Property
 from happysim.spec.report import Report
-from happysim.spec.verdict import Verdict
+from happysim.spec.search_size import Unit
+from happysim.spec.verdict import Verdict, found_after
 
 _STRATEGIES: dict[str, Callable[..., RandomRuns]] = {
     "delays": delays,
@@ -176,6 +177,7 @@ class MixedRuns:
 
     def _note(self, prop: Property, verdict: Verdict, strategy: str) -> None:
         how = f"found in random run {self.runs + 1:,} of the portfolio, by {strategy}"
+        verdict = found_after(verdict, self.runs + 1, Unit.RUNS)
         self.found[prop] = replace(verdict, notes=(info(how),))
 
 

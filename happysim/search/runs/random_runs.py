@@ -29,8 +29,9 @@ from happysim.spec.policy import LivenessSearch
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.search_size import Unit
 from happysim.spec.stop_reason import after_runs
-from happysim.spec.verdict import Unknown, Verdict
+from happysim.spec.verdict import Unknown, Verdict, found_after
 
 _RUNS_PER_TICK = 16
 
@@ -89,10 +90,16 @@ class RandomRuns(TablePolicy):
         search = CheckedSearch(scenario, properties, bounds)
         schedules: Schedules = {}
         announcements = Announcements(progress)
+        found_in: dict[Property, int] = {}
 
         def verdict_on(prop: Property) -> Verdict:
             start, schedule = schedules[prop]
-            return search.verdict(prop, search.checker.findings[prop], schedule, start)
+            verdict = search.verdict(prop, search.checker.findings[prop], schedule, start)
+            return found_after(verdict, found_in[prop], Unit.RUNS) if prop in found_in else verdict
+
+        def note_findings(runs: int) -> None:
+            for prop in schedules:
+                found_in.setdefault(prop, runs)
 
         def report_progress(found: Exploration) -> None:
             if progress is not None:
@@ -101,7 +108,7 @@ class RandomRuns(TablePolicy):
 
         with search.setting_uses_up(), ExitStack() as stack, interruptible(PATIENCE_SECONDS):
             walks = ParallelWalks(self, search, schedules, self.workers, stack)
-            exploration, runs = _make_runs(walks, self, bounds, report_progress)
+            exploration, runs = _make_runs(walks, self, bounds, report_progress, note_findings)
         verdicts = {
             prop: verdict_on(prop) if prop in schedules else _undecided(prop, runs, exploration)
             for prop in search.properties
@@ -153,11 +160,15 @@ def _undecided(prop: Property, runs: int, exploration: Exploration) -> Unknown:
 
 
 def _make_runs(
-    walks: Walks, policy: RandomRuns, bounds: Bounds, progress: Progress
+    walks: Walks,
+    policy: RandomRuns,
+    bounds: Bounds,
+    progress: Progress,
+    after_run: Callable[[int], None],
 ) -> tuple[Exploration, int]:
     """Make the runs of `policy` until all properties are decided or a limit is reached.
 
-    Return their counts, and the number of runs.
+    Return their counts, and the number of runs. `after_run` gets that number after each.
     """
     found, runs = Exploration(), 0
     began = time.perf_counter()
@@ -170,6 +181,7 @@ def _make_runs(
         for number in range(policy.runs):
             walks.run(number, policy)
             runs = number + 1
+            after_run(runs)
             if walks.stopped:
                 break
             if bounds.seconds is not None and time.perf_counter() - began > bounds.seconds:

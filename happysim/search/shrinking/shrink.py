@@ -155,4 +155,5 @@ def shrink_untimed(
         search.search_locally(min(EFFORT_MAX, effort_max - search.effort))
     last = search.shrunk()
     last = replace(last, shortest=best.shortest or len(last.schedule) <= 1)
+    last = replace(last, search_size=found.search_size)
     return with_timer_note(deadline.noted(first_valid(last, deleted, found)))

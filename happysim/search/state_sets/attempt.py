@@ -32,7 +32,8 @@ from happysim.search.state_sets.model import Mode, Model, repeats_all
 from happysim.search.state_sets.region import Declined, Region
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, PropertyError, Sort
-from happysim.spec.verdict import Verdict
+from happysim.spec.search_size import Unit
+from happysim.spec.verdict import Verdict, found_after
 
 # With more pending copies of one message, the exact mode is taken to be endless.
 _COPIES_MAX = 32
@@ -199,6 +200,7 @@ class Attempt:
                 run.worlds[-1].choices()  # This raises the `ProtocolError` of a next step.
             return False
         verdict = search.verdict(prop, Finding(0, run.wrong), run.schedule, start)
+        verdict = found_after(verdict, len(run.schedule), Unit.LEVELS)
         self._findings.verdicts[prop] = replace(verdict, notes=(_ORIGIN,))
         self._findings.decided.add(prop)
         return True

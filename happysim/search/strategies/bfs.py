@@ -193,7 +193,9 @@ def report_of(search: Exhaustive, plan: Plan, exploration: Exploration) -> Repor
     # A second search for a path must neither read nor write a checkpoint.
     again = replace(plan, checkpointer=None, resume=None)
     verdicts = search.verdicts(exploration, again, is_shortest=search.settled)
-    return search.report(exploration, verdicts, warnings)
+    # The depth counts the initial state, and a search that has stopped lacks a part of its last.
+    levels = max(0, exploration.depth - (2 if exploration.stopped else 1))
+    return replace(search.report(exploration, verdicts, warnings), levels=levels)
 
 
 def _with_disk(plan: Plan, disk: str, spill_mib: float | None) -> Plan:

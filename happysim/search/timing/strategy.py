@@ -48,8 +48,9 @@ from happysim.spec.policy import Policy, announcer_of, capabilities
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.search_size import Unit
 from happysim.spec.stop_reason import after_runs
-from happysim.spec.verdict import Broken, Course, Unknown, Verdict
+from happysim.spec.verdict import Broken, Course, Unknown, Verdict, found_after
 from happysim.spec.witness import is_companion
 
 # The work of all runs if nothing else limits them, and the number of a random strategy's runs.
@@ -292,10 +293,18 @@ class TimedCheck:
         if isinstance(verdict, Broken) and verdict.schedule:
             notes = (info(f"found by {by}"),) if by else ()
             verdict = replace(verdict, course=Course(verdict.schedule[-1].at or 0), notes=notes)
-        self.verdicts[prop] = verdict
+        self.verdicts[prop] = self._with_size(verdict, by)
         if (found := announcer_of(self._progress)) is not None:
             found(prop, partial(self.verdicts.__getitem__, prop))
         return True
+
+    def _with_size(self, verdict: Verdict, by: str) -> Verdict:
+        """Return `verdict` with the work so far of the search named `by`, or of all runs."""
+        for proof in self.proofs:
+            if proof.name == by:
+                return found_after(verdict, proof.explored.worlds, Unit.STATES)
+        runs = sum(each.runs for each in self._all_runs)
+        return found_after(verdict, runs, Unit.RUNS) if by else verdict
 
     def _unknown(self, prop: Property, stopped: str | None) -> Unknown:
         no_raise = self.search.properties[-1]

@@ -27,6 +27,7 @@ from happysim.smt.verdicts import proved_verdict
 from happysim.spec.constraint import constraint_text
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.search_size import SearchSize, Unit
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 from happysim.worlds.world import World
 
@@ -251,6 +252,7 @@ class SmtProver:
             start=start,
             shortest=answer.shortest and of_all,
             notes=notes,
+            search_size=SearchSize(len(run.schedule), Unit.LEVELS),
         )
 
     def _verdict_on_proof(self, prop: Property, notes: tuple[Note, ...]) -> Verdict:

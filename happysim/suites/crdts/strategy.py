@@ -26,8 +26,9 @@ from happysim.spec.evidence import count_run
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.search_size import Unit
 from happysim.spec.stop_reason import Stop, after_runs
-from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
+from happysim.spec.verdict import Broken, Holds, Unknown, Verdict, found_after
 from happysim.spec.witness import witnesses_of
 from happysim.suites.crdts.closure import Closure
 from happysim.suites.crdts.counterexamples import counterexample
@@ -284,7 +285,7 @@ class _Search:
                 searched = replace(prop, scenario=self._search.scenario)
                 found = counterexample(searched, sample.sampler.subject, sample.violations[law])
                 if found is not None:
-                    self._record(prop, found)
+                    self._record(prop, found_after(found, sample.runs.total() + 1, Unit.RUNS))
 
     def _record(self, prop: Property, broken: Broken) -> None:
         """Take the violation of `prop` as its verdict, or as a warning if the user rules it out."""

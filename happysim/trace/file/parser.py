@@ -201,11 +201,11 @@ class _Parser:
         """Parse `value`, that of the header `search` if there is one."""
         if value is None:
             return None
-        match = re.fullmatch(r"([0-9]{1,18}) (level|state|step|run)s?", value)
+        match = re.fullmatch(r"([0-9][0-9,]{0,24}) (level|state|run|job)s?", value)
         if match is None:
-            why = f"expected a size such as `search: 5400 steps`, not {value!r:.20}"
+            why = f"expected a size such as `search: 540 runs`, not {value!r:.20}"
             raise self.fail(why, self.places["search"])
-        return SearchSize(int(match[1]), Unit(f"{match[2]}s"))
+        return SearchSize(int(match[1].replace(",", "")), Unit(match[2]))
 
     def setup(self, value: str | None) -> dict[str, str]:
         """Parse `value`, that of the header `setup` if there is one."""
