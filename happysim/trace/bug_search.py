@@ -1,7 +1,8 @@
 """Searches for a saved bug if its schedule passes: near the schedule, then in the scenario.
 
 All budgets count work. They are sized so that a passing trace takes about two CPU seconds, and the
-traces of one scenario divide them; see `SharedSearch`.
+traces of one scenario divide them; see `SharedSearch`. A pass that would warn because the search
+that found its bug was larger gets a few times more.
 """
 
 from __future__ import annotations
@@ -9,7 +10,7 @@ from __future__ import annotations
 import enum
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from functools import cached_property
+from functools import cached_property, partial
 
 from happysim.content.garbage_collection import rare_collection
 from happysim.errors import HappysimError
@@ -21,12 +22,14 @@ from happysim.search.schedule import Run
 from happysim.search.state_limits import limits_for
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort
+from happysim.spec.search_size import SearchSize
 from happysim.spec.verdict import Broken, Course, Holds
 from happysim.trace.changes import fields_of, is_adopted
 from happysim.trace.divergence.guided_runs import GuidedRunsAlong
 from happysim.trace.divergence.nearby_search import NearbySearch
 from happysim.trace.divergence.plan_search import PlanSearch
 from happysim.trace.divergence.stale_names import missing_process
+from happysim.trace.equal_search import search_as_far
 from happysim.trace.file.format import Trace
 from happysim.trace.shared_search import SharedSearch, property_key, scenario_key
 from happysim.trace.whole_scenario_search import (
@@ -116,6 +119,21 @@ class BugSearch:
             if trace.loose and is_simulated and self._has_fixed_runs:
                 return self._simulated_without_times()
         return self._untimed() if self.run.wrong is None else BugSearchResult()
+
+    @rare_collection(OBJECTS_PER_COLLECTION)
+    def enlarged(self, searched: BugSearchResult, done: SearchSize) -> BugSearchResult:
+        """Add a search as large as the one that found the bug to `searched`, if that is cheap.
+
+        `done` is the smaller size of `searched`.
+        """
+        prop, wanted = self.prop, self.trace.search_size
+        key = wanted, property_key(prop), self.trace.loose, self._records_errors
+        search = partial(search_as_far, self.trace, prop, done, self._speed)
+        scenario = searched.scenario.with_larger(self.shared.once(key, search))
+        if scenario.found is None:
+            return replace(searched, scenario=scenario)
+        found = _violation(scenario.found)
+        return replace(searched, found=found, scenario=scenario, is_impossible=False)
 
     @property
     def _needs_no_search(self) -> bool:
@@ -289,7 +307,7 @@ class BugSearch:
         untimed = self._shared(
             "states", lambda group, part: search_worlds_if_possible(group, limit, part)
         )
-        return replace(untimed, runs=timed.runs + untimed.runs)
+        return replace(untimed.with_runs_of(timed), jobs=timed.jobs)
 
     def _of_check(self, is_simulated: bool) -> ScenarioSearchResult | None:
         """Return the result of the property's own test, if that has searched at least as far."""

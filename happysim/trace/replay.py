@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from pathlib import Path
 
 from happysim.content.garbage_collection import no_collection
@@ -21,6 +22,7 @@ from happysim.search.schedule import Run, follow
 from happysim.search.timing.liveness import stuck_run
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Property, PropertyError, Sort
+from happysim.spec.search_size import SearchSize
 from happysim.trace.bug_search import BugSearch, BugSearchResult, Effort
 from happysim.trace.changes import changes, raised
 from happysim.trace.divergence.extra_clock_reads import find_with_extra_reads
@@ -37,10 +39,12 @@ from happysim.trace.divergence.new_fields import is_as_recorded, new_fields
 from happysim.trace.divergence.other_hash_seeds import doubt_about
 from happysim.trace.divergence.set_order import ADVICE, HASH_SEED_HINT, advice_on, advice_on_first
 from happysim.trace.divergence.stale_names import missing_process, stale_name
+from happysim.trace.equal_search import smaller_search
 from happysim.trace.file.format import Step, Trace, TraceError
 from happysim.trace.file.initial_state import difference
 from happysim.trace.file.record import record
 from happysim.trace.file.resolve import resolve, start_of
+from happysim.trace.file.setup import changed_parts, setup_of
 from happysim.trace.shared_search import SharedSearch
 from happysim.worlds.world import World
 
@@ -104,15 +108,35 @@ class Replayed:
 
     @property
     def is_doubtful(self) -> bool:
-        """Whether it passes on weaker evidence than the trace accepts.
-
-        That is part of the schedule, or all of it and a sample of other runs, if it has led through
-        other states or the failure lies outside its states: in its future, or in its times.
-        """
+        """Whether it passes, although there is a reason to doubt that the bug is fixed."""
         if self.broken or self.prop.sort is Sort.REACHABLE:
             return False
         if self.hash_seed_doubt or (self.cut_off and self.trace.accepted is None):
             return True
+        if not self._needs_evidence:
+            return False
+        return self.trace.search_size is None or bool(self.changed_setup or self.smaller_search)
+
+    @cached_property
+    def changed_setup(self) -> list[str]:
+        """The parts of the scenario that have changed since the trace was saved."""
+        if not self.trace.setup:
+            return []
+        return changed_parts(self.trace.setup, setup_of(self.prop.scenario, self.run.worlds[0]))
+
+    @property
+    def smaller_search(self) -> SearchSize | None:
+        """The size of its search, if the trace says that a larger one has found the bug."""
+        wanted, searched = self.trace.search_size, self.searched
+        return wanted and smaller_search(wanted, self.prop, searched.scenario, searched.nearby_runs)
+
+    @property
+    def _needs_evidence(self) -> bool:
+        """Whether the saved steps alone show less than the trace accepts.
+
+        That is part of the schedule, or all of it and a sample of other runs, if it has led through
+        other states or the failure lies outside its states: in its future, or in its times.
+        """
         steps, accepted = len(self.trace.steps), self.trace.accepted
         if accepted is not None:
             return self.followed < min(accepted, steps)
@@ -190,7 +214,13 @@ def _replay_legacy(trace: Trace, prop: Property) -> Replayed:
 
 def _searched(replayed: Replayed, effort: Effort, shared: SharedSearch) -> Replayed:
     trace, prop, run = replayed.trace, replayed.prop, replayed.run
-    searched = BugSearch(trace, prop, run, replayed.exact, effort, shared).result()
+    search = BugSearch(trace, prop, run, replayed.exact, effort, shared)
+    searched = search.result()
+    if effort is Effort.FULL and searched.found is None:
+        wrong = None if searched.is_impossible else run.wrong
+        first = replace(replayed, run=replace(run, wrong=wrong), searched=searched)
+        if first.is_doubtful and not first.changed_setup and (done := first.smaller_search):
+            searched = search.enlarged(searched, done)
     if searched.found is not None:
         prop, run = searched.found
     elif searched.is_impossible:

@@ -44,7 +44,9 @@ class ScenarioSearchResult:
     """The result of searching a whole scenario: the run that was `found`, or how much was tried.
 
     `is_complete` says that every state was visited, inside the bounds that `bounds` names.
-    `is_of_check` says that the property's own test has made the search.
+    `is_of_check` says that the property's own test has made the search. `has_all_states` says
+    that no state was left, even if that is no proof. `whole_runs` were not cut short by a budget.
+    `levels` and `jobs` are those of `Report`.
     """
 
     found: Broken | Holds | None = None
@@ -53,6 +55,27 @@ class ScenarioSearchResult:
     is_complete: bool = False
     bounds: str = ""
     is_of_check: bool = False
+    has_all_states: bool = False
+    whole_runs: int = 0
+    levels: int = 0
+    jobs: int = 0
+
+    def with_runs_of(self, other: ScenarioSearchResult) -> ScenarioSearchResult:
+        """Return a copy that also counts the runs of `other`."""
+        whole_runs = self.whole_runs + other.whole_runs
+        return replace(self, runs=self.runs + other.runs, whole_runs=whole_runs)
+
+    def with_larger(self, other: ScenarioSearchResult) -> ScenarioSearchResult:
+        """Return a copy with the finding and the counts of `other`, which has repeated a part."""
+        return replace(
+            self,
+            found=other.found,
+            worlds=max(self.worlds, other.worlds),
+            runs=max(self.runs, other.runs),
+            has_all_states=self.has_all_states or other.has_all_states,
+            whole_runs=max(self.whole_runs, other.whole_runs),
+            levels=max(self.levels, other.levels),
+        )
 
 
 def search_worlds(
@@ -71,49 +94,69 @@ def search_worlds(
         limit = max(min(limit, _FIRST_STATES), int(limit * share) // _OF_RUNS)
     if not can.is_sampling:
         limit = min(limit, declared.max_worlds or limit)
-    states = min(limit, max(1, int(_FIRST_STATES * share)))
-    per_call = SCENARIO_MONITOR_CALL if properties[0].sort is Sort.MONITOR else SCENARIO_CALL
-    while True:
-        report = _explore(properties, declared.by if can.is_depth_first else Bfs(), states)
-        # One call of a program takes all its steps from a state.
-        steps = report.steps // (1 if has_programs else per_call)
-        work = 1 + report.handler_calls + report.evaluations + steps
-        more = min(limit, states * calls // work)
-        if report.stopped != "worlds" or more == states or more < min(limit, _GROWTH * states):
-            break
-        states = more
+    report = search_states(properties, declared.by if can.is_depth_first else Bfs(), limit, share)
     results = _results(report, properties)
     is_decided = all(each.found is not None or each.is_complete for each in results)
     if is_decided or not (can.is_sampling or has_programs):
         return results
     steps = calls // 2 + 1
     runs = declared.by if can.is_sampling else uniform(steps=steps)
-    sampled = _results(_explore(properties, runs, steps), properties)
+    sampled = _results(explore_briefly(properties, runs, steps), properties)
     pairs = zip(results, sampled, strict=True)
     return [
-        replace(one, found=other.found, runs=other.runs) if one.found is None else one
+        one if one.found is not None else replace(one, found=other.found).with_runs_of(other)
         for one, other in pairs
     ]
 
 
+def search_states(
+    properties: Sequence[Property],
+    policy: Policy,
+    limit: int,
+    share: float,
+    max_depth: int | None = None,
+) -> Report:
+    """Search as many states, up to `limit`, as the part `share` of the usual budget allows."""
+    has_programs = properties[0].scenario.tables.has_programs
+    calls = max(1, int(CALLS_MAX * share))
+    states = min(limit, max(1, int(_FIRST_STATES * share)))
+    per_call = SCENARIO_MONITOR_CALL if properties[0].sort is Sort.MONITOR else SCENARIO_CALL
+    while True:
+        report = explore_briefly(properties, policy, states, max_depth)
+        # One call of a program takes all its steps from a state.
+        steps = report.steps // (1 if has_programs else per_call)
+        work = 1 + report.handler_calls + report.evaluations + steps
+        more = min(limit, states * calls // work)
+        if report.stopped != "worlds" or more == states or more < min(limit, _GROWTH * states):
+            return report
+        states = more
+
+
 def search_in_time(properties: Sequence[Property], share: float) -> list[ScenarioSearchResult]:
     """Check `properties` under their world's timing, with the part `share` of the usual budget."""
-    return _results(_explore(properties, Portfolio(), int(_TIMED_STATES * share) + 1), properties)
+    return _results(
+        explore_briefly(properties, Portfolio(), int(_TIMED_STATES * share) + 1), properties
+    )
 
 
 def search_simulated(
-    properties: Sequence[Property], course: Course | None, steps_max: int | None
+    properties: Sequence[Property],
+    course: Course | None,
+    steps_max: int | None,
+    runs_max: int | None = None,
 ) -> list[ScenarioSearchResult]:
     """Check `properties` in the first simulated runs that their scenario declares.
 
     They take about `steps_max` steps; with None, all runs are made. If the scenario declares none,
-    simulate runs without faults until `course.until`, the end time of the saved run.
+    simulate runs without faults until `course.until`, the end time of the saved run. `runs_max`
+    replaces the usual limit on the runs.
     """
     declared = properties[0].scenario.bounds
     can = capabilities(declared.by)
     if not can.is_simulated and properties[0].scenario.tables.declared.programs:
         policy = adversarial(Bounds(max_worlds=steps_max or SIMULATED_STEPS_MAX, by=Portfolio())).by
-        return _results(_explore(properties, policy, None), properties)
+        policy = policy if runs_max is None else replace(policy, runs=runs_max)
+        return _results(explore_briefly(properties, policy, None), properties)
     if not can.is_simulated and (course is None or not properties[0].liveness.can_simulate):
         return [ScenarioSearchResult()] * len(properties)
 
@@ -130,17 +173,19 @@ def search_simulated(
             if calm and has_overtime(course, properties[0]):
                 calm = DefaultCalm(calm)
             policy = Simulated(runs=runs or 1, until=until / NS, calm=calm, core="all")
-        return _explore(properties, policy, None)
+        return explore_briefly(properties, policy, None)
 
     if steps_max is None:
         report, by = simulate(most := None if declared.seconds is None else _RUNS_MAX), declared.by
         # A trace of an earlier release comes from runs whose seeds count up.
         is_drawn = can.has_fixed_runs and hasattr(by, "counts_up") and by.seed not in DEFAULT_SEEDS
         if is_drawn and by.runs > 1 and not any(each.broken for each in report.verdicts.values()):
-            report = _explore(properties, replace(by.for_replay(most), counts_up=True), None)
+            report = explore_briefly(properties, replace(by.for_replay(most), counts_up=True), None)
         return _results(report, properties)
     report = simulate(1)
-    runs = min(_RUNS_MAX, steps_max // (report.steps or 1) - 1)
+    runs = min(runs_max or _RUNS_MAX, steps_max // (report.steps or 1) - 1)
+    if runs_max is not None and runs < runs_max:
+        return _results(report, properties)
     if runs > 1 and report.runs == 1 and not any(e.broken for e in report.verdicts.values()):
         report = simulate(runs)
     return _results(report, properties)
@@ -170,18 +215,32 @@ def result_in(report: Report, prop: Property) -> ScenarioSearchResult:
     for each in (verdict, *raised):
         if isinstance(each, Broken | Holds) and each.schedule is not None:
             return ScenarioSearchResult(each)
+    jobs = report.jobs.jobs if report.jobs else 0
     if report.is_simulated:
-        return ScenarioSearchResult(runs=report.runs)
+        return ScenarioSearchResult(runs=report.runs, whole_runs=report.runs, jobs=jobs)
     bounds = verdict.bounds if isinstance(verdict, Holds) else ""
     # A `reachable` property is broken, without a schedule, once every state was visited.
-    return ScenarioSearchResult(None, report.worlds, report.runs, not verdict.unknown, bounds)
+    result = ScenarioSearchResult(None, report.worlds, report.runs, not verdict.unknown, bounds)
+    whole_runs = max(0, report.runs - 1) if report.stopped == "worlds" else report.runs
+    return replace(
+        result,
+        has_all_states=report.complete,
+        whole_runs=whole_runs,
+        levels=report.levels,
+        jobs=jobs,
+    )
 
 
 def _results(report: Report, properties: Sequence[Property]) -> list[ScenarioSearchResult]:
     return [result_in(report, each) for each in properties]
 
 
-def _explore(properties: Sequence[Property], policy: Policy, worlds_max: int | None) -> Report:
+def explore_briefly(
+    properties: Sequence[Property],
+    policy: Policy,
+    worlds_max: int | None,
+    max_depth: int | None = None,
+) -> Report:
     """Check `properties` in at most `worlds_max` states, with the scenario's fault budgets."""
     given = with_idle(properties[0].scenario, ())
     form = ON_LINKS if given.form == ON_LINKS and capabilities(policy).is_simulated else ""
@@ -194,6 +253,7 @@ def _explore(properties: Sequence[Property], policy: Policy, worlds_max: int | N
         scenario,
         *asked,
         by=policy,
+        max_depth=max_depth,
         max_worlds=worlds_max,
         seconds=_NO_TIME_LIMIT,
         beyond_bound=False,

@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 
 from happysim import check, simulated
-from happysim.trace.file.format import dumps
 from happysim.trace.file.parser import loads
 from happysim.trace.file.record import trace_of
 from happysim.trace.replay import replay
@@ -25,7 +24,7 @@ WAYS = {
 def test_every_python_writes_the_bytes_that_3_11_wrote(way) -> None:
     prop, by = WAYS[way]
     # The files are older than these headers.
-    text = dumps(trace_of(check(prop, by=by))).replace("hash seeds: 6\n", "")
+    text = trace_of(check(prop, by=by)).text_of_run.replace("hash seeds: 6\n", "")
     text = text.replace("draws: by site\n", "")
     assert text == (SAVED / f"{way}.txt").read_text()
 

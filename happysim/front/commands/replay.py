@@ -75,10 +75,10 @@ _RESULTS = (
     "program deadlocks, which may hide the saved bug. It is 2 if the file is damaged, or names "
     "something that no longer exists and no violation was found, and 3 if a witness no longer "
     "reaches its goal. Otherwise it is 0: `exhaustive` means that no state within the named bounds "
-    "violates the property; `not exhaustive` is evidence, not proof. A pass that could follow "
-    "only part of the schedule, or that is not exhaustive and differs from the saved run, has a "
-    "warning, unless the trace has a line such as `accept: 10 steps`. Budgets count work, and take "
-    "a few CPU seconds for all the traces of one scenario."
+    "violates the property; `not exhaustive` is evidence, not proof. A pass that differs from "
+    "the saved run has a warning if it searched less than the check that found the bug, or if the "
+    "scenario has changed, unless the trace has a line such as `accept: 10 steps`. Budgets count "
+    "work, and take a few CPU seconds for all the traces of one scenario."
 )
 
 
@@ -175,7 +175,7 @@ class _Result:
 def _replay(options: argparse.Namespace, console: Console) -> int:
     if options.timer and not options.in_time:
         raise UsageError("--timer applies only to a replay in virtual time; add --in-time")
-    paths = [path for given in options.traces for path in _traces_at(given)]
+    paths = [path for given in options.traces for path in traces_at(given)]
     if options.pdb is not None and len(paths) > 1:
         raise UsageError(f"--pdb takes one trace, but {len(paths)} were given")
     if not options.json:
@@ -205,7 +205,7 @@ def _replay(options: argparse.Namespace, console: Console) -> int:
     return ResultStatus.PASSED.value if is_decided else ResultStatus.UNDECIDED.value
 
 
-def _traces_at(path: Path) -> list[Path]:
+def traces_at(path: Path) -> list[Path]:
     """Return `path`, or the traces below it if it is a folder. Other tools' files are skipped."""
     if not path.is_dir():
         return [path]

@@ -67,7 +67,13 @@ def warning_of(replayed: Replayed) -> str:
             why = "only their times rule out the saved steps"
         elif replayed.exact:
             why = "only what can follow the saved steps has changed"
-        why += ", and the search was not exhaustive"
+        if replayed.trace.search_size is None:
+            why += ", and the search was not exhaustive"
+    if replayed.changed_setup:
+        why += f", and the scenario has changed (its {'; its '.join(replayed.changed_setup)})"
+    elif replayed.smaller_search:
+        sizes = f"{replayed.smaller_search}, against {replayed.trace.search_size}"
+        why += f", and its search was smaller than the one that found the bug ({sizes})"
     if replayed.hash_seed_doubt:
         why = f"the run did not repeat, and {replayed.hash_seed_doubt}"
     elif not replayed.exact and replayed.run.worlds[0].tables.has_programs:
@@ -127,4 +133,5 @@ def verdict_of(replayed: Replayed) -> Broken | Holds:
         cycle=run.cycle,
         hot=run.hot,
         stall=run.stall if run.hot else None,
+        search_size=trace.search_size,
     )

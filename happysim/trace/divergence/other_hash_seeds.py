@@ -3,17 +3,20 @@
 The order of a set of strings depends on the hash seed, so unchanged code that loops over one may
 not repeat its trace. The trace cannot store that seed: its bytes must not depend on it, and a seed
 that Python drew cannot be set again. So this tests whether the replay depends on the hash seed.
-If it does, but no seed shows the bug, the replay warns, as it does if the trace needs a fixture.
+If it does, but no seed shows the bug, the replay warns, as it does if the trace needs its test
+and the project has sets.
 A trace without the header `hash seeds` gets only a hint.
 """
 
 from __future__ import annotations
 
+import ast
 import os
 import subprocess
 import sys
 from pathlib import Path
 
+from happysim.sandbox.loaded_sources import loaded_sources
 from happysim.trace.file.format import Trace, TraceError, dumps
 from happysim.trace.file.hosted import is_hosted
 
@@ -37,6 +40,8 @@ def doubt_about(trace: Trace, root: Path) -> str:
     Raises `TraceError` if the trace still fails under another hash seed.
     """
     if trace.hash_seeds and is_hosted(trace):
+        if trace.search_size is not None and not _project_makes_sets():
+            return ""
         return f"{_UNTRIED}, because the trace needs its test"
     runs = set[bytes]()
     for seed in range(1, trace.hash_seeds + 1):
@@ -50,6 +55,28 @@ def doubt_about(trace: Trace, root: Path) -> str:
                 f"as the order of a set can. Replay it with PYTHONHASHSEED={seed}"
             )
     return "it depends on the hash seed, as the order of a set does" if len(runs) > 1 else ""
+
+
+def _project_makes_sets() -> bool:
+    """Return whether a loaded module of the user has code that makes a set."""
+    trees = (ast.parse(source.text) for source in loaded_sources().values())
+    try:
+        return any(_makes_set(node) for tree in trees for node in ast.walk(tree))
+    except (SyntaxError, ValueError):  # A file has been edited since its import.
+        return True
+
+
+def _makes_set(node: ast.AST) -> bool:
+    match node:
+        case ast.Set() | ast.SetComp() | ast.Name(id="set" | "frozenset"):
+            return True
+        case ast.BinOp(left=left, right=right):
+            return _is_dict_view(left) or _is_dict_view(right)
+    return False
+
+
+def _is_dict_view(node: ast.AST) -> bool:
+    return isinstance(node, ast.Call) and getattr(node.func, "attr", "") in ("keys", "items")
 
 
 def _replayed(trace: Trace, root: Path, seed: int) -> bytes:

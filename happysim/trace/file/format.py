@@ -56,8 +56,8 @@ With `draws: by site`, each step of a simulated program lists its random draws a
 With `exceptions: crash`, a step that raises crashes its node, and the run goes on. With
 `call limit: 0.25 s`, a handler raises once it has had that much CPU time.
 
-`search: 5400 steps` is the size of the search that found the bug (`spec/search_size.py`), and
-`setup` has digests of the scenario. They decide whether a pass gets a warning. They do
+`search: 540 runs` is the size of the search that found the bug (`spec/search_size.py`), and
+`setup` has digests of the scenario (`setup.py`). They decide whether a pass gets a warning. They do
 not count for the file's name, so the same run is saved once, however it was found.
 
 A user may add `accept: 10 steps`, if a fix lets a replay follow only so many of the steps.

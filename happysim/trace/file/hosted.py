@@ -23,7 +23,7 @@ from typing import Any
 from happysim.search.liveness.lassos import run_of
 from happysim.spec.verdict import Broken
 from happysim.trace.file.format import Step, Trace
-from happysim.trace.file.record import record
+from happysim.trace.file.record import record, with_origin
 
 TEST, TRIAL, DRAWN = "happysim:every_order", "happysim:try", "happysim:runs"
 
@@ -47,8 +47,9 @@ def hosted_trace(verdict: Broken, prop: str, host: str, arguments: Mapping[str, 
     States are left out, because they may hold the real time or a temporary path, which would make
     each pytest session save a new file. Raises `TraceError` if one of `arguments` is not a literal.
     """
+    run = run_of(verdict)
     trace = record(
-        run_of(verdict),
+        run,
         prop=prop,
         scenario=host,
         arguments=[*arguments.items()],
@@ -56,5 +57,6 @@ def hosted_trace(verdict: Broken, prop: str, host: str, arguments: Mapping[str, 
         loose=verdict.of.scenario.loose,
         course=verdict.course,
     )
+    trace = with_origin(trace, verdict, run)
     steps = tuple(replace(each, digest="?", changed=()) for each in trace.steps)
     return replace(trace, first=Step("world", "?"), defaults="", steps=steps)

@@ -20,6 +20,7 @@ from happysim.trace.changes import changes
 from happysim.trace.file.class_arguments import name_of
 from happysim.trace.file.format import DIGITS, Step, Trace, TraceError, argument_text
 from happysim.trace.file.initial_state import checksum, fields_of
+from happysim.trace.file.setup import setup_of
 from happysim.trace.message_origins import times_of_sending
 from happysim.worlds.world import World
 
@@ -282,4 +283,12 @@ def trace_of(verdict: Broken | Holds, test: str = "", options: Sequence[str] = (
         loose=scenario.loose,
         course=verdict.course if isinstance(verdict, Broken) else None,
     )
-    return replace(trace, test=test, options=tuple(options))
+    return with_origin(replace(trace, test=test, options=tuple(options)), verdict, run)
+
+
+def with_origin(trace: Trace, verdict: Broken | Holds, run: Run) -> Trace:
+    """Return `trace` with the headers `search` and `setup`, for the `run` of `verdict`."""
+    if not isinstance(verdict, Broken) or verdict.search_size is None:
+        return trace
+    setup = setup_of(verdict.of.scenario, run.worlds[0])
+    return replace(trace, search_size=verdict.search_size, setup=setup)

@@ -1,0 +1,197 @@
+"""Digests of a scenario, from which a replay sees that it is no longer the one that had the bug.
+
+The initial state cannot tell, because a fix often changes it too. So the digests cover only what
+the scenario asks for, and none of the code under test. Of source code they take the numbers, the
+operators and the count of calls, so comments, formatting and renames do not change them.
+"""
+
+from __future__ import annotations
+
+import ast
+import dataclasses
+import enum
+import inspect
+import linecache
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from fractions import Fraction
+from functools import lru_cache
+from types import FunctionType
+
+from happysim.content.describe import digest
+from happysim.content.freeze import thaw
+from happysim.sandbox.cpython import closure_of
+from happysim.spec.policy import capabilities
+from happysim.spec.scenario import Scenario
+from happysim.spec.suite import is_of_suite
+from happysim.step.script_process import ScriptProcess
+from happysim.worlds.world import World
+
+# The parts of the header `setup`, and what a warning calls them.
+_TITLES = {
+    "nodes": "number of nodes and clients",
+    "faults": "faults or timing",
+    "network": "network",
+    "scripts": "client scripts",
+    "bounds": "bounds",
+    "code": "function",
+}
+_DIGITS = 4
+_NUMBERS = (bool, int, float, Fraction)
+_DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
+_COUNTED = (ast.Call, ast.Yield, ast.operator, ast.cmpop, ast.boolop, ast.Not)
+
+
+def setup_of(scenario: Scenario, world: World) -> dict[str, str]:
+    """Return a digest for each part of `scenario`, whose initial state is `world`.
+
+    A part is left out if it needs source code that cannot be read.
+    """
+    tables = world.tables
+    declared = tables.declared
+    # An implied timing comes from the programs, which are under test.
+    timing = None if declared.is_implied else declared.timing
+    parts: dict[str, object] = {
+        "nodes": len(tables.names),
+        "faults": (declared.faults, timing),
+    }
+    if not is_of_suite(scenario):
+        scripts = [each.script for each in tables.processes if isinstance(each, ScriptProcess)]
+        bounds = scenario.bounds
+        # A replay counts runs, so their length and their faults must be the same.
+        runs = [getattr(bounds.by, name, None) for name in ("steps", "until")]
+        runs += capabilities(bounds.by).faults
+        parts["scripts"] = [(each.function, thaw(each.arguments)) for each in scripts]
+        parts["bounds"] = bounds.max_depth, bounds.within, bounds.assuming, runs
+        parts["code"] = scenario.function
+    digests = {"network": digest(declared.network.kind)[:_DIGITS]}
+    for part, value in parts.items():
+        with suppress(_NoSource):
+            digests[part] = digest(_outline(value))[:_DIGITS]
+    return digests
+
+
+def changed_parts(saved: Mapping[str, str], now: Mapping[str, str]) -> list[str]:
+    """Return the titles of the parts whose digests differ between `saved` and `now`."""
+    changed = [part for part in now if saved.get(part, now[part]) != now[part]]
+    # The function has usually changed for the sake of another part, which says more.
+    return [_TITLES[part] for part in changed if part != "code" or len(changed) == 1]
+
+
+class _NoSource(Exception):
+    """The source code of a function cannot be read."""
+
+
+def _outline(value: object) -> str:
+    """Return the numbers and the structure of `value`, without texts, which may be names."""
+    if isinstance(value, enum.Enum):
+        return value.name
+    if value is None or type(value) in _NUMBERS:
+        return str(value)
+    if isinstance(value, FunctionType):
+        return " ".join(sorted(_tokens_of_function(value, set())))
+    if isinstance(value, tuple | list):
+        return f"({', '.join(map(_outline, value))})"
+    if isinstance(value, set | frozenset | Mapping):
+        items = value.items() if isinstance(value, Mapping) else value
+        return f"{{{', '.join(sorted(map(_outline, items)))}}}"
+    if dataclasses.is_dataclass(value) and not isinstance(value, type):
+        name = type(value).__name__ if _is_ours(type(value)) else ""
+        return f"{name}({', '.join(_outlines_of_fields(value))})"
+    return ""
+
+
+def _outlines_of_fields(record: object) -> Iterator[str]:
+    """Yield the fields of the dataclass `record`, except those that a later release may add."""
+    is_ours = _is_ours(type(record))
+    for field in dataclasses.fields(record):  # type: ignore[arg-type]
+        value, default = getattr(record, field.name, None), field.default
+        if field.default_factory is not dataclasses.MISSING and is_ours:
+            default = field.default_factory()
+        if not field.compare or (type(value) is type(default) and value == default):
+            continue
+        if not is_ours:
+            yield _outline(value)
+        else:
+            # Its texts are options, such as the kind of a network.
+            yield f"{field.name}={value if isinstance(value, str) else _outline(value)}"
+
+
+def _is_ours(definition: object) -> bool:
+    return str(getattr(definition, "__module__", "")).startswith("happysim.")
+
+
+def _tokens_of_function(function: FunctionType, seen: set[FunctionType]) -> Iterator[str]:
+    """Yield what counts in the source of `function`, and of the helpers that it calls.
+
+    Functions in `seen` are skipped.
+    """
+    function = inspect.unwrap(function)
+    if function in seen or not isinstance(function, FunctionType) or _is_ours(function):
+        return
+    seen.add(function)
+    values = {**function.__globals__, **closure_of(function)}
+    for name in (*function.__code__.co_varnames, *function.__code__.co_cellvars):
+        values.pop(name, None)
+    for node in _nodes_of(function):
+        if isinstance(node, ast.Constant) and type(node.value) in _NUMBERS:
+            yield str(node.value)
+        elif isinstance(node, ast.Name) and _is_constant(values.get(node.id)):
+            yield _outline(values[node.id])
+        elif isinstance(node, _COUNTED):
+            yield type(node).__name__
+        if isinstance(node, ast.Call) and isinstance(node.func, ast.Name):
+            called = values.get(node.func.id)
+            if isinstance(called, FunctionType) and _is_helper(called, function):
+                yield from _tokens_of_function(called, seen)
+
+
+def _is_constant(value: object) -> bool:
+    """Return whether the outer variable `value` is a setting, which no run can have changed."""
+    if type(value) in (tuple, frozenset):
+        return all(type(item) is str or _is_constant(item) for item in value)  # type: ignore[attr-defined]
+    return type(value) in _NUMBERS
+
+
+def _is_helper(called: FunctionType, caller: FunctionType) -> bool:
+    return called.__globals__ is caller.__globals__ and not inspect.iscoroutinefunction(called)
+
+
+def _nodes_of(function: FunctionType) -> Iterator[ast.AST]:
+    """Yield the syntax of the defaults and the body of `function`. Raises `_NoSource`.
+
+    Classes and functions inside it are skipped, because they may be under test.
+    """
+    code = function.__code__
+    linecache.checkcache(code.co_filename)
+    source = "".join(linecache.getlines(code.co_filename, function.__globals__))
+    definitions = _definitions(source).get((code.co_name, code.co_firstlineno))
+    if definitions is None:
+        raise _NoSource
+    waiting: list[ast.AST] = []
+    for definition in definitions:
+        body = definition.body if isinstance(definition.body, list) else [definition.body]
+        waiting += filter(None, (*definition.args.defaults, *definition.args.kw_defaults, *body))
+    while waiting:
+        node = waiting.pop()
+        if not isinstance(node, _DEFINITIONS):
+            yield node
+            annotation = getattr(node, "annotation", None)
+            waiting += (child for child in ast.iter_child_nodes(node) if child is not annotation)
+
+
+_Function = ast.FunctionDef | ast.AsyncFunctionDef | ast.Lambda
+
+
+@lru_cache(8)
+def _definitions(source: str) -> dict[tuple[str, int], list[_Function]]:
+    """Return the functions in `source` by name and first line. A line may have several lambdas."""
+    found: dict[tuple[str, int], list[_Function]] = {}
+    with suppress(SyntaxError, ValueError):  # The file has been edited since its import.
+        for node in ast.walk(ast.parse(source)):
+            if isinstance(node, ast.Lambda):
+                found.setdefault(("<lambda>", node.lineno), []).append(node)
+            elif isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
+                first = node.decorator_list[0] if node.decorator_list else node
+                found[node.name, first.lineno] = [node]
+    return found
