@@ -144,8 +144,10 @@ ORDERS = {
         "changes message_origins",
         "file render",
         "divergence export shared_search timed whole_scenario_search",
+        "equal_search",
         "bug_search minimize same_run",
         "replay",
+        "update",
     ],
     "histories": ["recording", "fields", "formats", "calls", "files", "check", "render"],
     "front": [

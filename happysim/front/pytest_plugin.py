@@ -48,6 +48,8 @@ MARK = "every_order"
 DECLARED = "happysim_declared"
 # Stashed on our items: the counterexample or exception with which the item failed, or None.
 FAILURE = pytest.StashKey[Any]()
+# The user property of a trace's item that says what `--happysim-update` has done to its file.
+UPDATED = "happysim_update"
 # Stashed on our items, and copied to their reports: the `Row` as JSON, or "" if there is no
 # verdict.
 ROW = pytest.StashKey[str]()
@@ -115,6 +117,12 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         default=TRACE_FOLDER,
         metavar="FOLDER",
         help=f"save traces of counterexamples in this folder (default: {TRACE_FOLDER})",
+    )
+    group.addoption(
+        "--happysim-update",
+        action="store_true",
+        help="update the collected traces, as `happysim shrink --update` does: accept each pass "
+        "that has a warning, and record each expected violation again that has diverged",
     )
     group.addoption(
         "--happysim-budget",
@@ -530,6 +538,7 @@ def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> Non
     reports = [each for some in terminalreporter.stats.values() for each in some]
     calls = [each for each in reports if getattr(each, "when", "") == "call"]
     verdict_reports = _loaded("plugin.verified_rows").verdict_reports
+    updates = [text for each in calls for key, text in each.user_properties if key == UPDATED]
     calls += [each for report in reports for each in verdict_reports(report)]
     # Another project's tests may record properties with the same names as ours.
     calls = [each for each in calls if hasattr(each, "happysim_row") or _is_every_order(each)]
@@ -543,7 +552,7 @@ def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> Non
     is_idle = terminalreporter.stats.get("passed") and not any("jobs" in each for each in said)
     if config.getoption("happysim_for") and is_idle:
         notes.append("--happysim-for made no further runs: no property needed or had time for any")
-    notes += [*_left_to_tests(config), *_every_order_summary(checked, config)]
+    notes += [*sorted(updates), *_left_to_tests(config), *_every_order_summary(checked, config)]
     with_rows = [report for report in calls if hasattr(report, "happysim_row")]
     if sum(report.duration for report in with_rows) >= _LONG:
         notes += filter(None, [import_module("happysim.kernel.switch").slower_kernel()])

@@ -9,28 +9,42 @@ from pathlib import Path
 
 from rich.console import Console
 
+from happysim.content.plain_text import count_of, plain
+from happysim.errors import HappysimError
 from happysim.front.commands.hosted_traces import add_host_options, check_options, in_host
+from happysim.front.commands.replay import traces_at
 from happysim.front.debugging.output_tap import muted
-from happysim.front.options import BAD_INPUT
-from happysim.front.reporting.errors_as_text import short_path
+from happysim.front.options import BAD_INPUT, UsageError
+from happysim.front.reporting.errors_as_text import error_as_text, short_path
 from happysim.front.reporting.replay_text import summary_of, verdict_of
 from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.results import ResultStatus
 from happysim.front.reporting.screen import Screen
-from happysim.search.schedule import follow
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken
 from happysim.trace.bug_search import Effort
-from happysim.trace.file.format import Trace
-from happysim.trace.file.record import record, trace_of
-from happysim.trace.file.storage import accept, overwrite, read, save
+from happysim.trace.file.format import Trace, TraceError, TraceSkipped
+from happysim.trace.file.hosted import DRAWN, TEST, TRIAL, is_hosted
+from happysim.trace.file.record import trace_of
+from happysim.trace.file.storage import overwrite, read, save
 from happysim.trace.replay import Replayed, replay
+from happysim.trace.shared_search import SharedSearch
+from happysim.trace.update import Updated, record_violation, update_passing
 
 
 def add_arguments(shrink: argparse.ArgumentParser) -> None:
     """Define the command `shrink`."""
-    shrink.description = "Shrink a saved counterexample further, and save it as a new trace."
-    shrink.add_argument("trace", type=Path, metavar="TRACE", help="a .trace file")
+    shrink.description = (
+        "Shrink a saved counterexample further, and save it as a new trace. With --update, bring "
+        "saved traces up to date with the code."
+    )
+    shrink.add_argument(
+        "traces",
+        nargs="+",
+        type=Path,
+        metavar="TRACE",
+        help="a .trace file; with --update also several, or folders of them",
+    )
     place = shrink.add_mutually_exclusive_group()
     place.add_argument(
         "--save",
@@ -42,30 +56,95 @@ def add_arguments(shrink: argparse.ArgumentParser) -> None:
         "--update",
         action="store_true",
         help="record the trace again for the current code, and replace its file; if it passes "
-        "after only part of its schedule, keep its steps and accept that",
+        "with a warning, keep its steps and accept that",
     )
     add_host_options(shrink)
     shrink.set_defaults(run=_shrink)
 
 
 def _shrink(options: argparse.Namespace, console: Console) -> int:
+    options.trace, *others = options.traces
+    if options.update and (others or options.trace.is_dir()):
+        return _update_all(options, console)
+    if others:
+        raise UsageError("shrink takes one trace; add --update to update several")
     trace, use = read(options.trace), partial(_shrink_trace, options, console)
+    if options.update and is_hosted(trace) and not trace.test:
+        return _update_all(options, console)
     return in_host(trace, options, use) if trace.test else use(trace)
+
+
+def _update_all(options: argparse.Namespace, console: Console) -> int:
+    """Update each trace that `options` names, with a line for each. An error ends only its own."""
+    named = [path for given in options.traces for path in traces_at(given)]
+    paths = [*{path.resolve(): path.absolute() for path in named}.values()]
+    shared = SharedSearch(Path.cwd(), paths)
+    changed = errors = 0
+    for path in paths:
+        try:
+            updated = _update_file(path, options, shared)
+        except TraceSkipped as skipped:
+            updated = Updated(str(skipped))
+        except HappysimError as error:
+            updated, errors = Updated(f"not updated: {error_as_text(error)}"), errors + 1
+        changed += updated.path is not None
+        console.out(plain(f"{short_path(path)}: {updated.text}"), highlight=False)
+    failures = f"; {count_of(errors, 'error')}" if errors else ""
+    console.out(f"{changed} of {count_of(len(paths), 'trace')} updated{failures}", highlight=False)
+    return BAD_INPUT if errors else 0
+
+
+def _update_file(path: Path, options: argparse.Namespace, shared: SharedSearch) -> Updated:
+    trace = read(Path(short_path(path)))
+    if trace.scenario in (DRAWN, TRIAL):
+        return Updated("skipped, because only its own test or `happysim try` can record it")
+    # With other fixtures, the same scenario may behave differently.
+    own = SharedSearch(Path.cwd()) if is_hosted(trace) else shared
+    return in_host(trace, options, partial(_update_trace, path, options, own))
+
+
+@muted()
+def _update_trace(
+    path: Path, options: argparse.Namespace, shared: SharedSearch, trace: Trace
+) -> Updated:
+    replayed = _replayed(trace, options, shared)
+    if not replayed.broken and replayed.prop.sort is Sort.REACHABLE:
+        raise TraceError(f"{summary_of(replayed)}; save a new witness, and delete this one")
+    if not replayed.broken and replayed.prop.must_break:
+        raise TraceError(f"{summary_of(replayed)}, although it must be")
+    if not replayed.broken:
+        updated = update_passing(path, replayed)
+    elif replayed.as_recorded or trace.scenario == TEST:
+        updated = Updated("it stays as it is")
+    else:
+        updated = record_violation(path, trace, verdict_of(replayed))
+    return updated._replace(text=f"{summary_of(replayed)}; {updated.text}")
+
+
+def _replayed(
+    trace: Trace, options: argparse.Namespace, shared: SharedSearch | None = None
+) -> Replayed:
+    replayed = replay(trace, Path.cwd())
+    if not replayed.broken:
+        replayed = replay(trace, Path.cwd(), Effort.FULL, shared)
+    if not replayed.broken:
+        check_options(trace, options)
+    return replayed
 
 
 @muted()
 def _shrink_trace(options: argparse.Namespace, console: Console, trace: Trace) -> int:
     path = options.trace
-    replayed = replay(trace, Path.cwd())
-    if not replayed.broken:
-        replayed = replay(trace, Path.cwd(), Effort.FULL)
-    if not replayed.broken:
-        check_options(trace, options)
+    replayed = _replayed(trace, options)
     verdict = verdict_of(replayed)
     if not replayed.broken or not isinstance(verdict, Broken):
         said = f"{path}: {summary_of(replayed)}"
         if options.update and (replayed.broken or replayed.prop.sort is not Sort.REACHABLE):
-            console.out(f"{said}; {_update(path, replayed)}", highlight=False)
+            if replayed.broken:
+                updated = record_violation(path, trace, verdict)
+            else:
+                updated = update_passing(path, replayed)
+            console.out(f"{said}; {updated.text}", highlight=False)
             return 0
         console.out(f"{said}; there is nothing to shrink", highlight=False)
         return BAD_INPUT
@@ -86,30 +165,6 @@ def _shrink_trace(options: argparse.Namespace, console: Console, trace: Trace) -
     sizes = f"{before} {'step' if before == 1 else 'steps'} before, {after} now{why}"
     console.out(f"\n{sizes}; saved: {short_path(saved)}", highlight=False)
     return 0
-
-
-def _update(path: Path, replayed: Replayed) -> str:
-    """Update the trace at `path`, which passes or is a witness, and say what was done.
-
-    No saved step is dropped, because the bug needs them all if it comes back.
-    """
-    trace, closest = replayed.trace, replayed.searched.closest
-    run = follow(replayed.run.worlds[0], closest, skip_missing=True)
-    if replayed.broken:
-        new = trace_of(verdict_of(replayed), trace.test, trace.options)
-    elif replayed.followed < len(trace.steps):
-        accept(path, trace, replayed.followed)
-        return f"accepted that it follows {replayed.followed} of {len(trace.steps)} steps"
-    elif trace.cycle is None and len(run.schedule) == len(closest) >= len(trace.steps):
-        made = record(run, prop=trace.prop, scenario=trace.scenario)
-        new = replace(trace, first=made.first, defaults=made.defaults, steps=made.steps)
-        new = replace(new, found="", accepted=len(new.steps) if replayed.looks_ahead else None)
-    elif replayed.is_doubtful:
-        accept(path, trace, replayed.followed)
-        return "accepted that it passes"
-    else:
-        return "it is followed to its end, and stays as it is"
-    return f"recorded again: {short_path(overwrite(path, trace, new))}"
 
 
 def _folder_of(path: Path, trace: Trace) -> Path:

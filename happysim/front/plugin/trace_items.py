@@ -28,7 +28,7 @@ from happysim.front.plugin.every_order.traces import (
 from happysim.front.plugin.property_host import check_options, project_of
 from happysim.front.plugin.shared_searches import searches_of
 from happysim.front.plugin.terminal import reporter_of, terminal_width
-from happysim.front.pytest_plugin import FAILURE
+from happysim.front.pytest_plugin import FAILURE, UPDATED
 from happysim.front.reporting.counterexamples import show
 from happysim.front.reporting.errors_as_text import error_as_text, short_path
 from happysim.front.reporting.replay_group import ReplayGroups, replay_order
@@ -49,6 +49,7 @@ from happysim.trace.file.storage import read
 from happysim.trace.render.diagram import diagram
 from happysim.trace.replay import Replayed, replay
 from happysim.trace.shared_search import SharedSearch
+from happysim.trace.update import record_violation, update_passing
 
 _SHARED = pytest.StashKey[SharedSearch]()
 _GROUPS = pytest.StashKey[ReplayGroups]()
@@ -114,7 +115,18 @@ class TraceItem(pytest.Item):
         self.user_properties.append(("evidence", evidence_of(replayed)))
         self.add_report_section("call", "drift", replayed.drift)
         self.add_report_section("call", "evidence", evidence_of(replayed))
-        self._warn(warning_of(replayed))
+        if self._updates and replayed.is_doubtful:
+            self._note_update(update_passing(self.file, replayed).text)
+        else:
+            self._warn(warning_of(replayed))
+
+    @property
+    def _updates(self) -> bool:
+        return bool(self.config.getoption("happysim_update"))
+
+    def _note_update(self, text: str) -> None:
+        """Report that the trace's file has been changed, as `text` says."""
+        self.user_properties.append((UPDATED, f"{self._origin.shown(self.file)}: {text}"))
 
     def _read(self) -> Trace:
         return read(Path(short_path(self.file)))
@@ -161,26 +173,15 @@ class TraceItem(pytest.Item):
 
     def _replay_in_host(self, has_json: bool) -> None:
         """Replay the trace of a test or of `happysim try` in a subprocess, which sets it up."""
-        origin = self._origin
-        command = [sys.executable, "-m", "happysim", "replay", *origin.words]
-        if has_json:
-            command.append("--json")
-        done = subprocess.run(
-            [*command, origin._replace(here=origin.folder).shown(self.file)],
-            cwd=origin.folder,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE if has_json else subprocess.STDOUT,
-            encoding="utf-8",
-            errors="replace",
-            env=os.environ | {"PYTHONIOENCODING": "utf-8"},
-            check=False,
-        )
+        done = self._run_command("replay", "--json") if has_json else self._run_command("replay")
         text = done.stderr if has_json else done.stdout
         results = json.loads(done.stdout)["results"] if has_json and done.stdout else []
         if done.returncode == ResultStatus.UNDECIDED.value and has_json and not results:
             pytest.skip(text.strip().partition("\n")[0])
         details = results[0]["details"] if results else {}
+        if self._updates and _needs_update(details, done.returncode):
+            self._update_in_host()
+            return
         if details.get("must_break"):
             if done.returncode != ResultStatus.FAILED.value or not details["as_recorded"]:
                 raise TraceFailure(f"{text}it must be violated as recorded\n{self._replay_line}")
@@ -188,6 +189,29 @@ class TraceItem(pytest.Item):
             raise TraceFailure(f"{text}{self._replay_line}")
         self.add_report_section("call", "evidence", text)
         self._warn(details.get("warning"))
+
+    def _update_in_host(self) -> None:
+        before = self.file.read_bytes()
+        done = self._run_command("shrink", "--update")
+        if done.returncode or (self.file.exists() and self.file.read_bytes() == before):
+            raise TraceFailure(f"the trace was not updated:\n{done.stdout}")
+        self._note_update("updated in the setup of its test")
+
+    def _run_command(self, *words: str) -> subprocess.CompletedProcess[str]:
+        """Run `happysim WORDS` on the trace. Only with `--json` is its stderr kept apart."""
+        origin = self._origin
+        file = origin._replace(here=origin.folder).shown(self.file)
+        return subprocess.run(
+            [sys.executable, "-m", "happysim", *words, *origin.words, file],
+            cwd=origin.folder,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE if "--json" in words else subprocess.STDOUT,
+            encoding="utf-8",
+            errors="replace",
+            env=os.environ | {"PYTHONIOENCODING": "utf-8"},
+            check=False,
+        )
 
     @property
     def _replay_line(self) -> str:
@@ -198,7 +222,11 @@ class TraceItem(pytest.Item):
         if not replayed.broken:
             verb = "reached" if witness else "violated"
             raise self._failure(f"{name} must be {verb} on this schedule, but is not", replayed)
-        if not replayed.as_recorded and not witness:
+        if self._updates and not replayed.as_recorded:
+            self._note_update(
+                record_violation(self.file, replayed.trace, verdict_of(replayed)).text
+            )
+        elif not replayed.as_recorded and not witness:
             update = self._origin.command(self.file, "shrink", "--update")
             said = f"{name} is violated, but not as recorded; to record it again: {update}"
             raise self._failure(said, replayed)
@@ -253,6 +281,13 @@ class TraceInTest(TraceItem, pytest.Function):
             return SharedSearch(self.config.rootpath)
         checked = partial(searches_of(self.session).reports_under, self._test.variant)
         return SharedSearch(self.config.rootpath, (), checked)
+
+
+def _needs_update(details: Mapping[str, Any], exit_code: int) -> bool:
+    """Return whether a replay with these JSON `details` has warned, or must not diverge."""
+    if details.get("must_break"):
+        return exit_code == ResultStatus.FAILED.value and not details["as_recorded"]
+    return not exit_code and bool(details.get("warning"))
 
 
 def sort_suites(items: list[pytest.Item]) -> None:

@@ -161,6 +161,21 @@ def test_a_partial_replay_warns_and_fails_only_in_strict_mode(
     run("traces", "--happysim-strict").assert_outcomes(failed=1)
 
 
+@pytest.mark.usefixtures("short_replays")
+def test_the_flag_accepts_a_pass_with_a_warning_and_leaves_a_failure(
+    project: Project, run: Runner
+) -> None:
+    path = saved_trace(project, STORE)
+    before = path.read_text()
+    run("traces", "--happysim-update").assert_outcomes(failed=1)
+    assert path.read_text() == before
+    project.edit(STORE, FIX)
+    result = run("traces", "--happysim-update")
+    result.assert_outcomes(passed=1, warnings=0)
+    result.stdout.fnmatch_lines(["*.trace: accepted that it follows 5 of 6 steps*"])
+    run("traces", "--happysim-strict").assert_outcomes(passed=1)
+
+
 @pytest.mark.slow
 def test_a_file_with_the_header_anywhere_is_replayed_or_is_an_error(
     project: Project, run: Runner

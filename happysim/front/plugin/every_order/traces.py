@@ -27,6 +27,7 @@ _FLAGS = """
     -q --quiet -v --verbose -x --exitfirst -s -l --showlocals --lf --last-failed --ff --failed-first
     --nf --new-first --sw --stepwise --pdb --no-header --no-summary --disable-warnings --full-trace
     --every-order --happysim-strict --happysim-witnesses --happysim-full --pyargs --cache-clear
+    --happysim-update
 """.split()  # noqa: SIM905
 _WITH_VALUE = """
     -k -m -n -r --tb --maxfail --color --capture --durations --junitxml --junit-xml --basetemp

@@ -1,0 +1,66 @@
+"""Brings a saved trace up to date with the code, for `shrink --update` and `--happysim-update`."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+from typing import NamedTuple
+
+from happysim.search.schedule import follow
+from happysim.spec.verdict import Broken, Holds
+from happysim.trace.file.format import Trace, dumps
+from happysim.trace.file.hosted import TEST
+from happysim.trace.file.record import record, trace_of
+from happysim.trace.file.setup import setup_of
+from happysim.trace.file.storage import accept, overwrite
+from happysim.trace.minimize import shrink_and_prove
+from happysim.trace.replay import Replayed
+
+
+class Updated(NamedTuple):
+    """What was done to a trace, and the `path` that was written, if any."""
+
+    text: str
+    path: Path | None = None
+
+
+def _record_again(path: Path, old: Trace, new: Trace) -> Updated:
+    """Replace the trace `old` at `path` by `new`, unless they have the same text."""
+    if dumps(new) == dumps(old):
+        return Updated("it is up to date")
+    saved = overwrite(path, old, new)
+    return Updated(f"recorded again as {saved.name}", saved)
+
+
+def record_violation(path: Path, trace: Trace, verdict: Broken | Holds) -> Updated:
+    """Replace `trace` at `path` by the witness or the shrunk counterexample of `verdict`."""
+    if isinstance(verdict, Broken):
+        verdict = shrink_and_prove(replace(verdict, shortest=False, minimal=False), quick=False)
+    return _record_again(path, trace, trace_of(verdict, trace.test, trace.options))
+
+
+def update_passing(path: Path, replayed: Replayed) -> Updated:
+    """Update the trace at `path`, whose replay has passed.
+
+    No saved step is dropped, because the bug needs them all if it comes back.
+    """
+    trace, closest = replayed.trace, replayed.searched.closest
+    world = replayed.run.worlds[0]
+    run = follow(world, closest, skip_missing=True)
+    steps = len(trace.steps)
+    is_followed = replayed.followed == steps
+    is_one_run = trace.cycle is None and len(run.schedule) == len(closest) >= steps
+    # The trace of an `every_order` test has no states.
+    if is_followed and is_one_run and trace.scenario != TEST:
+        now = record(run, prop=trace.prop, scenario=trace.scenario)
+        new = replace(trace, first=now.first, defaults=now.defaults, steps=now.steps, found="")
+        new = replace(new, accepted=len(new.steps) if replayed.looks_ahead else None)
+        if trace.setup:
+            new = replace(new, setup=setup_of(replayed.prop.scenario, world))
+        return _record_again(path, trace, new)
+    if not replayed.is_doubtful:
+        return Updated("it passes without a warning, and stays as it is")
+    accept(path, trace, replayed.followed)
+    if is_followed:
+        return Updated("accepted that it passes", path)
+    return Updated(f"accepted that it follows {replayed.followed} of {steps} steps", path)

@@ -1,0 +1,218 @@
+"""The trace of a fixed bug warns only after a smaller search, or in a changed scenario."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from happysim.spec.search_size import SearchSize, Unit
+from happysim.trace import bug_search
+from happysim.trace.file.format import dumps
+from happysim.trace.file.storage import read
+from tests.support.json_output import document_of
+from tests.support.project import Project
+
+pytestmark = pytest.mark.usefixtures("short_replays")
+
+# Its states never end, so no search is exhaustive.
+SOURCE = """
+from happysim import *
+
+BUYERS = 2
+
+@message
+class Buy: ...
+
+class Shop(Node):
+    stock: int = 1
+    days: int = 0
+
+    def on_start(self, host):
+        host.set_timer("day", seconds=1)
+
+    @on.timer("day")
+    def day(self, host):
+        self.days += 1
+        host.set_timer("day", seconds=1)
+
+    @on(Buy)
+    def sell(self, host, sender, request):
+        self.stock -= 1
+
+class Buyer(Node):
+    wanted: int
+
+    def on_start(self, host):
+        for _ in range(self.wanted):
+            host.send("shop", Buy())
+
+@bounded(unknown_passes=True)
+def market():
+    buyers = [Buyer(f"b{number}", wanted=1) for number in range(BUYERS)]
+    return World.of(Shop("shop"), *buyers, faults=Faults(drops=1))
+
+@always(market)
+def in_stock(world):
+    return world["shop"].stock >= 0
+"""
+FIX = "self.stock -= 1", "self.stock = max(0, self.stock - 1)"
+STRATEGIES = {
+    "portfolio()": Unit.LEVELS,
+    "bfs()": Unit.LEVELS,
+    "dfs(), max_depth=6": Unit.STATES,
+    "uniform(runs=50, steps=20)": Unit.RUNS,
+    "guided(runs=200)": Unit.RUNS,
+    "simulated(runs=3, until=3)": Unit.RUNS,
+}
+
+
+def saved(project: Project, *changes: tuple[str, str], options: tuple[str, ...] = ()) -> Path:
+    project.write("shop.py", SOURCE)
+    project.edit("shop.py", *changes)
+    assert project.run("check", "shop.py", "--save", "traces", *options).code == 1
+    (path,) = Path("traces").glob("*/*.trace")
+    return path
+
+
+def by(strategy: str) -> tuple[str, str]:
+    return "unknown_passes=True", f"unknown_passes=True, by={strategy}"
+
+
+def warning(project: Project, path: Path) -> str:
+    said = project.run("replay", str(path), "--json")
+    assert said.code == 0, said.err
+    (result,) = document_of(said.out)["results"]
+    return result["details"]["warning"] or ""
+
+
+def set_size(path: Path, size: SearchSize | None) -> None:
+    path.write_text(dumps(replace(read(path), search_size=size)))
+
+
+@pytest.mark.parametrize(("strategy", "unit"), STRATEGIES.items(), ids=STRATEGIES)
+def test_a_fix_passes_quietly_with_each_strategy(
+    project: Project, strategy: str, unit: Unit
+) -> None:
+    path = saved(project, by(strategy))
+    size = read(path).search_size
+    assert size is not None
+    assert size.unit is unit
+    project.edit("shop.py", FIX)
+    assert warning(project, path) == ""
+
+
+@pytest.mark.parametrize("unit", Unit)
+def test_a_smaller_search_warns(project: Project, unit: Unit) -> None:
+    path = saved(project)
+    set_size(path, SearchSize(10**7, unit))
+    project.edit("shop.py", FIX)
+    assert re.search(rf"smaller .*, against 10,000,000 {unit.value}s\)", warning(project, path))
+
+
+def test_a_trace_without_a_size_warns(project: Project) -> None:
+    path = saved(project)
+    set_size(path, None)
+    project.edit("shop.py", FIX)
+    assert "the search was not exhaustive, so the bug may be hidden" in warning(project, path)
+
+
+def test_a_replay_makes_as_many_runs_as_found_the_bug(project: Project) -> None:
+    path = saved(project, by("uniform(runs=50, steps=20)"))
+    set_size(path, SearchSize(45, Unit.RUNS))
+    project.edit("shop.py", FIX)
+    said = project.run("replay", str(path)).flat
+    assert "45 runs of the scenario" in said
+    assert "warning" not in said
+
+
+def test_that_larger_search_can_fail_the_trace(
+    project: Project, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(bug_search, "GUIDED_WORK", 0)
+    path = saved(project, by("bfs()"))
+    project.edit("shop.py", (FIX[0], "self.stock = -1 if self.days == 70 else 0"))
+    assert project.run("replay", str(path)).code == 0
+    set_size(path, SearchSize(790, Unit.STATES))
+    assert project.run("replay", str(path)).code == 1
+
+
+@pytest.mark.parametrize(
+    ("change", "part"),
+    [
+        (("drops=1", "drops=0"), "faults"),
+        (("drops=1)", "drops=1), network=ordered()"), "network"),
+        (("BUYERS = 2", "BUYERS = 3"), "number of nodes"),
+        (("wanted=1", "wanted=2"), "function"),
+        (("unknown_passes=True", "unknown_passes=True, max_depth=200"), "bounds"),
+    ],
+)
+def test_a_changed_scenario_warns(project: Project, change: tuple[str, str], part: str) -> None:
+    path = saved(project)
+    project.edit("shop.py", FIX, change)
+    assert f"the scenario has changed (its {part}" in warning(project, path)
+
+
+def test_a_scenario_that_hides_the_bug_warns(project: Project) -> None:
+    path = saved(project)
+    project.edit("shop.py", ('Shop("shop")', 'Shop("shop", stock=5)'))
+    assert "the scenario has changed" in warning(project, path)
+
+
+def test_renames_comments_and_new_fields_leave_the_scenario_unchanged(project: Project) -> None:
+    path = saved(project)
+    comment = "def market():\n", 'def market():\n    """Two buyers."""\n    # One shop.\n'
+    field = "    days: int = 0\n", "    days: int = 0\n    is_open: bool = True\n"
+    project.edit("shop.py", FIX, comment, field, ("buyers", "clients"), ("Shop", "Store"))
+    assert warning(project, path) == ""
+
+
+def test_a_run_is_saved_once_however_it_is_found(project: Project) -> None:
+    path = saved(project)
+    text = path.read_text()
+    set_size(path, SearchSize(7, Unit.RUNS))
+    assert read(path).is_as_saved
+    assert saved(project) == path
+    assert path.read_text() == text.replace("search: 2 levels", "search: 7 runs")
+
+
+def test_shrinking_keeps_the_size(project: Project) -> None:
+    path = saved(project)
+    set_size(path, SearchSize(7, Unit.JOBS))
+    assert project.run("shrink", str(path), "--save", "shrunk").code == 0
+    (shrunk,) = Path("shrunk").glob("*/*.trace")
+    assert read(shrunk).search_size == SearchSize(7, Unit.JOBS)
+
+
+def test_a_job_of_a_long_check_saves_its_number(project: Project) -> None:
+    path = saved(project, by("uniform(runs=50, steps=20)"), options=("--job", "3", "--seed", "1"))
+    assert read(path).search_size == SearchSize(3, Unit.JOBS)
+
+
+def test_update_takes_a_folder_and_goes_on_after_a_damaged_trace(project: Project) -> None:
+    path = saved(project)
+    set_size(path, None)
+    damaged = project.write("traces/a/conflict.trace", f"<<<<<<< HEAD\n{path.read_text()}")
+    project.edit("shop.py", FIX)
+    said = project.run("shrink", "--update", "traces")
+    assert (said.code, "merge conflict" in said.flat) == (2, True)
+    assert said.flat.endswith("1 of 2 traces updated; 1 error")
+    damaged.unlink()
+    assert "warning" not in project.run("replay", "traces").flat
+    assert project.run("shrink", "--update", "traces").flat.endswith("0 of 1 trace updated")
+    project.edit("shop.py", FIX[::-1])
+    assert project.run("replay", "traces").code == 1
+
+
+def test_update_leaves_the_traces_of_a_folder_that_fail_as_recorded(project: Project) -> None:
+    saved(project)
+    before = project.files()
+    assert project.run("shrink", "--update", "traces").code == 0
+    assert project.files() == before
+
+
+def test_every_python_writes_the_same_digests_of_a_scenario(project: Project) -> None:
+    # Saved traces have them, so a change would make each of those warn.
+    assert "\nsetup: PINNED\n" in saved(project).read_text()
