@@ -334,7 +334,7 @@ def _timed_verdict(replayed: StrictReplay) -> Broken | Holds:
     prop, start, schedule = replayed.prop, replayed.trace.start, replayed.run.schedule
     if prop.sort is Sort.REACHABLE:
         return Holds(prop, schedule=schedule, start=start)
-    return Broken(prop, reason=replayed.reason, schedule=schedule, start=start)
+    return Broken(prop, replayed.reason, schedule, start, search_size=replayed.trace.search_size)
 
 
 def _add_to_document(

@@ -254,4 +254,5 @@ def violation_along(trace: Trace, prop: Property) -> Broken | None:
         if found is None:
             return None
         violated, run = found
-    return Broken(violated, reason=run.wrong or "", schedule=run.schedule, start=trace.start)
+    reason = run.wrong or ""
+    return Broken(violated, reason, run.schedule, trace.start, search_size=trace.search_size)

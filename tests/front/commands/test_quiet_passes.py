@@ -9,11 +9,13 @@ from pathlib import Path
 import pytest
 
 from happysim.spec.search_size import SearchSize, Unit
-from happysim.trace import bug_search
+from happysim.trace import bug_search, whole_scenario_search
 from happysim.trace.file.format import dumps
 from happysim.trace.file.storage import read
+from happysim.trace.whole_scenario_search import CALLS_MAX
 from tests.support.json_output import document_of
 from tests.support.project import Project
+from tests.support.saved_failures import FAILURES
 
 pytestmark = pytest.mark.usefixtures("short_replays")
 
@@ -59,6 +61,31 @@ def in_stock(world):
     return world["shop"].stock >= 0
 """
 FIX = "self.stock -= 1", "self.stock = max(0, self.stock - 1)"
+STORE = """
+from happysim import Faults, Node, durable, message, on, suites
+
+@message
+class Access:
+    value: str | None
+
+class Store(Node):
+    value: str | None = durable(None)
+
+    @on(Access)
+    def serve(self, host, sender, request):
+        if self.name != "n1":
+            return host.respond("not here")
+        self.value = request.value or self.value
+        # sync
+        host.respond(self.value)
+
+store = suites.linearizable_store(
+    Store,
+    request=lambda operation: Access(operation.value if operation.kind == "write" else None),
+    no_effect=lambda response: response == "not here",
+    faults=Faults(crashes=1, unsynced_loss=True),
+)
+"""
 STRATEGIES = {
     "portfolio()": Unit.LEVELS,
     "bfs()": Unit.LEVELS,
@@ -92,6 +119,7 @@ def set_size(path: Path, size: SearchSize | None) -> None:
     path.write_text(dumps(replace(read(path), search_size=size)))
 
 
+@pytest.mark.slow_except("bfs", "uniform", "dfs")
 @pytest.mark.parametrize(("strategy", "unit"), STRATEGIES.items(), ids=STRATEGIES)
 def test_a_fix_passes_quietly_with_each_strategy(
     project: Project, strategy: str, unit: Unit
@@ -102,6 +130,52 @@ def test_a_fix_passes_quietly_with_each_strategy(
     assert size.unit is unit
     project.edit("shop.py", FIX)
     assert warning(project, path) == ""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", FAILURES)
+def test_a_fix_passes_quietly_with_each_kind_of_system_and_property(
+    project: Project, monkeypatch: pytest.MonkeyPatch, name: str
+) -> None:
+    monkeypatch.setattr(whole_scenario_search, "CALLS_MAX", CALLS_MAX)
+    failure = FAILURES[name]
+    project.write("system.py", failure.source)
+    assert project.run("check", "system.py", "--save", "traces", *failure.options).code == 1
+    project.edit("system.py", ("FIXED = False", "FIXED = True"))
+    paths = [*Path("traces").glob("*/*.trace")]
+    assert paths
+    for path in paths:
+        assert read(path).search_size is not None
+        assert warning(project, path) == ""
+
+
+@pytest.mark.slow
+def test_a_fix_passes_quietly_in_a_suite_unless_its_faults_are_gone(project: Project) -> None:
+    project.write("store.py", STORE)
+    path = project.trace("store.py::store.linearizable[3_nodes_given_faults]")
+    project.edit("store.py", ("# sync", "host.sync()"))
+    assert warning(project, path) == ""
+    project.edit("store.py", ("host.sync()", "# sync"), ("crashes=1", "crashes=0, drops=1"))
+    assert "the scenario has changed (its faults" in warning(project, path)
+
+
+@pytest.mark.slow
+def test_a_fix_passes_quietly_under_a_timing(project: Project) -> None:
+    path = saved(project, ("faults=Faults(drops=1)", "timing=Timing(latency=(0, 5))"))
+    project.edit("shop.py", FIX)
+    assert warning(project, path) == ""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("strategy", ["portfolio", "guided", "uniform", "swarm"])
+def test_the_size_does_not_depend_on_the_workers(project: Project, strategy: str) -> None:
+    texts = set[str]()
+    for workers in "12":
+        options = "--by", strategy, "--workers", workers
+        path = saved(project, (">= 0", '>= 0 or world["shop"].days != 6'), options=options)
+        texts.add(path.read_text())
+        path.unlink()
+    assert len(texts) == 1
 
 
 @pytest.mark.parametrize("unit", Unit)
@@ -215,4 +289,5 @@ def test_update_leaves_the_traces_of_a_folder_that_fail_as_recorded(project: Pro
 
 def test_every_python_writes_the_same_digests_of_a_scenario(project: Project) -> None:
     # Saved traces have them, so a change would make each of those warn.
-    assert "\nsetup: PINNED\n" in saved(project).read_text()
+    digests = "network 7108, nodes c358, faults eed6, scripts de75, bounds aead, code 3c2a"
+    assert f"\nsetup: {digests}\n" in saved(project).read_text()

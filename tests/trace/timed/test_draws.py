@@ -14,7 +14,7 @@ import pytest
 from benchmarks import added_draws
 from happysim import Choice, World, always, check, program, shrink, simulated, step_always
 from happysim.model.draws import PACE, Pace, draws_in
-from happysim.trace.file.format import TraceError, dumps
+from happysim.trace.file.format import TraceError
 from happysim.trace.file.parser import loads
 from happysim.trace.file.record import trace_of
 from happysim.trace.replay import replay
@@ -55,7 +55,7 @@ def test_a_trace_of_an_earlier_release_replays_exactly_with_its_single_stream() 
 
 
 def test_every_python_writes_the_same_sites_and_values() -> None:
-    text = dumps(trace_of(check(never_done, by=simulated())))
+    text = trace_of(check(never_done, by=simulated())).text_of_run
     assert text == (SAVED / "draws.txt").read_text()
     assert replay(loads(text), ROOT).as_recorded
     assert replay_trace(loads(text), ROOT).run.broken[1] == loads(text).reason

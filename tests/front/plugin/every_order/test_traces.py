@@ -9,6 +9,7 @@ import pytest
 
 from happysim.front.cli import main
 from happysim.front.plugin.every_order import search
+from happysim.trace.file.storage import read
 from tests.support.project import fresh_imports
 
 RACE = """
@@ -74,6 +75,19 @@ def test_a_failure_is_the_tests_own_and_replays_until_it_is_fixed(pytester, run)
     code, shown = run(command_in(result))
     assert code == 0, shown
     assert "no longer violated" in shown
+    assert "warning" not in shown
+
+
+@pytest.mark.slow
+def test_the_update_flag_accepts_the_trace_of_a_test(pytester) -> None:
+    pytester.makepyfile(test_race=RACE)
+    pytester.runpytest(*QUIET, "--happysim-save", "traces")
+    (path,) = traces(pytester)
+    path.write_text(read(path).text_of_run)  # As an earlier release saved it.
+    pytester.makepyfile(test_race=RACE.replace("await asyncio.sleep(0.01)", "pass"))
+    pytester.runpytest("traces", "--happysim-strict").assert_outcomes(failed=1)
+    pytester.runpytest("traces", "--happysim-update").assert_outcomes(passed=1)
+    pytester.runpytest("traces", "--happysim-strict").assert_outcomes(passed=1)
 
 
 @pytest.mark.slow
