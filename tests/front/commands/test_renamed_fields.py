@@ -2,7 +2,7 @@
 
 import pytest
 
-from happysim.trace.file.storage import read
+from tests.support.project import without_search_size
 
 MODEL = """
 from happysim import Node, World, action, always
@@ -26,7 +26,7 @@ def test_a_renamed_field_does_not_bring_the_warning_back(project):
     project.write("doors.py", MODEL.format(step=1))
     project.run("check", "doors.py", "--save", "traces")
     (saved,) = project.root.rglob("*.trace")
-    saved.write_text(read(saved).text_of_run)  # Without its `search`, it warns of any difference.
+    without_search_size(saved)
     project.write("doors.py", MODEL.format(step=-1))
     assert "may be hidden" in project.run("replay", "traces").flat
     project.run("shrink", "--update", *map(str, project.root.rglob("*.trace")))

@@ -11,7 +11,7 @@ from happysim.trace import bug_search
 from happysim.trace.file.storage import read
 from happysim.trace.shared_search import SharedSearch
 from properties.support.sizes import sized
-from tests.support.project import Project
+from tests.support.project import Project, without_search_size
 
 # A watchdog whose timeout is shorter than a worker's longest pause.
 WATCHDOG = """
@@ -156,6 +156,7 @@ def few_runs(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_a_longer_timeout_warns_until_it_is_accepted(project: Project) -> None:
     project.write("yard.py", WATCHDOG)
     trace = kept(project, "yard.py")
+    without_search_size(Path(trace))
     project.write("yard.py", WATCHDOG.replace("WAITS = 2.5", "WAITS = 4.5"))
     said = project.run("replay", trace)
     assert (said.code, "warning: only their times rule out" in said.flat) == (0, True)
@@ -168,6 +169,7 @@ def test_a_longer_timeout_warns_until_it_is_accepted(project: Project) -> None:
 def test_update_accepts_a_fix_that_leads_through_other_states(project: Project) -> None:
     project.write("yard.py", WATCHDOG)
     trace = Path(kept(project, "yard.py"))
+    without_search_size(trace)
     before = trace.read_text()
     project.write("yard.py", WATCHDOG.replace("self.barks = True", "self.barks = False"))
     assert "the replay led through other states" in project.run("replay", str(trace)).flat

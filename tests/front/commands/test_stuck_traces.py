@@ -12,6 +12,7 @@ from happysim.spec.liveness import dead_states
 from properties.support.sizes import sized
 from tests.models import stalls
 from tests.support.json_output import document_of
+from tests.support.project import without_search_size
 
 STATED = """
 from happysim import bounded, eventual_synchrony, eventually, recovers
@@ -91,6 +92,8 @@ def test_a_stall_that_is_gone_after_the_same_states_warns_until_it_is_accepted(p
     write(project)
     path = str(project.trace(f"p.py::{name}"))
     project.edit("p.py", ("not (self.has_granted and self.forgets_retries)", "True"))
+    assert "warning" not in project.run("replay", path).out
+    without_search_size(Path(path))
     said = project.run("replay", path)
     assert "every state is as recorded" in said.flat
     assert (said.code, "warning: only what can follow the saved" in said.flat) == (0, True)

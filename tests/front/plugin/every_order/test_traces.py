@@ -9,8 +9,7 @@ import pytest
 
 from happysim.front.cli import main
 from happysim.front.plugin.every_order import search
-from happysim.trace.file.storage import read
-from tests.support.project import fresh_imports
+from tests.support.project import fresh_imports, without_search_size
 
 RACE = """
 import asyncio, time
@@ -83,7 +82,7 @@ def test_the_update_flag_accepts_the_trace_of_a_test(pytester) -> None:
     pytester.makepyfile(test_race=RACE)
     pytester.runpytest(*QUIET, "--happysim-save", "traces")
     (path,) = traces(pytester)
-    path.write_text(read(path).text_of_run)  # As an earlier release saved it.
+    without_search_size(path)
     pytester.makepyfile(test_race=RACE.replace("await asyncio.sleep(0.01)", "pass"))
     pytester.runpytest("traces", "--happysim-strict").assert_outcomes(failed=1)
     pytester.runpytest("traces", "--happysim-update").assert_outcomes(passed=1)
