@@ -90,7 +90,10 @@ def _check_large_file(path: Path) -> None:
     """Raise `TraceError` if the file at `path` cannot be a trace, without loading all of it."""
     with path.open("rb") as file:
         block = file.read(_BLOCK_BYTES)
-        if not HEADER.search(_decoded(block, "replace")):
+        start = _decoded(block, "replace")
+        # Any number of comments may precede the first line.
+        has_content = any(line.lstrip()[:1] not in ("", "#") for line in start.splitlines())
+        if has_content and not HEADER.search(start):
             raise TraceError(
                 f"{path}, line 1: not a trace: it should begin with `{MAGIC}{VERSION}`"
             )
