@@ -72,6 +72,8 @@ def record(  # noqa: PLR0913 - each is a keyword, and a line of the header
     first = Step("world", run.worlds[0].digest()[:DIGITS], named)
     defaults = checksum(each for each in fields if each.is_default)
     steps = []
+    if run.schedule and run.schedule[0].at is None:  # A simulated run was shrunk without its times.
+        course = None
     left_at = [None] * len(run.schedule) if course is None else times_of_sending(run)
     for at, (choice, sent) in enumerate(zip(run.schedule, left_at, strict=True)):
         if at + 1 < len(run.worlds):

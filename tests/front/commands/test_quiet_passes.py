@@ -8,9 +8,12 @@ from pathlib import Path
 
 import pytest
 
+from happysim import check, shrink, simulated
 from happysim.spec.search_size import SearchSize, Unit
 from happysim.trace import bug_search, whole_scenario_search
 from happysim.trace.file.format import dumps
+from happysim.trace.file.parser import loads
+from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import read
 from happysim.trace.whole_scenario_search import CALLS_MAX
 from tests.support.json_output import document_of
@@ -258,6 +261,17 @@ def test_shrinking_keeps_the_size(project: Project) -> None:
     assert project.run("shrink", str(path), "--save", "shrunk").code == 0
     (shrunk,) = Path("shrunk").glob("*/*.trace")
     assert read(shrunk).search_size == SearchSize(7, Unit.JOBS)
+
+
+def test_a_simulation_that_is_shrunk_without_its_times_saves_a_readable_trace(
+    project: Project,
+) -> None:
+    project.write("shop.py", SOURCE)
+    with project.imported("shop.py") as shop:
+        shrunk = shrink(check(shop.in_stock, by=simulated(runs=20, until=3, workers=1)))
+        trace = loads(dumps(trace_of(shrunk)))
+    assert (trace.is_timed, trace.course) == (False, None)
+    assert trace.search_size == shrunk.search_size
 
 
 def test_a_job_of_a_long_check_saves_its_number(project: Project) -> None:
