@@ -146,6 +146,7 @@ ORDERS = {
         "divergence export shared_search timed whole_scenario_search",
         "equal_search",
         "bug_search minimize same_run",
+        "replayed",
         "replay",
         "update",
     ],

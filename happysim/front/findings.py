@@ -28,7 +28,8 @@ from happysim.spec.verdict import Broken
 from happysim.step.call_limit import is_hang
 from happysim.trace.file.apply_renames import renamed
 from happysim.trace.file.storage import read
-from happysim.trace.replay import Replayed, replay
+from happysim.trace.replay import replay
+from happysim.trace.replayed import Replayed
 
 NO_MESSAGE = "it has no message, so all its bugs count as one; return a text instead of False"
 # The folder of the traces that a project keeps as tests.

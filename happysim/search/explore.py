@@ -1,7 +1,12 @@
-"""`explore`: one search of one scenario.
+"""`explore`: one search of one scenario, from properties to verdicts.
 
-It validates the options, sets up the watchdog, and adds coverage and notes to the report. The
-search itself is in `jobs.py`.
+`explore` merges its options with the scenario's own into `Bounds`, and validates them.
+`_explore_once` calls `search` of `jobs.py`, which runs the strategy, under a watchdog for the
+limits on time and memory. It then adds what the user should know about the report: coverage, why
+the search has stopped, vacuous passes and ignored options.
+
+An exception in a handler ends a search. `explore` then makes smaller searches for the violations
+that it may have hidden.
 """
 
 from __future__ import annotations
@@ -12,20 +17,19 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import Any, TypeVar
 
-from happysim.errors import ScenarioError
 from happysim.model.external_control import children_stopped
-from happysim.model.note import Note, NoteKind
 from happysim.model.program_control import STALE_CLOCK
 from happysim.sandbox.intercept import patched
 from happysim.sandbox.loaded_sources import record_sources
 from happysim.sandbox.signals import ctrl_c_passed_on
-from happysim.sandbox.watchdog import Hang, OutOfBudget, Watchdog, interruptible
+from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible
 from happysim.search.checked_search import FilteredProgress, Progress
 from happysim.search.coverage import coverage_of, handlers_run, tracing_handlers
 from happysim.search.external_nodes import audited, errors_traced, external_nodes_used
 from happysim.search.jobs import search
+from happysim.search.option_checks import check_bounds, check_policy, reject_unsupported
 from happysim.search.option_notes import with_assumption, with_ignored
 from happysim.search.past_exceptions import (
     FurtherSearches,
@@ -34,6 +38,7 @@ from happysim.search.past_exceptions import (
     without_proofs,
 )
 from happysim.search.state_sets.obstacles import with_obstacle_notes
+from happysim.search.stop_cause import with_stop_cause
 from happysim.search.stopped_clocks import StoppedClocks
 from happysim.search.strategies.portfolio import Portfolio, after_memory
 from happysim.search.timing.early_timers import with_timer_note
@@ -48,11 +53,11 @@ from happysim.spec.policy import Policy, announcer_of, capabilities
 from happysim.spec.property import Property, PropertyError, check_property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario, scenario_of
-from happysim.spec.stop_reason import stop_in
 from happysim.spec.suite import with_own_seed
-from happysim.spec.verdict import Unknown, Verdict
+from happysim.spec.verdict import Verdict
 from happysim.worlds.world import World
 
+_T = TypeVar("_T")
 # Scenarios whose search ran out of memory. Their cached steps would leave none for the next one.
 _FILLED_MEMORY: list[Scenario] = []
 
@@ -125,45 +130,60 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     """
     for prop in properties:
         check_property(prop)
-    subject = scenario_of(scenario).keeping(p for each in properties for p in each.scenario.pasts)
+    # The states must hold the history variables that any of the properties reads.
+    pasts = (past for prop in properties for past in prop.scenario.pasts)
+    subject = scenario_of(scenario).keeping(pasts)
     declared = subject.bounds
-    policy = by if by is not None else declared.by or Portfolio()
-    _check_policy(policy)
+    policy = _given_or(by, declared.by or Portfolio())
+    check_policy(policy)
     constraint = combined(
-        within if within is not None else declared.within,
-        assuming if assuming is not None else declared.assuming,
+        _given_or(within, declared.within), _given_or(assuming, declared.assuming)
     )
+    _, assumption = parts_of(constraint)
     bounds = Bounds(
-        max_depth if max_depth is not None else declared.max_depth,
-        max_worlds if max_worlds is not None else declared.max_worlds,
-        seconds if seconds is not None else declared.seconds,
-        memory_mib if memory_mib is not None else declared.memory_mib,
-        constraint,
-        with_own_seed(policy, subject),
+        max_depth=_given_or(max_depth, declared.max_depth),
+        max_worlds=_given_or(max_worlds, declared.max_worlds),
+        seconds=_given_or(seconds, declared.seconds),
+        memory_mib=_given_or(memory_mib, declared.memory_mib),
+        within=constraint,
+        by=with_own_seed(policy, subject),
         history=history,
         symmetry=symmetry,
         coverage=coverage,
         samples=samples,
         budget=budget,
-        assuming=parts_of(constraint)[1],
+        assuming=assumption,
     )
-    _check_bounds(bounds)
-    can = capabilities(policy)
-    if can.seconds_max is not None:  # The watchdog enforces it too.
-        bounds = replace(bounds, seconds=min(can.seconds_max, bounds.seconds or math.inf))
-    _reject_unsupported(properties, policy)
-    once = partial(_explore_once, progress=progress, beyond_bound=beyond_bound)
+    check_bounds(bounds)
+    seconds_max = capabilities(policy).seconds_max
+    if seconds_max is not None:  # The watchdog enforces the strategy's own limit too.
+        bounds = replace(bounds, seconds=min(seconds_max, bounds.seconds or math.inf))
+    reject_unsupported(properties, policy)
+
     rule = ExceptionRule(ends_search=past_exceptions and ends_early(bounds))
     with rule.in_force():
-        report = once(subject, properties, bounds)
-    if rule.has_ignored:
+        report = _explore_once(subject, properties, bounds, progress, beyond_bound)
+    if rule.has_ignored:  # It has skipped a step that raises, so it has not seen all states.
         report = without_proofs(report)
     if past_exceptions and (rule.has_ignored or exception_in(report) is not None):
-        quiet = FilteredProgress(progress, lambda _: True) if announcer_of(progress) else progress
-        again = partial(_explore_once, progress=quiet, beyond_bound=False)
-        report = FurtherSearches(report, properties, bounds, again).joined_report()
+        report = _searched_past_exceptions(report, properties, bounds, progress)
     warn_if_violation_dropped(report.verdicts.values())
     return report
+
+
+def _given_or(given: _T | None, declared: _T) -> _T:
+    return declared if given is None else given
+
+
+def _searched_past_exceptions(
+    report: Report, properties: Sequence[Property], bounds: Bounds, progress: Progress | None
+) -> Report:
+    """Return `report`, which an exception has ended, with the results of the further searches."""
+    if announcer_of(progress):
+        # Their violations count only once they are confirmed, so none is announced early.
+        progress = FilteredProgress(progress, lambda _: True)
+    search_again = partial(_explore_once, progress=progress, beyond_bound=False)
+    return FurtherSearches(report, properties, bounds, search_again).joined_report()
 
 
 def _explore_once(
@@ -174,50 +194,86 @@ def _explore_once(
     beyond_bound: bool,
 ) -> Report:
     """Make one search under a watchdog. The arguments are those of `explore`, after validation."""
-    policy, budget, coverage = bounds.by, bounds.budget, bounds.coverage
-    can = capabilities(policy)
     renew = partial(_renew, subject, *(prop.scenario for prop in properties))
     renew()
     clocks = StoppedClocks(bounds, progress, renew)
-    traced: dict[str, Arcs] = {}
+    cap_seconds = bounds.budget.cap_seconds if bounds.budget else None
+    watchdog = Watchdog(bounds.seconds, bounds.memory_mib, cap_seconds)
+    uses_tables = capabilities(bounds.by).uses_tables
+    branches: dict[str, Arcs] = {}  # those that the handlers have taken, for coverage
     starts: list[World] = []
-    watchdog = Watchdog(bounds.seconds, bounds.memory_mib, budget.cap_seconds if budget else None)
     with children_stopped(), watchdog, ExitStack() as stack:
         try:
-            if coverage and can.uses_tables:
+            if bounds.coverage and uses_tables:
                 ownership = ownership_of(subject, subject.tables, properties)
-                stack.enter_context(tracing_handlers(subject.tables, ownership, traced))
-            again = partial(search, properties=properties)
-            with interruptible(math.inf), errors_traced(subject, bounds, again):
-                with external_nodes_used() as used:
-                    for limits, listener in clocks:
-                        with clocks:
-                            report = clocks.report = search(subject, limits, properties, listener)
-                report = audited(report, used)
+                stack.enter_context(tracing_handlers(subject.tables, ownership, branches))
+            report = _search(subject, properties, bounds, clocks)
             starts = starts_of(report)
-        except OutOfBudget:
+        except OutOfBudget:  # The watchdog has struck where the search could not catch it.
             if watchdog.ended is None:
                 raise
-            report = replace(
-                Report.empty(subject, properties, "interrupt"), seconds=watchdog.lasted
-            )
-    if can.uses_tables and report.worlds:
-        covered = coverage_of(subject.tables, traced) if coverage else None
-        # Workers have tables of their own.
-        ran = {name: True for name, has_run in report.handlers.items() if has_run}
-        report = replace(report, handlers=handlers_run(subject.tables) | ran, coverage=covered)
-    report = with_vacuity_notes(_with_stop_cause(report, watchdog), properties, bounds, starts)
+            report = Report.empty(subject, properties, "interrupt")
+            report = replace(report, seconds=watchdog.lasted)
+
+    if uses_tables and report.worlds:
+        report = _with_coverage(report, subject, branches if bounds.coverage else None)
+    report = with_stop_cause(report, watchdog)
+    report = with_vacuity_notes(report, properties, bounds, starts)
     clocks.finish()
+    # `subject.worlds` would build the scenario if the search has not got that far.
     report = _with_clocks_checked(report, vars(subject).get("worlds"))
     if report.stopped == "memory":
         _FILLED_MEMORY.append(subject)
         _release(starts)
-    kept = {e: getattr(bounds, e) for e in ("max_worlds", "memory_mib", "within", "history")}
-    anew = partial(explore, subject, progress=progress, past_exceptions=False, **kept)
-    report = after_memory(report, bounds, anew)
+    report = _continued_after_memory(report, subject, bounds, progress)
     if beyond_bound:
         report = _sampled_beyond_bound(report, properties, bounds, watchdog.lasted)
-    return with_ignored(with_assumption(with_obstacle_notes(report, policy), bounds), bounds)
+    report = with_obstacle_notes(report, bounds.by)
+    report = with_assumption(report, bounds)
+    return with_ignored(report, bounds)
+
+
+def _search(
+    subject: Scenario, properties: Sequence[Property], bounds: Bounds, clocks: StoppedClocks
+) -> Report:
+    """Call `search`, and audit the external nodes that it has used.
+
+    The first attempt stops the `clocks` of connected objects. If one is read, a second follows.
+    """
+    search_again = partial(search, properties=properties)
+    with interruptible(math.inf), errors_traced(subject, bounds, search_again):
+        with external_nodes_used() as external_nodes:
+            for attempt_bounds, progress in clocks:
+                with clocks:
+                    report = search(subject, attempt_bounds, properties, progress)
+                    clocks.report = report
+        return audited(report, external_nodes)
+
+
+def _with_coverage(report: Report, subject: Scenario, branches: dict[str, Arcs] | None) -> Report:
+    """Add to `report` which handlers have run, and the coverage if `branches` were traced."""
+    coverage = None if branches is None else coverage_of(subject.tables, branches)
+    # Workers have tables of their own.
+    run_by_workers = {name: True for name, has_run in report.handlers.items() if has_run}
+    handlers = handlers_run(subject.tables) | run_by_workers
+    return replace(report, handlers=handlers, coverage=coverage)
+
+
+def _continued_after_memory(
+    report: Report, subject: Scenario, bounds: Bounds, progress: Progress | None
+) -> Report:
+    """Go on with guided runs if the default strategy has filled the memory with time to spare."""
+    explore_again = partial(
+        explore,
+        subject,
+        max_worlds=bounds.max_worlds,
+        memory_mib=bounds.memory_mib,
+        within=bounds.within,
+        history=bounds.history,
+        progress=progress,
+        past_exceptions=False,
+    )
+    return after_memory(report, bounds, explore_again)
 
 
 def _sampled_beyond_bound(
@@ -232,13 +288,17 @@ def _sampled_beyond_bound(
 
 
 def _with_clocks_checked(report: Report, worlds: dict[str, World] | None) -> Report:
-    """Note each run whose timers cannot fire so. Raise if a violation may rest on an old time."""
-    for prop, each in report.verdicts.items():
-        is_goal = prop.sort.is_of_goal  # The other properties raise as soon as they fail.
-        if each.broken and is_goal and STALE_CLOCK in (*each.notes, *report.notes_on(prop)):
+    """Add a note to each verdict whose run the declared delays of its timers rule out.
+
+    Raises `PropertyError` if a missed goal may be due to a time that was read before the search.
+    """
+    for prop, verdict in report.verdicts.items():
+        # The other properties raise this error as soon as they fail.
+        is_missed_goal = verdict.broken and prop.sort.is_of_goal
+        if is_missed_goal and STALE_CLOCK in (*verdict.notes, *report.notes_on(prop)):
             raise PropertyError(f"{prop.name} seems violated, but {STALE_CLOCK}", of=prop)
-    noted = {prop: with_timer_note(each, worlds) for prop, each in report.verdicts.items()}
-    return replace(report, verdicts=noted)
+    verdicts = {prop: with_timer_note(verdict, worlds) for prop, verdict in report.verdicts.items()}
+    return replace(report, verdicts=verdicts)
 
 
 def _release(starts: list[World]) -> None:
@@ -250,101 +310,14 @@ def _release(starts: list[World]) -> None:
 
 def _renew(*scenarios: Scenario) -> None:
     """Discard the cached steps of `scenarios`, and of those whose search ran out of memory."""
-    for each in (*scenarios, *_FILLED_MEMORY):
-        each.renew()
+    for scenario in (*scenarios, *_FILLED_MEMORY):
+        scenario.renew()
     _FILLED_MEMORY.clear()
-
-
-def _with_stop_cause(report: Report, watchdog: Watchdog) -> Report:
-    """Return `report` with the time or memory limit as its cause, if `watchdog` stopped it.
-
-    The search itself sees such a stop as an interrupt. The report gets the watchdog's warnings too.
-    """
-    report = report.with_warnings(watchdog.warnings)
-    if report.stopped != "interrupt" or watchdog.ended is None:
-        return report
-    cause = watchdog.ended
-    while_ = f", while {watchdog.during}" if watchdog.during else ""
-
-    def reworded(verdict: Verdict) -> Verdict:
-        if not isinstance(verdict, Unknown):
-            return verdict
-        stop = stop_in(verdict.reason)
-        if stop is None:
-            return replace(verdict, reason=verdict.reason + while_)
-        advice = "" if watchdog.during else stop.advice
-        stop = replace(stop, cause=cause, after=stop.after + while_, advice=advice)
-        return replace(verdict, reason=stop.reason)
-
-    verdicts = {prop: reworded(verdict) for prop, verdict in report.verdicts.items()}
-    # These are not the end of a sample, so a pass by `unknown_passes` must mention them.
-    warnings = ["a worker process died"] if cause == "worker" else []
-    if isinstance(hang := watchdog.during, Hang):
-        warnings.append(Note(NoteKind.WARNING, "a call did not return", detail=hang))
-    return replace(report, verdicts=verdicts, stopped=cause, warnings=(*report.warnings, *warnings))
-
-
-def is_rejected(prop: Property, by: Policy | None) -> bool:
-    """Return whether `prop` is a monitor or liveness property that the strategy cannot check.
-
-    The search strategy is `by`, or else the scenario's own.
-    """
-    if not prop.sort.is_of_runs:
-        return False
-    can = capabilities(by if by is not None else prop.scenario.bounds.by or Portfolio())
-    return not can.judges_runs and can.liveness_search is None
-
-
-def _check_policy(policy: object) -> None:
-    if not callable(getattr(policy, "explore", None)) or isinstance(policy, type):
-        raise ScenarioError(
-            f"by={policy!r} is not a search strategy such as bfs(); see `happysim check --help`"
-        )
-
-
-def _reject_unsupported(properties: Iterable[Property], policy: Policy) -> None:
-    for prop in properties:
-        if is_rejected(prop, policy):
-            raise PropertyError(
-                f"{prop.name} can only be checked in a simulation; {_simulation_advice(prop)}"
-            )
-
-
-def _simulation_advice(prop: Property) -> str:
-    if not is_rejected(prop, None):
-        return f"use the search strategy of its scenario, {prop.scenario}"
-    return (
-        "write by=simulated() or by=swarm(seed), or declare it over a separate scenario "
-        "with @bounded(by=swarm(seed=1), unknown_passes=True)"
-    )
-
-
-def _check_bounds(bounds: Bounds) -> None:
-    if not isinstance(bounds.budget, Budget | None):
-        raise ScenarioError(
-            f"budget={bounds.budget!r}: check() and explore() have no default budget; give "
-            "seconds= or max_worlds=, or call happysim.testing.verify"
-        )
-    if bounds.assuming is not None and not callable(bounds.assuming):
-        raise ScenarioError(
-            f"assuming={bounds.assuming!r}: give a function that takes a world and returns a bool"
-        )
-    if bounds.samples is not None and (type(bounds.samples) is not int or bounds.samples < 0):
-        raise ScenarioError(f"samples={bounds.samples!r}: give a whole number of at least 0")
-    for name in ("max_depth", "max_worlds", "seconds", "memory_mib"):
-        value = getattr(bounds, name)
-        if value is None:
-            continue
-        if name.startswith("max") and not isinstance(value, int):
-            raise ScenarioError(f"{name}={value!r}: give a whole number of at least 1")
-        if isinstance(value, bool) or not value > 0:
-            raise ScenarioError(
-                f"{name}={value!r} is not a valid limit; give more than 0, or leave it out"
-            )
 
 
 def warn_if_violation_dropped(verdicts: Iterable[Verdict]) -> None:
     """Warn if the user's code discards a violated verdict, as if it expected an exception."""
-    for each in [each for each in verdicts if each.broken and not each.of.must_break][:1]:
-        text = f"{each.of.name} is violated, but the verdict is dropped; assert that it `holds`"
+    violated = [verdict.of for verdict in verdicts if verdict.broken and not verdict.of.must_break]
+    if violated:
+        text = f"{violated[0].name} is violated, but the verdict is dropped; assert that it `holds`"
         warn_if_dropped(caller_of(sys._getframe(1)), text)

@@ -14,7 +14,7 @@ from happysim.trace.file.record import record, trace_of
 from happysim.trace.file.setup import setup_of
 from happysim.trace.file.storage import accept, overwrite
 from happysim.trace.minimize import shrink_and_prove
-from happysim.trace.replay import Replayed
+from happysim.trace.replayed import Replayed
 
 
 class Updated(NamedTuple):

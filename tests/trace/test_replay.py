@@ -23,7 +23,8 @@ from happysim.trace.file.parser import loads
 from happysim.trace.file.record import home_of, record, trace_of
 from happysim.trace.file.resolve import resolve
 from happysim.trace.file.storage import read, save
-from happysim.trace.replay import Replayed, replay
+from happysim.trace.replay import replay
+from happysim.trace.replayed import Replayed
 from properties.support.sizes import sized
 from tests.support.project import fresh_imports
 

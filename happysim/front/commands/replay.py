@@ -58,7 +58,8 @@ from happysim.trace.file.resolve import resolve, start_of
 from happysim.trace.file.storage import read
 from happysim.trace.minimize import has_times
 from happysim.trace.render.diagram import diagram
-from happysim.trace.replay import Replayed, followed_run, replay
+from happysim.trace.replay import followed_run, replay
+from happysim.trace.replayed import Replayed
 from happysim.trace.shared_search import SharedSearch
 from happysim.trace.timed.strict import StrictReplay, replay_trace
 

@@ -27,7 +27,8 @@ from happysim.trace.file.format import Trace, TraceError, TraceSkipped
 from happysim.trace.file.hosted import DRAWN, TEST, TRIAL, is_hosted
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import overwrite, read, save
-from happysim.trace.replay import Replayed, replay
+from happysim.trace.replay import replay
+from happysim.trace.replayed import Replayed
 from happysim.trace.shared_search import SharedSearch
 from happysim.trace.update import Updated, record_violation, update_passing
 

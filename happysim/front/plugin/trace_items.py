@@ -47,7 +47,8 @@ from happysim.trace.file.resolve import resolve
 from happysim.trace.file.safe_import import allow_folders
 from happysim.trace.file.storage import read
 from happysim.trace.render.diagram import diagram
-from happysim.trace.replay import Replayed, replay
+from happysim.trace.replay import replay
+from happysim.trace.replayed import Replayed
 from happysim.trace.shared_search import SharedSearch
 from happysim.trace.update import record_violation, update_passing
 

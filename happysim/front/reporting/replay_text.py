@@ -8,7 +8,7 @@ from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken, Holds
 from happysim.trace.divergence.set_order import HASH_SEED_HINT
 from happysim.trace.file.format import accept_text
-from happysim.trace.replay import Replayed
+from happysim.trace.replayed import Replayed
 
 
 def summary_of(replayed: Replayed) -> str:

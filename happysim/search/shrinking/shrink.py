@@ -1,8 +1,15 @@
 """`shrink`: minimizes a counterexample, by calling each shrinking algorithm that applies to it.
 
-A random run of programs is first simplified by `programs.py`. Then `delta_debugger.py` makes the
-schedule 1-minimal, and `shortest.py` searches exhaustively for a shorter one. If that decides
-nothing, `local_search.py` tries larger changes. Lassos go to `liveness/lassos.py` instead.
+A simulated run, a timed run and a lasso (a run that ends in a cycle) each have a shrinker of their
+own. Any other run goes through the stages of `shrink_untimed`:
+
+1. `programs.py` simplifies a random run of programs.
+2. `delta_debugger.py` deletes steps, until none can be deleted alone. The run is then `minimal`.
+3. `shortest.py` searches exhaustively for a shorter run. If that search ends, it is `shortest`.
+4. If it does not end, `local_search.py` tries larger changes.
+5. The delta debugger reorders the steps, so that they are easier to read.
+
+Each result is validated. If it is not a counterexample, an earlier one is returned.
 """
 
 from __future__ import annotations
@@ -18,7 +25,8 @@ from happysim.search.liveness.lassos import run_of, shrink_lasso
 from happysim.search.runs.work import state_weight
 from happysim.search.shrinking.deadline import Deadline, survives_memory_error
 from happysim.search.shrinking.delta_debugger import DeltaDebugger
-from happysim.search.shrinking.local_search import EFFORT_MAX, suits_local_search
+from happysim.search.shrinking.local_search import EFFORT_MAX as LOCAL_EFFORT_MAX
+from happysim.search.shrinking.local_search import suits_local_search
 from happysim.search.shrinking.programs import script_of, simplified
 from happysim.search.shrinking.shortest import shortest
 from happysim.search.timing.early_timers import with_timer_note
@@ -30,6 +38,8 @@ from happysim.worlds.timed_world import TimedWorld
 
 # The default limit on replayed steps.
 _EFFORT_MAX = 2_000_000
+
+_Progress = Callable[[tuple[Choice, ...]], None]
 
 
 @survives_memory_error
@@ -98,15 +108,12 @@ def shrink(
 
         return shrink_in_time(broken, progress=progress, seconds=seconds, quick=quick)
     if is_under_timing(broken):
-        from happysim.search.timing.shrink import shrink_under_timing  # noqa: PLC0415 - seldom used
-        from happysim.search.timing.stuck_runs import shrink_stuck  # noqa: PLC0415 - seldom used
-
-        in_time = shrink_under_timing if broken.cycle is None else shrink_stuck
-        shrunk = in_time(broken, progress, effort_max, deadline)
+        shrunk = _shrink_timed(broken, progress, effort_max, deadline)
         return deadline.noted(first_valid(shrunk, broken))
     if broken.cycle is not None:
-        lasso = shrink_lasso(broken, effort_max, deadline, prove_worlds > 0)
-        return deadline.noted(first_valid(lasso, broken))
+        searches_locally = prove_worlds > 0
+        shrunk = shrink_lasso(broken, effort_max, deadline, searches_locally)
+        return deadline.noted(first_valid(shrunk, broken))
     if broken.of.sort is Sort.EVENTUALLY:
         raise ValueError(
             f"{broken.of.name} is a liveness property that missed its deadline; a shorter untimed "
@@ -117,15 +124,31 @@ def shrink(
 
 def _needs_simulation(broken: Broken) -> bool:
     """Return whether `broken` is a simulated run that would not be one without its times."""
-    scenario, schedule = broken.of.scenario, broken.schedule
+    scenario = broken.of.scenario
+    schedule = broken.schedule
+    # The scenario of a simulated run is `loose`, and each of its steps has a time.
     if not (scenario.loose and schedule and schedule[0].at is not None):
         return False
     if scenario.tables.declared.timing is not None:
         return True
     if schedule[-1].kind is Kind.WAIT or any(choice.drawing for choice in schedule):
         return True
-    worlds = () if broken.of.sort is Sort.EVENTUALLY else run_of(broken).worlds
-    return any(isinstance(each, TimedWorld) and each.is_time_read for each in worlds)
+    if broken.of.sort is Sort.EVENTUALLY:
+        return False
+    worlds = run_of(broken).worlds
+    return any(isinstance(world, TimedWorld) and world.is_time_read for world in worlds)
+
+
+def _shrink_timed(
+    broken: Broken, progress: _Progress | None, effort_max: int, deadline: Deadline
+) -> Broken:
+    """Shrink a run that a search has found under a `Timing`, to one that the timing allows."""
+    from happysim.search.timing.shrink import shrink_under_timing  # noqa: PLC0415 - seldom used
+    from happysim.search.timing.stuck_runs import shrink_stuck  # noqa: PLC0415 - seldom used
+
+    if broken.cycle is None:
+        return shrink_under_timing(broken, progress, effort_max, deadline)
+    return shrink_stuck(broken, progress, effort_max, deadline)
 
 
 def shrink_untimed(
@@ -133,27 +156,41 @@ def shrink_untimed(
     deadline: Deadline,
     prove_worlds: int,
     effort_max: int,
-    progress: Callable[[tuple[Choice, ...]], None] | None = None,
+    progress: _Progress | None = None,
     prove_by: Policy | None = None,
 ) -> Broken:
     """Shrink the counterexample `broken` to a safety property, ignoring time; see `shrink`."""
-    found, is_of_run, broken = broken, script_of(broken) is not None, simplified(broken, deadline)
-    if progress is not None and broken.schedule != found.schedule:
-        progress(broken.schedule)
-    search = DeltaDebugger(broken, progress, effort_max, deadline)
-    best = deleted = search.shrunk(reorders=False)
-    is_proved = best.shortest and len(best.schedule) == len(broken.schedule)
-    if (best.minimal or is_of_run) and not is_proved:
-        states = ceil(prove_worlds / state_weight(best.of, search.best.world))
-        best = shortest(best, search.within, states, prove_by, deadline)
-        if best.schedule != search.best.schedule:
+    # 1. Simplify a random run of programs. Any other run stays as it is.
+    is_run_of_programs = script_of(broken) is not None
+    simple = simplified(broken, deadline)
+    if progress is not None and simple.schedule != broken.schedule:
+        progress(simple.schedule)
+
+    # 2. Delete steps. From here on, `debugger.best` is the best run so far.
+    debugger = DeltaDebugger(simple, progress, effort_max, deadline)
+    after_deleting = debugger.shrunk(reorders=False)
+
+    # 3. Search for a shorter run, unless the search that found this one has ruled that out.
+    best = after_deleting
+    is_proved = best.shortest and len(best.schedule) == len(simple.schedule)
+    if (best.minimal or is_run_of_programs) and not is_proved:
+        states_max = ceil(prove_worlds / state_weight(best.of, debugger.best.world))
+        best = shortest(best, debugger.within, states_max, prove_by, deadline)
+        if best.schedule != debugger.best.schedule:
             if progress is not None:
                 progress(best.schedule)
-            search = DeltaDebugger(best, progress, _EFFORT_MAX, deadline)
-    may_be_longer = best.minimal and not (best.shortest or broken.shortest)
-    if prove_worlds > 0 and may_be_longer and suits_local_search(search.world, best.schedule):
-        search.search_locally(min(EFFORT_MAX, effort_max - search.effort))
-    last = search.shrunk()
-    last = replace(last, shortest=best.shortest or len(last.schedule) <= 1)
-    last = replace(last, search_size=found.search_size)
-    return with_timer_note(deadline.noted(first_valid(last, deleted, found)))
+            debugger = DeltaDebugger(best, progress, _EFFORT_MAX, deadline)
+
+    # 4. Try larger changes, if a shorter run may still exist.
+    may_be_longer = best.minimal and not (best.shortest or simple.shortest)
+    if prove_worlds > 0 and may_be_longer and suits_local_search(debugger.world, best.schedule):
+        effort_left = effort_max - debugger.effort
+        debugger.search_locally(min(LOCAL_EFFORT_MAX, effort_left))
+
+    # 5. Reorder the steps.
+    reordered = debugger.shrunk()
+    is_shortest = best.shortest or len(reordered.schedule) <= 1
+    reordered = replace(reordered, shortest=is_shortest, search_size=broken.search_size)
+
+    valid = first_valid(reordered, after_deleting, broken)
+    return with_timer_note(deadline.noted(valid))

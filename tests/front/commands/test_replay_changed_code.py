@@ -15,7 +15,8 @@ from happysim.search.state_limits import StateLimits
 from happysim.trace.bug_search import Effort
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import read, save
-from happysim.trace.replay import Replayed, replay
+from happysim.trace.replay import replay
+from happysim.trace.replayed import Replayed
 from properties.support.sizes import sized
 from tests.support.project import COUNTER, Project, fresh_imports
 from tests.support.saved_failures import COMBINATION_LOCK, FAILURES

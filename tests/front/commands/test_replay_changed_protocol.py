@@ -9,7 +9,8 @@ import pytest
 from happysim.trace import bug_search
 from happysim.trace.bug_search import Effort
 from happysim.trace.file.storage import read
-from happysim.trace.replay import Replayed, replay
+from happysim.trace.replay import replay
+from happysim.trace.replayed import Replayed
 from properties.support.sizes import sized
 from tests.support.project import Project, fresh_imports
 from tests.support.staged_commit import CHANGES, FIX, saved_trace

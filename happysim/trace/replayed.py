@@ -1,0 +1,117 @@
+"""`Replayed`: the result of a replay, and whether its pass shows that the bug is fixed."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from functools import cached_property
+
+from happysim.model.choice import Choice
+from happysim.search.schedule import Run
+from happysim.spec.liveness.recovery_search import recoveries_in
+from happysim.spec.property import Property, Sort
+from happysim.spec.search_size import SearchSize
+from happysim.trace.bug_search import BugSearchResult
+from happysim.trace.equal_search import smaller_search
+from happysim.trace.file.format import Trace
+from happysim.trace.file.setup import changed_parts, setup_of
+
+
+@dataclass(frozen=True)
+class Replayed:
+    """The result of replaying a trace on the current code.
+
+    Attributes:
+        trace: The trace that was replayed.
+        prop: Its property, or `no_handler_raises` if a search found that a handler raises first.
+        run: The saved schedule as far as the property held, or a violation that a search found.
+        drift: Where the replay first differs from the recorded run, or "".
+        missing: A description of each saved step that could not be taken.
+        stale: The first line that names something that no longer exists, or "".
+        searched: What was tried beyond the saved schedule.
+        stuttering: A step of the saved cycle that changes nothing, if that makes the cycle unfair.
+        hash_seed_doubt: Why the hash seed of this process may have hidden the bug, or "".
+        cut_off: Set if the property is still false when the horizon of daemons cuts the run.
+    """
+
+    trace: Trace
+    prop: Property
+    run: Run
+    drift: str = ""
+    missing: tuple[str, ...] = ()
+    stale: str = ""
+    searched: BugSearchResult = field(default_factory=BugSearchResult)
+    stuttering: Choice | None = None
+    hash_seed_doubt: str = ""
+    cut_off: str = ""
+
+    @property
+    def broken(self) -> bool:
+        """True if `run` ends in a violation, or for a `reachable` property in its goal."""
+        return self.run.wrong is not None
+
+    @property
+    def exact(self) -> bool:
+        """True if the run matches the recorded one in every state."""
+        return not self.drift and not self.missing
+
+    @property
+    def as_recorded(self) -> bool:
+        """Whether `run` is the recorded run, and not one that a search found."""
+        return self.exact and self.searched.found is None
+
+    @property
+    def followed(self) -> int:
+        """The most saved steps that one run could take, with their saved values."""
+        steps = len(self.trace.steps)
+        return min(steps, max(steps - len(self.missing), self.searched.matched_steps))
+
+    @property
+    def looks_ahead(self) -> bool:
+        """Whether a violation depends on what can follow a run, which a trace does not record."""
+        prop = self.prop
+        return prop.is_of_liveness or prop.sort is Sort.QUIESCENT or any(recoveries_in(prop))
+
+    @property
+    def is_doubtful(self) -> bool:
+        """Whether it passes, although there is a reason to doubt that the bug is fixed."""
+        if self.broken or self.prop.sort is Sort.REACHABLE:
+            return False
+        if self.hash_seed_doubt or (self.cut_off and self.trace.accepted is None):
+            return True
+        if not self._needs_evidence:
+            return False
+        return self.trace.search_size is None or bool(self.changed_setup or self.smaller_search)
+
+    @cached_property
+    def changed_setup(self) -> list[str]:
+        """The parts of the scenario that have changed since the trace was saved."""
+        if not self.trace.setup:
+            return []
+        return changed_parts(self.trace.setup, setup_of(self.prop.scenario, self.run.worlds[0]))
+
+    @property
+    def smaller_search(self) -> SearchSize | None:
+        """The size of its search, if the trace says that a larger one has found the bug."""
+        wanted = self.trace.search_size
+        if wanted is None:
+            return None
+        return smaller_search(wanted, self.prop, self.searched.scenario, self.searched.nearby_runs)
+
+    @property
+    def _needs_evidence(self) -> bool:
+        """Whether it needs a search, because following the saved steps does not show a fix."""
+        steps = len(self.trace.steps)
+        if self.trace.accepted is not None:  # The user has accepted a pass of so many steps.
+            return self.followed < min(self.trace.accepted, steps)
+        if self.followed < steps:
+            return True
+        # The steps are not enough if they have led through other states, or if the failure lies
+        # outside those states: in their future, or in their times.
+        steps_suffice = self.exact and not (self.looks_ahead or self.searched.is_impossible)
+        return not (steps_suffice or self.searched.scenario.is_complete)
+
+    @property
+    def start(self) -> str:
+        """The name of the initial state of `run`."""
+        found = self.searched.scenario.found
+        return self.trace.start if found is None else found.start
