@@ -65,9 +65,9 @@ PATIENT_PYTEST = """
 import math, sys, pytest
 class Patient:
     def pytest_configure(self):
-        from happysim.front import pytest_plugin
+        from happysim.front.plugin import session_summary
         from happysim.front.reporting import progress, search_listener
-        search_listener.PATIENCE = progress._FIRST_SECONDS = pytest_plugin._LONG = math.inf
+        search_listener.PATIENCE = progress._FIRST_SECONDS = session_summary._LONG = math.inf
         from happysim.spec import budget
         budget.SECOND //= 50
 sys.exit(pytest.main(plugins=[Patient()]))

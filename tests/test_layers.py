@@ -156,8 +156,9 @@ ORDERS = {
         "debugging discovery hypothesis_strategies policy_options unused_code_warnings web",
         "findings long_checks reproduction verification",
         "findings_output",
-        "commands pytest_plugin",
+        "commands",
         "cli plugin",
+        "pytest_plugin",
     ],
 }
 # Allowed lazy imports of a higher layer or module, for names that the higher one implements.

@@ -43,6 +43,13 @@ def test_the_pytest_plugin_imports_almost_nothing() -> None:
         "happysim.sandbox.patching",
         "happysim.front",
         "happysim.front.pytest_plugin",
+        "happysim.front.plugin",
+        "happysim.front.plugin.checked_tests",
+        "happysim.front.plugin.collection",
+        "happysim.front.plugin.keys",
+        "happysim.front.plugin.options",
+        "happysim.front.plugin.session_summary",
+        "happysim.front.plugin.verified_rows",
         "happysim.front.discovery",
         "happysim.front.discovery.source_files",
     }

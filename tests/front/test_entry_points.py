@@ -7,8 +7,8 @@ from itertools import cycle, product
 import pytest
 
 from happysim import check
+from happysim.front.plugin.options import SETTINGS
 from happysim.front.policy_options import _PARAMETERS
-from happysim.front.pytest_plugin import SETTINGS
 from happysim.spec.policy import POLICIES
 from properties.support.sizes import sized
 from tests.support.project import Project, fresh_imports

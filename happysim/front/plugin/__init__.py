@@ -1,1 +1,1 @@
-"""The parts of the pytest plugin. `front/pytest_plugin.py` imports each only when it is needed."""
+"""The parts of the pytest plugin. `front/pytest_plugin.py` imports most when they are needed."""

@@ -13,7 +13,7 @@ import pytest
 from happysim.content.overriding import overriding
 from happysim.front.debugging.debugger import own_traceback, post_mortem
 from happysim.front.debugging.output_tap import muted
-from happysim.front.pytest_plugin import FAILURE
+from happysim.front.plugin.keys import FAILURE
 from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import Run
 from happysim.spec.verdict import Broken, Holds

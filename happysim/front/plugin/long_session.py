@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from happysim.front.long_checks import common_name
-from happysim.front.pytest_plugin import BEGAN
+from happysim.front.plugin.keys import BEGAN
 from happysim.runner.long_check import LongCheck
 from happysim.runner.series import Series
 from happysim.spec.suite import invariant_of

@@ -21,10 +21,10 @@ from happysim.front.discovery.property_cases import (
 )
 from happysim.front.discovery.property_files import import_file, properties_in
 from happysim.front.plugin.every_order.replay_host import host_of
+from happysim.front.plugin.keys import FAILURE, ROW
 from happysim.front.plugin.property_check import PropertyFailure, check_test
 from happysim.front.plugin.scenario_fixtures import supply_fixtures
 from happysim.front.plugin.shared_searches import searches_of
-from happysim.front.pytest_plugin import FAILURE, ROW
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.property_locations import line_of
 from happysim.sandbox.annotations import signature

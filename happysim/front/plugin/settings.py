@@ -12,8 +12,8 @@ import pytest
 
 from happysim.errors import HappysimError
 from happysim.front.options import UsageError
+from happysim.front.plugin.options import SETTINGS, lines_of, setting_of
 from happysim.front.policy_options import PolicyOptions, add_budget, add_search, limits_of
-from happysim.front.pytest_plugin import SETTINGS, lines_of, setting_of
 
 # The values of a setting that is a flag on the command line.
 _OFF, _ON = ("", "0", "false", "no", "off"), ("1", "true", "yes", "on", "y", "t")

@@ -25,10 +25,10 @@ from happysim.front.plugin.every_order.traces import (
     needed_options,
     replay_options,
 )
+from happysim.front.plugin.keys import FAILURE, UPDATED
 from happysim.front.plugin.property_host import check_options, project_of
 from happysim.front.plugin.shared_searches import searches_of
 from happysim.front.plugin.terminal import reporter_of, terminal_width
-from happysim.front.pytest_plugin import FAILURE, UPDATED
 from happysim.front.reporting.counterexamples import show
 from happysim.front.reporting.errors_as_text import error_as_text, short_path
 from happysim.front.reporting.replay_group import ReplayGroups, replay_order

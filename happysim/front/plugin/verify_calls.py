@@ -10,12 +10,12 @@ from typing import Any
 import pytest
 
 from happysim.front.plugin.every_order.replay_host import host_of
+from happysim.front.plugin.keys import ROW
 from happysim.front.plugin.property_check import PropertyFailure, check_test
 from happysim.front.plugin.property_host import origin_in
 from happysim.front.plugin.shared_searches import SharedSearches
 from happysim.front.plugin.verified_rows import RunningTest
 from happysim.front.plugin.verify_host import Call, VerifyHost
-from happysim.front.pytest_plugin import ROW
 from happysim.front.reporting.trace_commands import Origin
 from happysim.front.verification import Verified, joined, verdict_with_notes
 from happysim.spec.property import Property

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from happysim.front.cli import parser
+from happysim.front.plugin.options import SETTINGS
 from happysim.front.policy_options import _PARAMETERS
-from happysim.front.pytest_plugin import SETTINGS
 from properties.support.sizes import sized
 from tests.front.plugin.conftest import Runner
 from tests.front.test_policy_options import EFFECTIVE, MODEL

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from happysim.front import pytest_plugin
 from happysim.front.commands import check_results
+from happysim.front.plugin import session_summary
 from happysim.kernel import switch
 from properties.support.sizes import sized
 from tests.front.plugin.conftest import Runner
@@ -31,7 +31,7 @@ def test_a_missing_kernel_is_named_after_a_long_search(
 ) -> None:
     monkeypatch.setattr(switch, "native", lambda: (built, ""))
     monkeypatch.setenv("HAPPYSIM_KERNEL", chosen)
-    for module in check_results, pytest_plugin:
+    for module in check_results, session_summary:
         monkeypatch.setattr(module, "_LONG", long)
     project.write("properties/lock.py", LOCK)
     assert project.run("check").err.count("slower reference kernel") == times

@@ -23,7 +23,7 @@ from happysim.content.overriding import overriding
 from happysim.front.plugin.every_order import event_loops
 from happysim.front.plugin.every_order.captured_output import capture_bytes, capture_text
 from happysim.front.plugin.every_order.inside_runs import Call, Subtests, mentions
-from happysim.front.pytest_plugin import DECLARED
+from happysim.front.plugin.keys import DECLARED
 from happysim.programs.threads.thread import is_pooled
 from happysim.sandbox.annotations import signature
 from happysim.sandbox.cpython import instructions

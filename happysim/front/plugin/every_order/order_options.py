@@ -8,7 +8,8 @@ from typing import Any
 
 import pytest
 
-from happysim.front.pytest_plugin import MARK, lines_of
+from happysim.front.plugin.keys import MARK
+from happysim.front.plugin.options import lines_of
 from happysim.programs.program import program
 from happysim.programs.server import ENGINES
 from happysim.search.explore import explore

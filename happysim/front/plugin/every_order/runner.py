@@ -25,9 +25,9 @@ from happysim.front.plugin.every_order.inside_runs import (
 from happysim.front.plugin.every_order.replay_host import host_of
 from happysim.front.plugin.every_order.search import CheckedTest, DiffersFromStock, Search
 from happysim.front.plugin.every_order.summary import Extent, Result, conclude
+from happysim.front.plugin.keys import FAILURE, MARK
 from happysim.front.plugin.settings import search_settings, unused_limits
 from happysim.front.policy_options import policy_text
-from happysim.front.pytest_plugin import FAILURE, MARK
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.programs.errors import ProgramError
 from happysim.search.option_notes import ignored

@@ -21,9 +21,9 @@ from happysim.front.plugin.every_order.schedules import always_fails, has_one_sc
 from happysim.front.plugin.every_order.stock_asyncio import passes_on_stock
 from happysim.front.plugin.every_order.summary import Extent, Result, record
 from happysim.front.plugin.every_order.traces import Traces
+from happysim.front.plugin.keys import FAILURE, MARK
 from happysim.front.plugin.settings import search_settings
 from happysim.front.plugin.terminal import exit_if_interrupted, has_terminal, reporter_of
-from happysim.front.pytest_plugin import FAILURE, MARK
 from happysim.front.reporting.errors_as_text import causes_of
 from happysim.front.reporting.rows import headline_of
 from happysim.model.note import NoteKind

@@ -10,8 +10,8 @@ from typing import Any, NamedTuple
 import pytest
 
 from happysim.front.plugin.every_order import order_options
+from happysim.front.plugin.keys import MARK, ROW
 from happysim.front.plugin.terminal import reporter_of
-from happysim.front.pytest_plugin import MARK, ROW
 from happysim.front.reporting.rows import Row
 from happysim.front.reporting.totals import Outcome
 from happysim.model.note import Note, NoteKind, assumption

@@ -1,0 +1,28 @@
+"""The names under which the parts of the plugin share data through pytest's objects.
+
+Every run of pytest loads this module, so it imports only what takes no time.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+# The mark of a test that is checked over all its schedules, and the name of its user property.
+MARK = "every_order"
+# On the definition of a fixture: its function before any other plugin has wrapped it.
+DECLARED = "happysim_declared"
+# Stashed on our items: the counterexample or exception with which the item failed, or None.
+FAILURE = pytest.StashKey[Any]()
+# The user property of a trace's item that says what `--happysim-update` has done to its file.
+UPDATED = "happysim_update"
+# Stashed on our items, and copied to their reports: the `Row` as JSON, or "" if there is no
+# verdict.
+ROW = pytest.StashKey[str]()
+# Stashed on the configuration: the `time.perf_counter()` at the start of pytest.
+BEGAN = pytest.StashKey[float]()
+# Stashed on the configuration: the properties that were not collected, because tests use them.
+LEFT_TO_TESTS = pytest.StashKey[list[str]]()
+# The name under which the hooks of `trace_folders.py` are registered.
+TRACE_FOLDERS = "happysim-trace-folders"

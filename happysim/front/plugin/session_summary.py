@@ -1,0 +1,87 @@
+"""Prints happysim's part of the summary at the end of a pytest session.
+
+Every run of pytest loads this module, so it imports only what takes no time.
+"""
+
+from __future__ import annotations
+
+from importlib import import_module
+from typing import Any
+
+import pytest
+
+from happysim._lazy import imported
+from happysim.front.plugin.keys import LEFT_TO_TESTS, MARK, TRACE_FOLDERS, UPDATED
+from happysim.front.plugin.verified_rows import verdict_reports
+
+# The user properties of an item that the summary prints, each once.
+_REMARKS = "policy", "left_out", "jobs"
+# If searches take more seconds than this, a slow kernel is mentioned.
+_LONG = 5.0
+
+
+def summarize_session(terminal: Any, config: pytest.Config) -> None:
+    """Print witnesses, remarks, the verdicts with a warning (all with -v), and the totals."""
+    all_reports = [report for reports in terminal.stats.values() for report in reports]
+    calls = [report for report in all_reports if getattr(report, "when", "") == "call"]
+    of_verify = [verdict for report in all_reports for verdict in verdict_reports(report)]
+    # Another project's tests may record properties with the same names as ours.
+    ours = [report for report in calls + of_verify if _has_row(report) or _is_every_order(report)]
+    ours.sort(key=lambda report: report.start)
+    with_rows = [report for report in ours if _has_row(report)]
+    every_order = [report for report in ours if _is_every_order(report)]
+
+    if witnesses := _recorded(ours, "witness"):
+        terminal.section("witnesses")
+        terminal.line("\n\n".join(witnesses))
+
+    notes = sorted({remark for name in _REMARKS for remark in _recorded(ours, name)})
+    has_no_jobs = terminal.stats.get("passed") and not _recorded(ours, "jobs")
+    if config.getoption("happysim_for") and has_no_jobs:
+        notes.append("--happysim-for made no further runs: no property needed or had time for any")
+    notes += sorted(
+        text for call in calls for name, text in call.user_properties if name == UPDATED
+    )
+    notes += _left_to_tests(config)
+    notes += _every_order_summary(every_order, config)
+    if sum(report.duration for report in with_rows) >= _LONG:
+        notes += filter(None, [import_module("happysim.kernel.switch").slower_kernel()])
+    folders = config.pluginmanager.get_plugin(TRACE_FOLDERS)
+    if folders and ours:  # An unrelated project is not searched for traces.
+        notes += folders.skipped_traces(config)
+    for note in notes:
+        terminal.line(f"happysim: {note}")
+
+    if with_rows:
+        imported("happysim.front.plugin.terminal").summarize(terminal, with_rows)
+
+
+def _recorded(reports: list[Any], name: str) -> list[Any]:
+    """Return the last value of the user property `name` in each of `reports` that has one."""
+    properties = (dict(report.user_properties) for report in reports)
+    return [values[name] for values in properties if name in values]
+
+
+def _has_row(report: Any) -> bool:
+    return hasattr(report, "happysim_row")
+
+
+def _is_every_order(report: Any) -> bool:
+    return any(entry[0] == MARK for entry in getattr(report, "user_properties", ()))
+
+
+def _left_to_tests(config: pytest.Config) -> list[str]:
+    left = config.stash.get(LEFT_TO_TESTS, [])
+    if not left or config.getoption("collectonly"):
+        return []
+    if config.getoption("verbose") >= 1:
+        return [f"{name} was not collected, because tests use it" for name in left]
+    return [f"properties not collected because tests use them: {len(left)}; -v lists them"]
+
+
+def _every_order_summary(reports: list[Any], config: pytest.Config) -> list[str]:
+    """Return the summary lines for the `reports` of `every_order` tests."""
+    has_flag = config.getoption("every_order") and not config.getoption("collectonly")
+    if not reports and not has_flag:
+        return []
+    return [*imported("happysim.front.plugin.every_order.summary").summary(reports, config)]
