@@ -19,7 +19,7 @@ from happysim.sandbox.cpython import EXACT_ATOMS
 from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import ScenarioLike, scenario_of
-from happysim.spec.witness import Witness
+from happysim.spec.witness import WITNESSES, Witness
 from happysim.worlds.past import Past
 from happysim.worlds.world import World
 
@@ -232,7 +232,7 @@ def make_property(
     `arguments` go to the scenario. `past` is the history variable that `function` reads, if any.
     The search warns of a vacuous pass if no state satisfies `witness`.
     """
-    function.happysim_witnesses = (witness,)  # type: ignore[attr-defined]
+    WITNESSES.put(function, (witness,))
     if past is not None:
         past.reader(function)
     try:

@@ -12,7 +12,7 @@ from happysim.model.node import Node
 from happysim.sandbox.annotations import signature
 from happysim.spec.liveness.divergence import Divergence
 from happysim.spec.liveness.updates import Update, Updates
-from happysim.spec.property import Property, Sort
+from happysim.spec.property import DIVERGENCE, Property, Sort
 from happysim.spec.scenario import ScenarioLike, scenario_of
 from happysim.spec.witness import Witness
 from happysim.worlds.past import Past
@@ -79,7 +79,7 @@ def converges(
         is_replica = node.is_up and read.covers(node.__class__)
         return (read.read("value", node),) if is_replica else ()
 
-    vars(converges)["happysim_divergence"] = Divergence(difference, value_of, stopping)
+    DIVERGENCE.put(converges, Divergence(difference, value_of, stopping))
     witness = Witness(lambda world: bool(difference(world)), "the replicas never differed")
     return make_property(converges, scenario, arguments, witness, sort=Sort.QUIESCENT)
 

@@ -11,6 +11,7 @@ from happysim.errors import ProtocolError
 from happysim.model.actions import Action, declare
 from happysim.model.foreign import Foreign
 from happysim.model.host_ping import HostPing
+from happysim.sandbox.function_marks import HANDLES
 
 if TYPE_CHECKING:
     from happysim.model.host import Host
@@ -130,8 +131,7 @@ def action(method: Any = None, *, when: Any = None, over: Any = None) -> Any:
 
 def _marker(kind: str, what: tuple[Any, ...]) -> Callable[[_F], _F]:
     def mark(method: _F) -> _F:
-        handles = [*getattr(method, "_happysim_handles", ()), (kind, what)]
-        method._happysim_handles = handles  # type: ignore[attr-defined]
+        HANDLES.put(method, [*HANDLES.of(method), (kind, what)])
         return method
 
     return mark
@@ -160,7 +160,7 @@ def handlers_of(cls: type) -> Handlers:
     found = Handlers({}, {}, {})
     for base in reversed(cls.__mro__):
         for name, method in base.__dict__.items():
-            for kind, what in getattr(method, "_happysim_handles", ()):
+            for kind, what in HANDLES.of(method):
                 _register(found, cls, name, kind, what)
     return found
 

@@ -32,6 +32,7 @@ from typing import Any
 from happysim.sandbox.annotations import is_annotation_code
 from happysim.sandbox.class_cache import cache_by_node_class
 from happysim.sandbox.cpython import ATOMS, attributes_of, names_in
+from happysim.sandbox.function_marks import HANDLES
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
 
 # Only the first part of a larger value is inspected, so that the check stays fast.
@@ -46,7 +47,7 @@ _COLLECTIONS = (list, tuple, set, frozenset, deque)
 # Prefixes of class attributes that the user did not define.
 _RESERVED = ("__", "_abc_", "happysim_", "_happysim")
 # Attributes that decorators set on a function once.
-_OUR_ATTRIBUTES = {"_happysim_handles", "__wrapped__"}
+_OUR_ATTRIBUTES = {HANDLES.attribute, "__wrapped__"}
 # A dataclass's `__repr__` is wrapped by a recursion guard, which has a set of running calls.
 _WRAPPERS_OF_REPR = dataclasses.__file__, reprlib.__file__
 _OURS = "happysim."
@@ -157,7 +158,7 @@ def _in_class(kind: type, found: _Places) -> list[Any]:
     found[f"the attributes of {kind.__name__}"] = lambda: list(_attributes(kind))
     values = [each for each in vars(kind).values() if type(each) in _CODE]
     values += attributes.values()
-    marked = [handles for each in values for handles in getattr(each, "_happysim_handles", ())]
+    marked = [handles for each in values for handles in HANDLES.of(each)]
     return [*kind.__mro__[1:], *values, *(part for _, parts in marked for part in parts)]
 
 

@@ -96,7 +96,7 @@ def preflight(
     Return the report on `properties` if a handler raises in them, or if Ctrl-C or a limit in the
     `options` of `explore` stops them. Return None if the search should go ahead.
     """
-    if (declared := getattr(scenario.function, PREFLIGHT, None)) is None:
+    if (declared := PREFLIGHT.of(scenario.function)) is None:
         return None
 
     def check_setup() -> None:

@@ -109,7 +109,7 @@ def _default_arguments(policy: Any) -> dict[str, Any]:
 def _changed_options(scenario: Scenario, bounds: Bounds, defaults: dict[str, Any]) -> set[str]:
     """Return the names of the `bounds` and of their strategy's arguments that the user has set."""
     policy: Any = bounds.by
-    of_suite = scenario.bounds if hasattr(scenario.function, PEERS) else Bounds()
+    of_suite = scenario.bounds if PEERS.is_on(scenario.function) else Bounds()
     changed = set()
     for name, default in defaults.items():
         value = getattr(policy, name, default)

@@ -20,7 +20,7 @@ from happysim.sim.runtime.changed_fields import ChangedFields
 from happysim.sim.runtime.cluster import Cluster
 from happysim.sim.runtime.live_pasts import LivePasts
 from happysim.sim.runtime.world import HISTORY, KIND, PAST, TIME, WIDE, LiveView, LiveWorld, Reads
-from happysim.spec.property import Property, PropertyError, Sort
+from happysim.spec.property import IS_NEWS, Property, PropertyError, Sort
 from happysim.spec.refinement import initial_violation
 from happysim.worlds.past import pasts_of
 
@@ -44,7 +44,7 @@ class CheckedProperty:
         # For a step property: whether its inputs changed in the previous step.
         self.has_moved = True
         # If set, it says whether the last step of the named process can have violated it.
-        self.is_news = getattr(prop.function, "happysim_is_news", None)
+        self.is_news = IS_NEWS.of(prop.function)
 
     def note(self, reads: Reads) -> None:
         self.reads = reads

@@ -21,7 +21,7 @@ from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
 from happysim.spec.stop_reason import INTERRUPTED
-from happysim.spec.suite import LEFT_OUT
+from happysim.spec.suite import PROOF_LEFT_OUT
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 
 _COVERED = (Sort.ALWAYS, Sort.STEP_ALWAYS, Sort.REACHABLE, Sort.NO_RAISE)
@@ -98,7 +98,9 @@ def report_of(
             verdicts[prop] = Unknown(prop, reason=tables.gap)
     for prop, verdict in verdicts.items() if scenario.bounds.unknown_passes else ():
         if prop.is_in_suite and verdict.unknown and not interrupted:
-            note = Note(NoteKind.UNEXPLORED, "the suite leaves out this proof", detail=LEFT_OUT)
+            note = Note(
+                NoteKind.UNEXPLORED, "the suite leaves out this proof", detail=PROOF_LEFT_OUT
+            )
             verdicts[prop] = replace(verdict, notes=(*verdict.notes, note))
     return Report(
         scenario,

@@ -10,7 +10,7 @@ from happysim.content.describe import describe
 from happysim.content.freeze import freeze
 from happysim.model.program_node import is_program
 from happysim.model.raised import Raised, RaisedReason
-from happysim.spec.property import Answer, Property, PropertyError
+from happysim.spec.property import FINDS_DEADLOCKS, Answer, Property, PropertyError
 from happysim.spec.property_decorators import always, quiescent
 from happysim.spec.scenario import ScenarioLike
 from happysim.worlds.world import World
@@ -89,7 +89,7 @@ def no_deadlock(
     terminates_properly.__name__ = name
     terminates_properly.__doc__ = _WITHOUT_DONE if done is None else _WITH_DONE
     terminates_properly.__module__ = getattr(scenario, "__module__", "")
-    terminates_properly.happysim_finds_deadlocks = True  # type: ignore[attr-defined]
+    FINDS_DEADLOCKS.put(terminates_properly, True)
     return quiescent(scenario, **arguments)(terminates_properly)
 
 

@@ -17,13 +17,14 @@ from happysim.errors import HappysimError
 from happysim.model.choice import Kind
 from happysim.model.note import Note, NoteKind, hint
 from happysim.model.uncaught import Answered, Fate, NotReady, Record, Uncaught
+from happysim.sandbox.function_marks import FunctionMark
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.suite import is_of_suite
 from happysim.worlds.world_parts import HistoryNotKept
 
 # On the function of a suite's scenario: its `Sometimes`.
-SOMETIMES = "happysim_sometimes"
+SOMETIMES: FunctionMark[Sequence[Sometimes]] = FunctionMark("happysim_sometimes", default=())
 _FAULTS = {
     Kind.CRASH: "crashes",
     Kind.PARTITION: "partitions",
@@ -191,7 +192,9 @@ def count_run(bounds: Bounds, seen: Seen | None) -> None:
 
 def sometimes_of(scenario: Scenario) -> Sequence[Sometimes] | None:
     """Return what the runs of `scenario` are observed for, or None if it is not of a suite."""
-    return getattr(scenario.function, SOMETIMES, () if is_of_suite(scenario) else None)
+    if is_of_suite(scenario) or SOMETIMES.is_on(scenario.function):
+        return SOMETIMES.of(scenario.function)
+    return None
 
 
 def faults_among(kinds: Iterable[Kind]) -> Seen:

@@ -22,6 +22,7 @@ from typing import Any, NoReturn
 from happysim.errors import HappysimError, reads_clock
 from happysim.model.program_control import STALE_CLOCK
 from happysim.model.raised import Raised
+from happysim.sandbox.function_marks import FunctionMark
 from happysim.sandbox.internal_errors import raise_if_internal
 from happysim.sandbox.rejecting_sandbox import property_sandbox
 from happysim.sandbox.type_calls import redirect_type_calls
@@ -41,6 +42,17 @@ from happysim.worlds.world import World
 NO_RAISE = "no_handler_raises"
 # What a property returns: True, False, a failure message, or None if it uses `assert`.
 Answer = bool | str | None
+
+# Marks on the function of a property. Of `together`: the properties that it combines.
+PARTS: FunctionMark[tuple[Property, ...]] = FunctionMark("happysim_parts", default=())
+# Of `no_deadlock`.
+FINDS_DEADLOCKS: FunctionMark[bool] = FunctionMark("happysim_finds_deadlocks", default=False)
+# Of `converges`: its `Divergence`, from `liveness/divergence.py`.
+DIVERGENCE: FunctionMark[Any] = FunctionMark("happysim_divergence", default=None)
+# For simulations: whether the last step of the named process can have violated the property.
+IS_NEWS: FunctionMark[Callable[[Any, str], bool] | None] = FunctionMark(
+    "happysim_is_news", default=None
+)
 
 
 class PropertyError(HappysimError):
@@ -336,7 +348,7 @@ class Property:
 
         True for `no_deadlock`, which is also checked if a client still awaits an answer.
         """
-        return hasattr(self.function, "happysim_finds_deadlocks")
+        return FINDS_DEADLOCKS.of(self.function)
 
     def applies_to(self, world: Any) -> bool:
         """For the engine: return whether a `quiescent` property is checked in `world`."""
@@ -360,7 +372,7 @@ class Property:
     @property
     def divergence(self) -> Any:
         """For the engine: the `Divergence` of `converges`, and None for any other property."""
-        return getattr(self.function, "happysim_divergence", None)
+        return DIVERGENCE.of(self.function)
 
     def has_diverged(self, world: Any) -> bool:
         """For the engine: return whether replicas differ for good in a busy `world`."""

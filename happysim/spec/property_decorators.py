@@ -10,9 +10,9 @@ from typing import Any
 from happysim.sandbox.annotations import signature
 from happysim.spec.declarations.call_sites import warn_if_dropped
 from happysim.spec.liveness.fairness import Liveness
-from happysim.spec.property import Answer, Property, PropertyError, Sort, check_property
+from happysim.spec.property import PARTS, Answer, Property, PropertyError, Sort, check_property
 from happysim.spec.scenario import ScenarioLike, scenario_of
-from happysim.spec.witness import witnesses_of
+from happysim.spec.witness import WITNESSES, witnesses_of
 from happysim.worlds.past import pasts_of
 from happysim.worlds.world import World
 
@@ -199,11 +199,11 @@ def together(
 
     made = scenario_of(scenario, arguments)
     hold_together.__doc__ = f"Each of {', '.join(each.name for each in props)}."
-    hold_together.happysim_parts = props  # type: ignore[attr-defined]
+    PARTS.put(hold_together, props)
     for past in (past for each in map(check_property, props) for past in pasts_of(each.function)):
         past.reader(hold_together)
     witnesses = tuple(witness for each in props for witness in witnesses_of(each.function))
-    hold_together.happysim_witnesses = witnesses  # type: ignore[attr-defined]
+    WITNESSES.put(hold_together, witnesses)
     hold_together.__module__ = made.function.__module__
     return Property(props[0].sort, made, hold_together, name)
 

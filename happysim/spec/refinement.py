@@ -16,11 +16,12 @@ from typing import Any
 from happysim.content.describe import describe
 from happysim.content.freeze import Frozen, thaw
 from happysim.model.node import Node
+from happysim.sandbox.function_marks import FunctionMark
 from happysim.sandbox.type_calls import redirect_type_calls
-from happysim.spec.property import Property, PropertyError
+from happysim.spec.property import PARTS, Property, PropertyError
 from happysim.spec.property_decorators import step_always
 from happysim.spec.scenario import Scenario, ScenarioLike, scenario_of
-from happysim.spec.witness import Witness
+from happysim.spec.witness import WITNESSES, Witness
 from happysim.step.local_step import UP, NodeState
 from happysim.step.node_fields import freeze_fields
 from happysim.step.process import NodeProcess
@@ -37,6 +38,8 @@ _SHOWN = 12
 # The cache of abstract steps is emptied at this size, because a simulation can reach unboundedly
 # many states.
 _CACHED_MAX = 100_000
+# On the function of a property that `refines` has made.
+_REFINEMENT: FunctionMark[Refinement | None] = FunctionMark("happysim_refinement", default=None)
 
 
 def refines(
@@ -70,7 +73,8 @@ def refines(
             return refinement.check_step(before, after)
 
         witness = Witness(refinement.has_moved, "the mapped state never changes")
-        vars(is_abstract_step).update(happysim_refinement=refinement, happysim_witnesses=(witness,))
+        _REFINEMENT.put(is_abstract_step, refinement)
+        WITNESSES.put(is_abstract_step, (witness,))
         return stated(is_abstract_step)
 
     return declare
@@ -78,9 +82,9 @@ def refines(
 
 def refinements_in(prop: Property) -> Iterator[Refinement]:
     """Yield the refinements that `prop` checks, also as a part of `together`."""
-    if refinement := getattr(prop.function, "happysim_refinement", None):
+    if refinement := _REFINEMENT.of(prop.function):
         yield refinement
-    for part in getattr(prop.function, "happysim_parts", ()):
+    for part in PARTS.of(prop.function):
         yield from refinements_in(part)
 
 

@@ -15,6 +15,7 @@ from happysim.model.node import TIMED
 from happysim.model.raised import AfterRaise
 from happysim.model.site import OLD_CLOCKS, OLD_PACE
 from happysim.sandbox.annotations import signature
+from happysim.sandbox.function_marks import FunctionMark
 from happysim.sandbox.intercept import watch
 from happysim.spec.constraint import combined, parts_of
 from happysim.spec.determinism.scenario_sandbox import ScenarioSandbox
@@ -115,6 +116,10 @@ class Bounds:
         return replace(self, uses_up=uses_up, all_crashes=True)
 
 
+# On the function of a scenario: the arguments of its `@bounded`.
+BOUNDS: FunctionMark[Bounds | None] = FunctionMark("happysim_bounds", default=None)
+
+
 def bounded(  # noqa: PLR0913 - each is a keyword that a user sets alone
     *,
     by: _Policy | None = None,
@@ -157,7 +162,7 @@ def bounded(  # noqa: PLR0913 - each is a keyword that a user sets alone
     )
 
     def mark(function: _F) -> _F:
-        function.happysim_bounds = bounds  # type: ignore[attr-defined]
+        BOUNDS.put(function, bounds)
         return function
 
     return mark
@@ -269,7 +274,7 @@ class Scenario:
     @property
     def bounds(self) -> Bounds:
         """The bounds that `@bounded` set on the function."""
-        return getattr(self.function, "happysim_bounds", Bounds())
+        return BOUNDS.of(self.function) or Bounds()
 
     def check_arguments(self, more_may_come: bool = False) -> None:
         """Raise `ScenarioError` if the function cannot be called with the arguments.

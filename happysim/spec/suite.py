@@ -8,24 +8,25 @@ from dataclasses import is_dataclass, replace
 from typing import Any, NamedTuple
 
 from happysim.sandbox.annotations import signature
+from happysim.sandbox.function_marks import FunctionMark
 from happysim.spec.declarations.call_sites import guarded_truth
 from happysim.spec.declarations.records import declare_suite
 from happysim.spec.property import Property, PropertyError, check_property
 from happysim.spec.scenario import Scenario
 
-# On the function of a suite's scenario: what `left_out_of` returns. Also the `detail` of the note
-# on a proof that a suite has given up.
-LEFT_OUT = "happysim_left_out"
-# Likewise `Case.preflight`.
-PREFLIGHT = "happysim_preflight"
-# Likewise `Case.duration`.
-DURATION = "happysim_duration"
-# Likewise `Case.seed`.
-SEED = "happysim_seed"
+# On the function of a suite's scenario: the attributes of its `Case` that have these names.
+LEFT_OUT: FunctionMark[Mapping[str, str]] = FunctionMark("happysim_left_out", default={})
+PREFLIGHT: FunctionMark[Callable[[], None] | None] = FunctionMark(
+    "happysim_preflight", default=None
+)
+DURATION: FunctionMark[float] = FunctionMark("happysim_duration", default=0.0)
+SEED: FunctionMark[int] = FunctionMark("happysim_seed", default=0)
+STARTUP: FunctionMark[Startup | None] = FunctionMark("happysim_startup", default=None)
+
+# The `detail` of the note on a proof that a suite has given up.
+PROOF_LEFT_OUT = "happysim_left_out"
 # The seed of `simulated` and `swarm` in Python, and that of suites and of all other strategies.
 DEFAULT_SEEDS = 0, 1
-# Likewise `Case.startup`.
-STARTUP = "happysim_startup"
 # The argument of a suite's scenario that silences clients; see `suites/idle_clients.py`.
 IDLE = "idle"
 # Likewise the one that keeps idle programs from oversleeping; see `Startup.poll_seconds`.
@@ -211,7 +212,7 @@ def with_idle(scenario: Scenario, names: tuple[str, ...]) -> Scenario:
 
 def left_out_of(scenario: Scenario) -> Mapping[str, str]:
     """Return `Suite.left_out` for the suite that has created `scenario`, if any."""
-    return getattr(scenario.function, LEFT_OUT, {})
+    return LEFT_OUT.of(scenario.function)
 
 
 def with_own_seed(policy: Any, scenario: Scenario) -> Any:
@@ -221,7 +222,7 @@ def with_own_seed(policy: Any, scenario: Scenario) -> Any:
     """
     if type(runs := getattr(policy, "runs", None)) is int and runs == 1:
         return policy
-    own, seed = getattr(scenario.function, SEED, 0), getattr(policy, "seed", None)
+    own, seed = SEED.of(scenario.function), getattr(policy, "seed", None)
     if not own or not is_dataclass(policy) or seed is None:
         return policy
     changes = {"counts_up": True} if seed in DEFAULT_SEEDS and hasattr(policy, "counts_up") else {}

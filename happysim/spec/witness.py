@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from happysim.content.plain_text import count_of
+from happysim.sandbox.function_marks import FunctionMark
 from happysim.worlds.world import World
 
 
@@ -45,27 +46,33 @@ class DefaultWork(int):
     """A limit on runs or states that a suite has set. It is exceeded if evidence is missing."""
 
 
+# On the function of a property: the witnesses that it declares.
+WITNESSES: FunctionMark[tuple[Witness, ...]] = FunctionMark("happysim_witnesses", default=())
+# On the function of a hidden property that looks for a witness; see the functions below.
+IS_COMPANION: FunctionMark[bool] = FunctionMark("happysim_is_companion", default=False)
+IS_REQUIRED: FunctionMark[bool] = FunctionMark("happysim_is_required", default=False)
 # On the function of a suite's scenario: the names of the scenarios of each invariant.
-PEERS = "happysim_peers"
+PEERS: FunctionMark[Mapping[str, set[str]]] = FunctionMark("happysim_peers", default={})
 # Likewise: the names of its evidence, one of which a pass of a liveness property requires.
-WORK = "happysim_work"
+WORK: FunctionMark[Sequence[str]] = FunctionMark("happysim_work", default=())
+
 # The `Note.detail` on an `Unknown` that must not pass, as if no scenario had its evidence.
 INCONCLUSIVE = "inconclusive"
 
 
 def witnesses_of(function: object) -> tuple[Witness, ...]:
     """Return the witnesses that the function of a property has declared."""
-    return getattr(function, "happysim_witnesses", ())
+    return WITNESSES.of(function)
 
 
 def is_companion(prop: Any) -> bool:
     """Return whether `prop` is the hidden `reachable` property that looks for a witness."""
-    return hasattr(prop.function, "happysim_is_companion")
+    return IS_COMPANION.of(prop.function)
 
 
 def is_required(prop: Any) -> bool:
     """Return whether `prop` looks for a witness without which a sample is inconclusive."""
-    return getattr(prop.function, "happysim_is_required", False)
+    return IS_REQUIRED.of(prop.function)
 
 
 def in_runs(runs: int) -> str:

@@ -15,6 +15,7 @@ from happysim.model.disk import BadRecord, DiskFault, Image
 from happysim.model.network import CausalClock, Stamp
 from happysim.model.raised import Place, Raised, error_stack
 from happysim.model.script import Operation, Response
+from happysim.sandbox.function_marks import HANDLES
 from happysim.sandbox.internal_errors import raise_if_internal
 from happysim.sandbox.ownership import Ownership
 from happysim.sandbox.watchdog import end_if_out_of_memory
@@ -173,7 +174,7 @@ def described(where: str, error: BaseException, handler: Any = None) -> Raised:
     if frame.f_globals.get("__name__") in _RUNNERS and code is not None:
         # The call itself failed: the handler takes other arguments.
         file, line, name = code.co_filename, code.co_firstlineno, code.co_name
-        is_of_timer = any(kind == "timer" for kind, _ in getattr(handler, "_happysim_handles", ()))
+        is_of_timer = any(kind == "timer" for kind, _ in HANDLES.of(handler))
         if is_of_timer and code.co_argcount == 3:
             advice = "; without seconds=, the second argument of set_timer is the delay, not data"
     place = getattr(error, "happysim_place", None)

@@ -13,6 +13,7 @@ from happysim.invariants.shipped import default_accessor, is_shipped_grant
 from happysim.spec.evidence import SOMETIMES, Sometimes
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property
+from happysim.spec.scenario import BOUNDS
 from happysim.spec.suite import Suite, invariant_of
 from happysim.spec.witness import PEERS, WORK, DefaultWork, witnesses_of
 
@@ -54,12 +55,12 @@ SHIPPED: dict[str, Sequence[Sometimes]] = {
 
 def _count(member: Property, sometimes: Sequence[Sometimes]) -> None:
     """Let the scenario of `member` count `sometimes`, and the evidence that `member` requires."""
-    held = vars(member.scenario.function)
+    function = member.scenario.function
     required = (Sometimes(e.name, e.holds, 0) for e in witnesses_of(member.function) if e.name)
     by_name: dict[str, Sometimes] = {}
-    for each in (*sometimes, *held.get(SOMETIMES, ()), *required):
+    for each in (*sometimes, *SOMETIMES.of(function), *required):
         by_name.setdefault(each.name, each)
-    held[SOMETIMES] = (*by_name.values(),)
+    SOMETIMES.put(function, tuple(by_name.values()))
 
 
 def requiring_work(suite: Suite, sometimes: Sequence[Sometimes]) -> Suite:
@@ -72,7 +73,7 @@ def requiring_work(suite: Suite, sometimes: Sequence[Sometimes]) -> Suite:
         own = [each for each in sometimes if each.nodes or (is_simulated and member.is_of_liveness)]
         _count(member, own)
         if member.is_of_liveness:
-            vars(member.scenario.function)[WORK] = [each.name for each in own if each.nodes < 2]
+            WORK.put(member.scenario.function, [each.name for each in own if each.nodes < 2])
     return suite
 
 
@@ -86,9 +87,9 @@ def requiring_evidence(suite: Suite) -> Suite:
             names[invariant_of(member.name)].add(function.__name__)
         by: Any = bounds.by
         by = replace(by, runs=DefaultWork(by.runs)) if getattr(by, "runs", None) else by
-        if PEERS not in vars(function):
+        if not PEERS.is_on(function):
             states = bounds.max_worlds and DefaultWork(bounds.max_worlds)
-            vars(function)["happysim_bounds"] = replace(bounds, by=by, max_worlds=states)
-        vars(function)[PEERS] = names
+            BOUNDS.put(function, replace(bounds, by=by, max_worlds=states))
+        PEERS.put(function, names)
         _count(member, SHIPPED.get(suite.name, ()))
     return suite

@@ -98,11 +98,11 @@ class Case:
         # will do.
         scenario.__module__ = "happysim.suites"
         scenario.__name__ = scenario.__qualname__ = self.name
-        vars(scenario)[LEFT_OUT] = self.left_out
-        vars(scenario)[PREFLIGHT] = self.preflight
-        vars(scenario)[DURATION] = self.duration
-        vars(scenario)[SEED] = self.seed
-        vars(scenario)[STARTUP] = self.startup
-        vars(scenario)[SOMETIMES] = self.sometimes
+        LEFT_OUT.put(scenario, self.left_out)
+        PREFLIGHT.put(scenario, self.preflight)
+        DURATION.put(scenario, self.duration)
+        SEED.put(scenario, self.seed)
+        STARTUP.put(scenario, self.startup)
+        SOMETIMES.put(scenario, self.sometimes)
         scenario.__wrapped__ = make  # type: ignore[attr-defined]
         return Scenario(scenario)

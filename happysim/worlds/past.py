@@ -15,12 +15,16 @@ from happysim.content.freeze import Frozen, freeze, thaw, thaw_shared
 from happysim.errors import HappysimError, ScenarioError
 from happysim.model.node import Node
 from happysim.model.program_node import ProgramNode, is_program
+from happysim.sandbox.function_marks import FunctionMark
 from happysim.sandbox.internal_errors import raise_if_internal
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.worlds.views.nodes_by_name import NodesByName
 
 _T = TypeVar("_T")
 _F = TypeVar("_F", bound=Callable[..., Any])
+
+# On the function of a property: the history variables that it reads.
+PASTS: FunctionMark[tuple[Past[Any], ...]] = FunctionMark("happysim_pasts", default=())
 
 
 class Past(Generic[_T]):
@@ -78,7 +82,7 @@ class Past(Generic[_T]):
         """Declare that the function of a property calls `of`. Put it below `@always(...)`."""
         if hasattr(function, "scenario"):
             raise ScenarioError(f"{self!r}: put `reader` below the decorator of the property")
-        function.happysim_pasts = (*pasts_of(function), self)  # type: ignore[attr-defined]
+        PASTS.put(function, (*pasts_of(function), self))
         return function
 
     def of(self, world: NodesByName, node: Node | str) -> _T:
@@ -146,7 +150,7 @@ class Past(Generic[_T]):
 
 def pasts_of(function: object) -> tuple[Past[Any], ...]:
     """Return the history variables (`Past`) that a property's `function` has declared it reads."""
-    return getattr(function, "happysim_pasts", ())
+    return PASTS.of(function)
 
 
 def index_of(past: Past[Any], kept: Sequence[Past[Any]]) -> int | None:

@@ -15,7 +15,7 @@ from happysim.spec.budget import budget_sample_of
 from happysim.spec.partial_samples import partial_sample_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
-from happysim.spec.suite import LEFT_OUT
+from happysim.spec.suite import PROOF_LEFT_OUT
 from happysim.spec.verdict import Broken, Unknown, Verdict
 from happysim.spec.witness import INCONCLUSIVE
 
@@ -117,7 +117,7 @@ def result_of(prop: Property, report: Report, *, strict: bool = False) -> Proper
         # A scenario can allow a partial search, but not one that has checked nothing.
         part = partial_sample_of(verdict)
         is_empty = not (report.worlds or report.runs) or (part is not None and part.is_empty)
-        is_empty &= all(note.detail != LEFT_OUT for note in verdict.notes)
+        is_empty &= all(note.detail != PROOF_LEFT_OUT for note in verdict.notes)
         if not passes or report.stopped == "interrupt" or is_empty:
             logged = (note for note in report.notes if note.kind is NoteKind.UNHANDLED)
             text = "; ".join((str(verdict), *logged))

@@ -30,7 +30,7 @@ _CUT_SHORT = "interrupt", "seconds", "memory"
 
 def may_oversleep(scenario: Scenario) -> bool:
     """Return whether the programs of `scenario` oversleep, unless an argument forbids that."""
-    startup = getattr(scenario.function, STARTUP, None)
+    startup = STARTUP.of(scenario.function)
     if startup is None or not startup.poll_seconds or dict(scenario.arguments).get(EXACT_SLEEPS):
         return False
     return EXACT_SLEEPS in signature(scenario.function).parameters

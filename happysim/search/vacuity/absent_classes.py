@@ -10,7 +10,7 @@ from happysim.model.node import Node
 from happysim.sandbox.cpython import names_in
 from happysim.sandbox.reachable_code import ReachableCode
 from happysim.search.vacuity.sources import definition_of, is_users, value_of
-from happysim.spec.property import Property
+from happysim.spec.property import PARTS, Property
 from happysim.worlds.world import World
 
 
@@ -38,7 +38,7 @@ def classes_asked_for(prop: Property) -> list[tuple[type[Node], ...]]:
     Alternatives, as in `world.nodes(A) + world.nodes(B)`, are in one tuple. A class whose
     presence is tested, as in `if world.nodes(A):`, has `Node` as its alternative.
     """
-    parts = getattr(prop.function, "happysim_parts", ())
+    parts = PARTS.of(prop.function)
     roots = [prop.function, prop.liveness.when, *(each.function for each in parts)]
     found: list[tuple[type[Node], ...]] = []
     optional: set[type[Node]] = set()

@@ -45,7 +45,7 @@ def with_work_required(report: Report) -> Report:
 
     Its faults have then struck before the start, so that a recovery shows little.
     """
-    names, evidence = getattr(report.scenario.function, WORK, ()), report.evidence
+    names, evidence = WORK.of(report.scenario.function), report.evidence
     if not (names and evidence and evidence.runs) or any(map(evidence.counts.get, names)):
         return report
     names = [name for name in names if name in evidence.counts]  # The others are incidental.
@@ -120,7 +120,7 @@ def _joined(first: Report, more: Report, is_turn: bool) -> Report:
 
 def peers_of(prop: Property) -> set[str] | None:
     """Return the names of the scenarios in which the suite of `prop` checks its invariant."""
-    by_invariant = getattr(prop.scenario.function, PEERS, {})
+    by_invariant = PEERS.of(prop.scenario.function)
     return by_invariant.get(invariant_of(prop.name).rpartition(".")[2])
 
 

@@ -14,6 +14,7 @@ from types import FunctionType
 from happysim.model.node import Node
 from happysim.model.note import Note, vacuous
 from happysim.sandbox.cpython import names_in
+from happysim.sandbox.function_marks import HANDLES
 from happysim.sandbox.ownership import Owner, Ownership
 from happysim.sandbox.reachable_code import ReachableCode
 from happysim.search.vacuity.sources import definition_of, is_users
@@ -36,7 +37,7 @@ def unused_in_node(kind: type[Node], users: Sequence[object]) -> Iterator[Note]:
     """
     reached = cache(lambda: _names_reached([*users, *_methods(_family(kind))]))
     for base, name, method in _own_methods(kind):
-        if name in _HOOKS or hasattr(method, "_happysim_handles"):
+        if name in _HOOKS or HANDLES.is_on(method):
             continue
         code = method.__code__
         takes_host = code.co_varnames[: code.co_argcount][1:2] == ("host",)

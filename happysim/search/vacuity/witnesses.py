@@ -17,12 +17,12 @@ from happysim.search.vacuity.triggers import trigger_witness
 from happysim.spec.evidence import Evidence
 from happysim.spec.liveness.divergence import ONLY_QUIESCENT
 from happysim.spec.policy import Policy, capabilities
-from happysim.spec.property import Property, PropertyError, Sort
+from happysim.spec.property import DIVERGENCE, PARTS, Property, PropertyError, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.suite import is_of_suite
-from happysim.spec.witness import Missing, Witness, in_runs, witnesses_of
-from happysim.worlds.past import pasts_of
+from happysim.spec.witness import IS_COMPANION, IS_REQUIRED, Missing, Witness, in_runs, witnesses_of
+from happysim.worlds.past import PASTS, pasts_of
 from happysim.worlds.world import World
 
 
@@ -46,7 +46,7 @@ class Witnesses:
             for witness in (*_declared(prop, bounds), *_inferred(prop, scenario, by))
         ]
         for _, witness, (companion, *_) in self._checks:
-            companion.function.happysim_is_required = bool(witness.name)  # type: ignore[attr-defined]
+            IS_REQUIRED.put(companion.function, bool(witness.name))
         self.companions = dict.fromkeys(each for _, _, own in self._checks for each in own)
         # A complete search knows whether a state was quiescent, but a sample needs a companion.
         self._of_quiescence = [each for each in owners if bounds.budget and _needs_quiescence(each)]
@@ -157,7 +157,7 @@ def _inferred(prop: Property, scenario: Scenario, by: Policy) -> Iterator[Witnes
         tables = scenario.tables
         # Only a program that shares its node with others, or with a disk, is down once it ends.
         if any(members_of(getattr(each, "kind", None)) for each in tables.processes):
-            for part in getattr(prop.function, "happysim_parts", [prop]):
+            for part in PARTS.of(prop.function) or (prop,):
                 yield from ended_program_witnesses(part)
         # A witness need not be symmetric, and each step of a program is expensive.
         if tables.symmetry is not None or tables.has_programs:
@@ -169,7 +169,7 @@ def _inferred(prop: Property, scenario: Scenario, by: Policy) -> Iterator[Witnes
             unmet = partial(_is_unmet, replace(prop, function=goal))
             yield Witness(unmet, "its goal was never false", is_inferred=True)
     elif prop.sort in (Sort.ALWAYS, Sort.QUIESCENT):
-        parts = getattr(prop.function, "happysim_parts", [prop])
+        parts = PARTS.of(prop.function) or (prop,)
         yield from filter(None, (trigger_witness(each.function) for each in parts))
     elif prop.sort.is_of_clients and (can.is_simulated or can.is_sampling):
         yield Witness(_has_response, "no client was ever answered", is_inferred=True)
@@ -186,8 +186,8 @@ def _never_settled(prop: Property) -> Property:
     def is_never_checked(world: World) -> bool:
         return False
 
-    divergence = prop.divergence.of_any_values
-    vars(is_never_checked).update(happysim_is_companion=True, happysim_divergence=divergence)
+    IS_COMPANION.put(is_never_checked, True)
+    DIVERGENCE.put(is_never_checked, prop.divergence.of_any_values)
     return Property(Sort.QUIESCENT, prop.scenario, is_never_checked, prop.name)
 
 
@@ -203,7 +203,8 @@ def _no_quiescence(prop: Property) -> Property:
     def is_never_checked(world: World) -> bool:
         return False
 
-    vars(is_never_checked).update(happysim_is_companion=True, happysim_is_required=True)
+    IS_COMPANION.put(is_never_checked, True)
+    IS_REQUIRED.put(is_never_checked, True)
     return Property(Sort.QUIESCENT, prop.scenario, is_never_checked, prop.name)
 
 
@@ -219,13 +220,13 @@ def _has_response(world: World) -> bool:
 
 
 def _companion(prop: Property, holds: Callable[[World], bool]) -> Property:
-    is_conjunction = hasattr(prop.function, "happysim_parts")
+    is_conjunction = PARTS.is_on(prop.function)
 
     def is_reached(world: World) -> bool:
         # If another part of a conjunction is violated, the search need not go on for this one.
         return holds(world) or (is_conjunction and prop.function(world) is not True)
 
     # A simulation may go on with the companion after `prop` was violated.
-    is_reached.happysim_pasts = pasts_of(prop.function)  # type: ignore[attr-defined]
-    is_reached.happysim_is_companion = True  # type: ignore[attr-defined]
+    PASTS.put(is_reached, pasts_of(prop.function))
+    IS_COMPANION.put(is_reached, True)
     return Property(Sort.REACHABLE, prop.scenario, is_reached, prop.name)

@@ -63,7 +63,7 @@ class Probe:
 
     @patched()
     def __init__(self, scenario: Scenario) -> None:
-        startup: Startup | None = getattr(scenario.function, STARTUP, None)
+        startup = STARTUP.of(scenario.function)
         self.timeout = ns_of(startup.timeout) if startup else 0
         self.poll = ns_of(startup.poll_seconds) if startup else 0
         self.startup = startup

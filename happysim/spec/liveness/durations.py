@@ -20,7 +20,7 @@ OUTLASTS = 3
 
 def longest_declared(tables: Tables, scenario: Scenario | None = None) -> float:
     """Return the most seconds that the world of `tables` or the suite of `scenario` declares."""
-    of_suite = getattr(scenario.function, DURATION, 0.0) if scenario else 0.0
+    of_suite = DURATION.of(scenario.function) if scenario else 0.0
     return float(max(of_suite, *_durations(tables)))
 
 

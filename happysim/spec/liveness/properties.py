@@ -8,7 +8,7 @@ from functools import wraps
 from typing import Any
 
 from happysim.spec.liveness.fairness import Fair, Liveness, View
-from happysim.spec.liveness.recovery_search import RecoverySearch
+from happysim.spec.liveness.recovery_search import RECOVERY, RecoverySearch
 from happysim.spec.property import Answer, Property, PropertyError
 from happysim.spec.property_decorators import always, eventually
 from happysim.spec.scenario import ScenarioLike
@@ -149,7 +149,7 @@ def recovers(
         def gets_there(world: World) -> bool | str:
             return runs.judge(world)
 
-        gets_there.happysim_recovery = runs  # type: ignore[attr-defined]
+        RECOVERY.put(gets_there, runs)
         return replace(stated(gets_there), liveness=Liveness(can_simulate=False))
 
     return recovering

@@ -11,12 +11,13 @@ from itertools import cycle, islice
 from weakref import WeakKeyDictionary
 
 from happysim.model.choice import REPAIRS, Choice, Kind
+from happysim.sandbox.function_marks import FunctionMark
 from happysim.spec.liveness.continuation import Ending, Start
 from happysim.spec.liveness.dead_states import DeadStates, Trial, repairs
 from happysim.spec.liveness.fairness import Duty
 from happysim.spec.liveness.stall import Stall, Suspicion
 from happysim.spec.memoization.memoized_property import MemoizedProperty
-from happysim.spec.property import Property, PropertyError
+from happysim.spec.property import PARTS, Property, PropertyError
 from happysim.worlds.step_lookup import find
 from happysim.worlds.tables.rows import FAIL, Move
 from happysim.worlds.tables.tables import Tables
@@ -132,10 +133,14 @@ class RecoverySearch:
         return "; ".join(filter(None, (goal.ask(goal.function, first), why)))
 
 
+# On the function of a property that `recovers` has made.
+RECOVERY: FunctionMark[RecoverySearch | None] = FunctionMark("happysim_recovery", default=None)
+
+
 def recoveries_in(prop: Property) -> list[RecoverySearch]:
     """Return the searches of `prop`, if it is made by `recovers`, or of its parts that are."""
-    parts = getattr(prop.function, "happysim_parts", [prop])
-    found = (getattr(each.function, "happysim_recovery", None) for each in parts)
+    parts = PARTS.of(prop.function) or (prop,)
+    found = (RECOVERY.of(each.function) for each in parts)
     return [each for each in found if each is not None]
 
 

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 from happysim.content.codec import native_part
 from happysim.spec.memoization.statelessness_check import STATELESS, StatelessnessCheck
-from happysim.spec.property import Property, PropertyError
+from happysim.spec.property import PARTS, Property, PropertyError
 from happysim.worlds.world import World
 
 # The parts other than local states and the history. A result that read none of them is `local`.
@@ -121,7 +121,7 @@ class MemoizedProperty:
 
     @classmethod
     def of(cls, prop: Property) -> MemoizedProperty:
-        parts = getattr(prop.function, "happysim_parts", ())
+        parts = PARTS.of(prop.function)
         # `functools.wraps` copies the parts to a wrapper, which may return something else.
         if parts and cls is MemoizedProperty and not hasattr(prop.function, "__wrapped__"):
             return _Together(prop, parts)

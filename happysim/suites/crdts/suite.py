@@ -10,7 +10,7 @@ from typing import Any, Literal, ParamSpec
 from happysim.errors import ScenarioError
 from happysim.model.adopted import Saved
 from happysim.spec.property_decorators import always, step_always
-from happysim.spec.witness import Witness
+from happysim.spec.witness import WITNESSES, Witness
 from happysim.suites.crdts import arguments, laws
 from happysim.suites.crdts.arguments import Accessor, Updates
 from happysim.suites.crdts.data_type import DataType, Definition
@@ -230,9 +230,10 @@ def _check(law: _Law, definition: Definition) -> Check:
     advice = "it must change its replica"
     if definition.is_state_based:
         advice += " or return the new one"
-    vars(checked)["happysim_witnesses"] = tuple(
+    witnesses = tuple(
         Witness(partial(can_update, index), f"{each.label} never changed a replica; {advice}")
         for index, each in enumerate(definition.updates)
     )
+    WITNESSES.put(checked, witnesses)
     state = step_always if law is laws.inflationary else always
     return lambda scenario: state(scenario)(checked)

@@ -21,7 +21,7 @@ from happysim.invariants.tokens import Grant, field_hint, lacks_field, token_vio
 from happysim.spec.linearizability import Outcome, linearize
 from happysim.spec.objects import Read, Register, Write
 from happysim.spec.property_decorators import monitor
-from happysim.spec.witness import Witness
+from happysim.spec.witness import WITNESSES, Witness
 from happysim.suites.implementations.clients import (
     Attempt,
     Client,
@@ -67,7 +67,7 @@ def witnessed(witness: Witness, invariant: Any) -> Any:
 
     checked.__name__ = invariant.__name__
     checked.__doc__ = invariant.__doc__
-    vars(checked)["happysim_witnesses"] = (witness,)
+    WITNESSES.put(checked, (witness,))
     for past in pasts_of(invariant):
         past.reader(checked)
     return checked
@@ -149,7 +149,6 @@ class _ClientRules:
 
         class OnResults:
             __doc__ = invariant.__doc__
-            happysim_witnesses = (witness,)
 
             def __init__(self) -> None:
                 self.sent: Times = {}
@@ -170,6 +169,7 @@ class _ClientRules:
                 answer = invariant(world, *arguments, self.sent) if arguments else invariant(world)
                 return answer
 
+        WITNESSES.put(OnResults, (witness,))
         return lambda scenario: monitor(scenario)(OnResults)
 
     def _ends_with_news(self, calls: Sequence[Call]) -> bool:

@@ -23,7 +23,7 @@ from happysim.spec.evidence import Sometimes
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
-from happysim.spec.witness import Witness, witnesses_of
+from happysim.spec.witness import WITNESSES, Witness, witnesses_of
 from happysim.suites.names import server_names
 from happysim.suites.suite import Check
 from happysim.worlds.world import World
@@ -98,7 +98,7 @@ class Founders:
                 name="elections",
                 is_optional=is_benign or capabilities(scenario.bounds.by).is_simulated,
             )
-            vars(prop.function)["happysim_witnesses"] = (*witnesses_of(prop.function), elected)
+            WITNESSES.put(prop.function, (*witnesses_of(prop.function), elected))
             return prop
 
         return state

@@ -16,7 +16,7 @@ from happysim.model.connection import Member
 from happysim.model.latency import NS_PER_S
 from happysim.model.node import Node
 from happysim.spec.evidence import Sometimes
-from happysim.spec.property import Property
+from happysim.spec.property import IS_NEWS, Property
 from happysim.spec.property_decorators import always, eventually
 from happysim.spec.scenario import Scenario
 from happysim.suites.evidence import having, requiring_work
@@ -301,7 +301,7 @@ def linearizable_store(  # noqa: PLR0913 - each is a keyword that a user sets al
     everyone = _three(*(partial(clients.reads_and_writes, each, exactly_once) for each in plans))
     rules = StoreRules(interface, everyone, exactly_once, value)
     linearizable = witnessed(rules.witness, rules.linearizable)
-    linearizable.happysim_is_news = rules.is_news
+    IS_NEWS.put(linearizable, rules.is_news)
     safety, goals = {"linearizable": _always(linearizable)}, {"never_stuck": rules.never_stuck}
 
     def load_of(writers: list[Client], faulty: float) -> Load:

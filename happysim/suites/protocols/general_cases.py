@@ -36,7 +36,7 @@ def general_members(
         function, name = each.scenario.function, invariant_of(each.name)
         if (scenario := each.name[len(name) + 1 : -1]) in borrowed:
             scenario = function.__name__ = f"{prefix}_{scenario}".lstrip("_")
-            vars(function)[LEFT_OUT] = {}
+            LEFT_OUT.put(function, {})
             members[f"{_RENAMED.get(name, name)}[{scenario}]"] = each
     return [replace(each, name=name) for name, each in members.items()]
 
