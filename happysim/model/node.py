@@ -23,30 +23,8 @@ from happysim.sandbox.annotations import annotations_of
 if TYPE_CHECKING:
     from happysim.model.host import Host
 
-__all__ = [
-    "BY_HASH",
-    "ENDLESS",
-    "ONE_NODE",
-    "ON_LINKS",
-    "SEARCHED",
-    "TIMED",
-    "Handlers",
-    "Node",
-    "action",
-    "durable",
-    "ghost",
-    "on",
-    "optional",
-]
+__all__ = ["Handlers", "Node", "action", "durable", "ghost", "on", "optional"]
 
-# How programs become nodes: for a search, for a simulation, or always all in a single node.
-SEARCHED, TIMED, ONE_NODE = "searched", "in time", "one node"
-# For a search in which daemons go on after the other programs have ended.
-ENDLESS = "endless"
-# For a simulation in which only links delay the packets between programs; see `model/timing.py`.
-ON_LINKS = "on links"
-# For the simulations in traces of earlier releases, which ordered equal events by their hashes.
-BY_HASH = "in time, by hash"
 _RESERVED_FIELDS = {
     "name": "every node already has this field; remove it",
     "timers": "this name is reserved for the node's pending timers; rename the field",

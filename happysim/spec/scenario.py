@@ -11,7 +11,7 @@ from typing import Any, Protocol, TypeVar
 
 from happysim.errors import HappysimError, ScenarioError
 from happysim.model.external_control import one_scenario
-from happysim.model.node import TIMED
+from happysim.model.program_form import TIMED
 from happysim.model.raised import AfterRaise
 from happysim.model.site import OLD_CLOCKS, OLD_PACE
 from happysim.sandbox.annotations import signature

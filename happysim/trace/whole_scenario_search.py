@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from happysim.errors import HappysimError
-from happysim.model.node import ON_LINKS
+from happysim.model.program_form import ON_LINKS
 from happysim.search.explore import explore
 from happysim.search.programs.adversarial import adversarial
 from happysim.search.runs.work import SCENARIO_CALL, SCENARIO_MONITOR_CALL

@@ -15,7 +15,8 @@ from happysim.errors import ScenarioError
 from happysim.model.adopting_nodes import prepare_node
 from happysim.model.choice import Faults
 from happysim.model.network import Delivery, causal, is_delivery, reject_causal, unordered
-from happysim.model.node import ON_LINKS, ONE_NODE, SEARCHED, Node
+from happysim.model.node import Node
+from happysim.model.program_form import ON_LINKS, ONE_NODE, SEARCHED
 from happysim.model.program_node import is_program
 from happysim.model.script import Script
 from happysim.model.site import Site

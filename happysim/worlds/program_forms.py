@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from happysim.errors import ScenarioError
-from happysim.model.node import ENDLESS, ONE_NODE, TIMED
+from happysim.model.program_form import ENDLESS, ONE_NODE, TIMED
 from happysim.model.program_node import ProgramNode
 from happysim.worlds.world import World
 

@@ -17,9 +17,10 @@ from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.errors import HappysimError, ScenarioError
 from happysim.model.choice import BUDGETS, Faults
 from happysim.model.host import Host
-from happysim.model.node import BY_HASH, ENDLESS, ON_LINKS, ONE_NODE, TIMED, Node, durable, on
+from happysim.model.node import Node, durable, on
 from happysim.model.note import joined
 from happysim.model.program_control import Branched
+from happysim.model.program_form import BY_HASH, ENDLESS, ON_LINKS, ONE_NODE, TIMED
 from happysim.model.program_node import ProgramNode, RunPhase
 from happysim.model.site import OLD_PACE
 from happysim.model.submission import Submission

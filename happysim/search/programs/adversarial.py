@@ -9,7 +9,7 @@ from typing import Any
 
 from happysim.content.plain_text import count_of
 from happysim.errors import HappysimError, ScenarioError
-from happysim.model.node import ON_LINKS
+from happysim.model.program_form import ON_LINKS
 from happysim.search.engines import ADVERSARY
 from happysim.search.runs.work import BUDGET_PROGRAM_START, BUDGET_TIMED_PROGRAM_STEP
 from happysim.spec.scenario import Bounds, Scenario

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
-from happysim.model.node import BY_HASH, ONE_NODE
+from happysim.model.program_form import BY_HASH, ONE_NODE
 from happysim.model.program_node import is_searched_program
 from happysim.spec.property import Property
 from happysim.spec.suite import is_of_suite

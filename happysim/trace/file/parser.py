@@ -10,7 +10,7 @@ from difflib import get_close_matches
 from typing import Any
 
 from happysim.model.choice import Choice, Kind
-from happysim.model.node import ON_LINKS
+from happysim.model.program_form import ON_LINKS
 from happysim.model.raised import AfterRaise
 from happysim.sim.runtime.event_queue import NS
 from happysim.spec.search_size import SearchSize, Unit

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from happysim.model.node import ON_LINKS
+from happysim.model.program_form import ON_LINKS
 from happysim.sandbox.ownership import is_installed
 from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import Run

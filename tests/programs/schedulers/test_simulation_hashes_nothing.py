@@ -31,7 +31,7 @@ from happysim import (
     swarm,
 )
 from happysim.invariants import Past, mutual_exclusion, single_leader_per_term
-from happysim.model.node import BY_HASH
+from happysim.model.program_form import BY_HASH
 from happysim.programs.states.fingerprinter import Fingerprinter
 from happysim.programs.states.instance import Instance
 from happysim.trace.file.record import trace_of

@@ -39,7 +39,7 @@ from happysim import (
 )
 from happysim.errors import ScenarioError
 from happysim.model.choice import Kind
-from happysim.model.node import ON_LINKS
+from happysim.model.program_form import ON_LINKS
 from happysim.search.validation import forbidden_step
 from happysim.sim.adversary.program_runs import Adversarial
 from happysim.sim.single_run import run_once
