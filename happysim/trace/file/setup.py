@@ -163,6 +163,8 @@ def _nodes_of(function: FunctionType) -> Iterator[ast.AST]:
     Classes and functions inside it are skipped, because they may be under test.
     """
     code = function.__code__
+    if code.co_filename.startswith("<"):  # Only newer Pythons keep the source of `python -c`.
+        raise _NoSource
     linecache.checkcache(code.co_filename)
     source = "".join(linecache.getlines(code.co_filename, function.__globals__))
     definitions = _definitions(source).get((code.co_name, code.co_firstlineno))
