@@ -67,12 +67,14 @@ class Pace(enum.IntEnum):
     """How the scheduler of a simulated program decides. The shrinker sets this, as the draw `PACE`.
 
     With `PROMPT`, it delays and preempts nothing, and injects no fault. With `MERGED`, all that the
-    program then does at one instant is also one step.
+    program then does at one instant is also one step. `RANDOM_MERGED` merges the steps too,
+    but keeps the random decisions, and so a failure that needs them.
     """
 
     RANDOM = 0
     PROMPT = 1
     MERGED = 2
+    RANDOM_MERGED = 3
 
 
 PACE = Draw("scheduler.pace#0000", Pace.RANDOM, len(Pace))

@@ -76,6 +76,10 @@ class ProgramNode:
         """Return the timer texts of the events that it has queued in a simulation, in order."""
         return ()
 
+    def happysim_events(self) -> int:
+        """Return how many events it has handled in a simulation. One step may have many."""
+        return 0
+
     def happysim_serve(self, submission: Submission | None, poll_seconds: float = 0) -> None:
         """Make this program, which is not yet in a world, a server for the clients of a suite.
 

@@ -45,7 +45,7 @@ class Failure:
     """A run that shows the violation, with the `order` and the `rules` that lead to it.
 
     `ends` are the next events of the faults in force. `later_steps` counts the steps from the end
-    of `schedule` to the deadline of a liveness property.
+    of `schedule` to the deadline of a liveness property. `work` is the effort of one such run.
     """
 
     order: Order
@@ -56,6 +56,7 @@ class Failure:
     trips: tuple[Trip, ...]
     ends: tuple[Choice, ...]
     now: int
+    work: int
     later_steps: int = 0
     # For `converges`: the messages that are still on their way.
     coming: tuple[Message, ...] = ()
@@ -112,7 +113,7 @@ class Candidates:
             record_last_step(run)
             reason = ""
         finally:
-            self.effort += run.steps
+            self.effort += run.work
         if (reason is None and not is_error) or run.steps + run.faults > cost_max:
             return None
         schedule = run.schedule
@@ -127,7 +128,10 @@ class Candidates:
         if not rules.faults.allow(crashes_apart(schedule)):
             return None
         order, trips, ends = run.order_of(schedule), tuple(run.trips()), run.ends()
-        found = Failure(order, rules, schedule, reason or "", run.faults, trips, ends, run.now)
+        work = len(schedule) + run.work - run.steps
+        found = Failure(
+            order, rules, schedule, reason or "", run.faults, trips, ends, run.now, work
+        )
         if prop.divergence:
             found = replace(found, coming=run.world.in_flight)
         return self._stuck(found) if self.is_of_liveness else found

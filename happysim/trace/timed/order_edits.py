@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Hashable, Iterator
+from dataclasses import replace
 
 from happysim.model.choice import Choice, Kind
+from happysim.model.draws import drawing_text, draws_in
 from happysim.model.message_class import message_class
 from happysim.sim.replay.fault_events import FAULT_KINDS
 from happysim.sim.replay.guide import call_number
@@ -37,6 +39,29 @@ def hurried(order: Order, start: int, stop: int) -> Order:
 def cut(order: Order, start: int, stop: int) -> Order:
     """Return `order` without the steps from index `start` up to `stop`, and without their time."""
     return [*order[:start], *order[stop:]]
+
+
+def merged(order: Order, programs: Collection[str]) -> Order:
+    """Return `order` with one step for all that one of the `programs` does at one instant.
+
+    That step gets the draws of the others. If they stayed, a run would wait for similar ones.
+    """
+    kept: list[Step] = []
+    # By program: the index in `kept` of its last step at the current instant.
+    current: dict[str, int] = {}
+    for step in order:
+        choice = step.choice
+        if step.gap or choice.kind in FAULT_KINDS:
+            current.clear()
+        if choice.kind is Kind.FIRE and choice.node in current:
+            first = kept[current[choice.node]]
+            drawing = drawing_text(draws_in(first.choice.drawing) + draws_in(choice.drawing))
+            kept[current[choice.node]] = Step(replace(first.choice, drawing=drawing), first.gap)
+            continue
+        if choice.node in programs and choice.kind not in FAULT_KINDS:
+            current[choice.node] = len(kept)
+        kept.append(step)
+    return kept
 
 
 def long_cuts(order: Order) -> Iterator[Order]:

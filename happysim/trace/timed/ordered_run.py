@@ -55,6 +55,8 @@ from happysim.worlds.world import World
 GAP_MIN = 100_000
 # A message is not lost if one of this many next steps asks for one like it.
 _LOOKAHEAD = 4
+# So many further events of a program in one step cost about as much as another step.
+_EVENTS_PER_STEP = 2
 
 _Key = tuple[Kind, str, str, str]
 
@@ -450,6 +452,13 @@ class OrderedRun(GuidedSimulation):
         """The length of `schedule`."""
         kind = self.cluster.delivery
         return len(self.recorder) + (self._losses + self._copies if kind == "unordered" else 0)
+
+    @property
+    def work(self) -> int:
+        """The number of steps, and a part of the further events that programs handle in them."""
+        nodes = [live.node for live in self.processes.values() if isinstance(live, LiveNode)]
+        events = sum(node.happysim_events() for node in nodes if isinstance(node, ProgramNode))
+        return self.steps + max(0, events - self.steps) // _EVENTS_PER_STEP
 
     @property
     def faults(self) -> int:

@@ -53,7 +53,7 @@ from happysim.trace.timed.ordered_run import Order, Rules, Step, order_of
 # The steps that all candidates together may take: a minimum, and a multiple of the run's length.
 _EFFORT_MIN, _EFFORT_PER_STEP = 40_000, 3
 # That minimum for the programs of a suite. A step of a published server takes about 5 ms.
-_SERVERS_EFFORT_MIN = 3_000
+_SERVERS_EFFORT_MIN = 4_000
 # They stop earlier after so many steps without a gain, and so many runs.
 _PATIENCE, _PATIENCE_RUNS = 8_000, 20
 # Then so many steps are spent on cutting loops out of a run, if it has at most that many.
@@ -64,6 +64,8 @@ _DRAWS_EFFORT = 2_000
 _PROGRAM_STEP = 16
 # Quick shrinking of programs stops after so many steps without a gain, and so many runs.
 _QUICK_PATIENCE, _QUICK_RUNS = 300, 6
+# That many runs for the programs of a suite, where most edits of a pass fail.
+_SERVERS_QUICK_RUNS = 14
 # The untimed shrinker proposes an order for a run of so many steps, and replays at most that many.
 _PROPOSES_FOR, _PROPOSAL_EFFORT = range(12, 150), 20_000
 # After the faults of a stuck run, so many steps are searched for their effect.
@@ -162,6 +164,7 @@ class _Shrinker:
         is_of_servers = self.programs and is_of_suite(broken.of.scenario)
         is_costly = is_of_servers and not self.candidates.is_of_liveness
         self.effort_min = _SERVERS_EFFORT_MIN if is_costly else _EFFORT_MIN
+        self.quick_runs = _SERVERS_QUICK_RUNS if is_costly else _QUICK_RUNS
         self.effort_max = self.effort_min + _EFFORT_PER_STEP * len(self.schedule)
         self.tried: set[tuple[object, ...]] = set()
 
@@ -356,15 +359,31 @@ class _Shrinker:
                 self.attempt(edits.without(order, steps), replace(rules, idle=idle))
 
     def set_paces(self) -> None:
-        """Let all programs run without delays, or else each one that the violation allows."""
+        """Let all programs run without delays, or else each one that the violation allows.
+
+        The others keep their delays, and only take one step for each instant.
+        """
         scenario = self.broken.of.scenario
         # A property of steps, or of earlier states, must see the states in between.
         sees_steps = self.broken.of.sort in (Sort.STEP_ALWAYS, Sort.MONITOR) or scenario.pasts
         pace = Pace.PROMPT if sees_steps and not is_of_suite(scenario) else Pace.MERGED
-        for group in [self.programs, *([name] for name in self.programs)]:
-            rules = self.best.rules
-            paces = dict(rules.paces) | dict.fromkeys(group, pace)
-            self.attempt(self.best.order, replace(rules, paces=tuple(sorted(paces.items()))))
+        if self.attempt_pace(pace, self.programs):
+            return
+        if pace is Pace.MERGED:
+            delayed = [name for name in self.programs if name not in dict(self.best.rules.paces)]
+            self.attempt_pace(Pace.RANDOM_MERGED, delayed, gain=1)
+        for name in self.programs:
+            self.attempt_pace(pace, [name])
+
+    def attempt_pace(self, pace: Pace, programs: Collection[str], gain: int = 0) -> bool:
+        """Try the best run with `pace` for the `programs`."""
+        order, rules = self.best.order, self.best.rules
+        paces = dict(rules.paces)
+        changed = [name for name in programs if paces.get(name) is not pace]
+        paces.update(dict.fromkeys(changed, pace))
+        if pace is not Pace.PROMPT:
+            order = edits.merged(order, changed)
+        return self.attempt(order, replace(rules, paces=tuple(sorted(paces.items()))), gain)
 
     def push_draws(self) -> None:
         """Give all draws of each function their least values, or their greatest, to save steps."""
@@ -544,9 +563,9 @@ class _Shrinker:
         self.best = found
         if found.cost <= self.cost_wanted:
             self.cost_wanted = found.cost * (1 - 1 / _SHARE_MIN)
-            now, steps = self.candidates.effort + found.later_steps, len(found.schedule)
+            now, steps = self.candidates.effort + found.later_steps, found.work
             self.patience = now + _PATIENCE // self.step_cost + _PATIENCE_RUNS * steps
-            self.quick_patience = now + _QUICK_PATIENCE + _QUICK_RUNS * steps
+            self.quick_patience = now + _QUICK_PATIENCE + self.quick_runs * steps
         # A schedule alone does not say which clients are idle.
         if self.progress and found.cost < self.first_cost and found.rules.idle == self.idle:
             self.progress(found.schedule)

@@ -18,8 +18,11 @@ from happysim.trace.file.format import TraceError
 from happysim.trace.file.parser import loads
 from happysim.trace.file.record import trace_of
 from happysim.trace.replay import replay
+from happysim.trace.timed.order_edits import merged
+from happysim.trace.timed.ordered_run import order_of
 from happysim.trace.timed.shrink import shrink_in_time
 from happysim.trace.timed.strict import replay_trace
+from properties.support.sizes import sized
 from tests.support.drawing_programs import never_done
 from tests.support.project import fresh_imports
 
@@ -210,3 +213,50 @@ def test_a_property_of_steps_sees_each_step() -> None:
 
     small = shrink_in_time(check(goes_on, by=simulated(runs=1)))
     assert PACE._replace(value=Pace.MERGED) not in draws_of(small)
+
+
+def overtakes():
+    """Return whether a thread was delayed for so long that a later timer came first."""
+    lock, events = threading.Lock(), []
+
+    def count():
+        for _ in range(6):
+            with lock:
+                uuid.uuid4()
+        events.append("counted")
+
+    for _ in range(2):
+        threading.Thread(target=count).start()
+    time.sleep(0.001)
+    is_late = len(events) < 2
+    time.sleep(1)
+    return is_late
+
+
+def overtaking():
+    return World.of(program("p", overtakes))
+
+
+@always(overtaking)
+def is_never_late(world):
+    return not (world["p"].is_done and world["p"].result)
+
+
+@pytest.mark.parametrize("seed", range(1, 1 + sized(1, 5)))
+def test_threads_whose_delays_matter_keep_them_in_one_step_for_each_instant(seed) -> None:
+    found = check(is_never_late, by=simulated(seed=seed, runs=200))
+    small = shrink_in_time(found)
+    times = [choice.at for choice in small.schedule]
+    assert len(set(times)) == len(times)
+    assert PACE._replace(value=Pace.RANDOM_MERGED) in draws_of(small)
+    trace = loads(dumps(trace_of(small)))
+    assert replay(trace, ROOT).as_recorded
+    assert replay_trace(trace, ROOT).run.broken
+
+
+def test_a_merged_order_has_one_step_for_each_instant_and_all_the_draws() -> None:
+    found = check(is_never_late, by=simulated(runs=200))
+    order = merged(order_of(found.schedule, keeps_drops=False), ["p"])
+    times = [choice.at for choice in found.schedule]
+    assert [step.choice.at for step in order] == sorted(set(times)) != times
+    assert [draw for step in order for draw in draws_in(step.choice.drawing)] == draws_of(found)

@@ -61,13 +61,18 @@ _COMPARED = 32
 _FAULT_EVERY = 4
 # At a prompt pace, a step has at most this many events. The last may be late, so that time passes.
 _MERGED_MAX = 64
+# That limit for `Pace.RANDOM_MERGED`, under which time passes by itself.
+_RANDOM_MERGED_MAX = 1024
+# The bit above the state of the random generator that stands for `Pace.RANDOM_MERGED`.
+_MERGES = 1 << 64
 
 
 class TimedProgram(Member):
     """A program as a node of a simulation in virtual time.
 
     `event_queue` holds tuples of (time, tie-breaker, kind, detail). `chance` is the state of the
-    scheduler's random generator, or else its negated `Pace`. `spent` lists the injected faults.
+    scheduler's random generator, with the bit `_MERGES`, or else a negated prompt `Pace`. `spent`
+    lists the injected faults.
     """
 
     # Not a field: only the node of a running simulation has it. A `World` caches its steps.
@@ -119,6 +124,10 @@ class TimedProgram(Member):
     def happysim_queued(self) -> Sequence[str]:
         local, is_alone = self.happysim_local(), len(self._cache.config.names) == 1
         return [_event_text(local, is_alone, *entry[2:]) for entry in self.event_queue]
+
+    def happysim_events(self) -> int:
+        steps: SimulatedSteps | None = getattr(self, "happysim_steps", None)
+        return 0 if steps is None else len(steps.known)
 
     def on_start(self, host: Host) -> None:
         host.set_timer("next", BEGINS, seconds=(0, 0.000999))
@@ -183,7 +192,10 @@ class _HandlerScheduler(Scheduler):
         # Also derive it from the clock, because the disk may have been wiped.
         node.boot = max(node.boot + 1, self.now // _MS)
         node.chance = (self.now * 1009 + self.config.names.index(node.name)) % 2**64
-        if pace := self.host._given_value(PACE):
+        pace = self.host._given_value(PACE)
+        if pace == Pace.RANDOM_MERGED:
+            node.chance |= _MERGES
+        elif pace:
             node.chance = -pace
         for lane in node.lanes.split():
             self.host._record_for("abandon", lane, None)
@@ -211,7 +223,7 @@ class _HandlerScheduler(Scheduler):
         As in a real event loop, arrivals come first, then due timers, then callbacks.
         """
         node, host = self.node, self.host
-        for _ in range(_MERGED_MAX if node.chance == -Pace.MERGED else len(node.event_queue)):
+        for _ in range(self._events_max()):
             due = [each for each in node.event_queue if each[0] <= self.now]
             if not due:
                 break
@@ -231,6 +243,12 @@ class _HandlerScheduler(Scheduler):
             at, _, kind, what = node.event_queue[0]
             text = _event_text(self.local, not self.peers, kind, what)
             host.set_timer("next", text, seconds=max(0, at - self.now) / NS_PER_S)
+
+    def _events_max(self) -> int:
+        """Return how many events this step may have."""
+        if self.node.chance >= _MERGES:
+            return _RANDOM_MERGED_MAX
+        return _MERGED_MAX if self.node.chance == -Pace.MERGED else len(self.node.event_queue)
 
     def _is_timer(self, entry: tuple[Any, ...]) -> bool:
         return bool(entry[2] == DUE and self.local.pending[entry[3]].is_timer)
@@ -513,7 +531,8 @@ class _HandlerScheduler(Scheduler):
     def sample(self, outcomes: int) -> int:
         if self._is_prompt:
             return 0
-        self.node.chance, drawn = splitmix64(self.node.chance)
+        state, drawn = splitmix64(self.node.chance)
+        self.node.chance = state | (self.node.chance & _MERGES)
         return outcomes * drawn >> 64
 
     def draw(self, wanted: Draw) -> int:
