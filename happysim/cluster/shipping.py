@@ -111,7 +111,9 @@ def _singletons(own_modules: Container[str]) -> dict[int, str]:
     found = {}
     for module in sorted(sys.modules, reverse=True):
         is_ours, known = module.startswith("happysim."), globals_of(module)
-        for name, value in known.items() if is_ours or module in own_modules else ():
+        if not (is_ours or module in own_modules):
+            continue
+        for name, value in known.items():
             kind = type(value)
             is_unique = kind.__hash__ in _BY_IDENTITY and not issubclass(kind, _NAMED)
             if (is_ours and is_unique) or getattr(kind, "happysim_is_sent_by_name", False):

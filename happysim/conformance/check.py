@@ -299,10 +299,11 @@ def _misses(search: Search, candidate: Candidate) -> Iterator[tuple[Any, ...]]:
         reason = f"{entry.node or 'the model'} cannot take the step {what}"
         named = matcher.named(world, entry)
         reason += _guard_text(world, entry, bool(named))
-        for step in named[::-1] if event.arguments else ():
-            if wrong := tuple(differences("arguments", event.arguments, arguments_of(step))):
-                nearest = f"{reason}; the nearest is `{step.choice}`"
-                yield (waits, behind, 1, len(wrong)), entry, candidate, nearest, wrong, []
+        if event.arguments:
+            for step in named[::-1]:
+                if wrong := tuple(differences("arguments", event.arguments, arguments_of(step))):
+                    nearest = f"{reason}; the nearest is `{step.choice}`"
+                    yield (waits, behind, 1, len(wrong)), entry, candidate, nearest, wrong, []
         steps = matcher.steps(world, entry.node, ["restart"])
         possible = [str(e.choice) for e in sorted(steps, key=lambda e: e.name not in entry.names)]
         if "restart" in entry.names:

@@ -95,7 +95,9 @@ class Matcher:
                         yield Step(world, Choice(kind, name, "", text))
                 elif kind not in OF_NETWORK:
                     yield Step(world, Choice(kind, name))
-            for event in () if source else tables.events(slot, state):
+            if source:
+                continue
+            for event in tables.events(slot, state):
                 what: Any = event.what if event.kind in ("fire", "act") else ""
                 choice = Choice(Kind(event.kind), name, "", what)
                 if choice.kind is Kind.INVOKE:  # Its message may depend on what it chooses.
@@ -115,7 +117,9 @@ class Matcher:
     def unlogged(self, world: World, uses_up: bool) -> Iterator[Outcome]:
         """Yield the steps of `world` that need no event; with `uses_up`, ignored deliveries too."""
         names = self.mapping.unlogged
-        for step in self.steps(world, "", names) if names else ():
+        if not names:
+            return
+        for step in self.steps(world, "", names):
             if not names.isdisjoint((step.name, step.kind, step.node)):
                 self.seen_unlogged.add(step.name)
                 for choice, slot, move in self._moves(world, step.choice, True):

@@ -184,7 +184,9 @@ class Search:
         reads: list[tuple[Any, ...]] = []
         before, after = (each.world.watched(reads) for each in (made.parent or made, made))
         step = made.step and made.step.choice
-        for checker in made.checkers if step or not made.parent else ():
+        if made.parent and not step:
+            return True
+        for checker in made.checkers:
             # As in a search, a step property does not see the delivery of an ignored message.
             found = step and checker.prop.sort is Sort.STEP_ALWAYS and find(made.step.world, step)
             if found and is_ignored(found[2]):

@@ -286,7 +286,9 @@ class PolicyOptions:
         """Raise `UsageError` for an option that changes the policy of none of the scenarios."""
         taken = {name for own in declared for name in self._taken(own)}
         # A seed is harmless: an exhaustive search has the same result for all of them.
-        for name in self.flags if declared else ():
+        if not declared:
+            return
+        for name in self.flags:
             if name not in taken and name != "seed":
                 load_policies()
                 names = " or ".join(sorted({_name_of(own) for own in declared}))

@@ -177,10 +177,11 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
             frame = frame.f_back
         while frame is not None:
             code, is_ours = frame.f_code, frame.f_globals.get("__name__") in PROXY_MODULES
-            for name in () if is_ours else code.co_varnames[: code.co_argcount]:
-                value = frame.f_locals.get(name)
-                if isinstance(value, Host) and not value._closed:
-                    return value
+            if not is_ours:
+                for name in code.co_varnames[: code.co_argcount]:
+                    value = frame.f_locals.get(name)
+                    if isinstance(value, Host) and not value._closed:
+                        return value
             frame = frame.f_back
         return None
 

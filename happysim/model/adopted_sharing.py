@@ -327,9 +327,11 @@ def on_stack(kind: type) -> Any:
     frame: FrameType | None = sys._getframe(2)
     while frame is not None:
         is_ours = frame.f_globals.get("__name__") in PROXY_MODULES
-        for name in () if is_ours else frame.f_code.co_varnames[: min(frame.f_code.co_argcount, 2)]:
-            if issubclass(type(value := frame.f_locals.get(name)), kind) and not _is_view(value):
-                return value
+        if not is_ours:
+            for name in frame.f_code.co_varnames[: min(frame.f_code.co_argcount, 2)]:
+                value = frame.f_locals.get(name)
+                if issubclass(type(value), kind) and not _is_view(value):
+                    return value
         frame = frame.f_back
     return None
 

@@ -176,9 +176,10 @@ class DeviantHost:
         ways: dict[str, tuple[str, Any]] = {}
         if node.forges_left and to != host.name:
             for name in host.peers:
-                for content in contents if name != to else ():
-                    way = f"{describe(freeze(content))} as {name}"
-                    ways[way] = "forges", (name, to, content)
+                if name != to:
+                    for content in contents:
+                        way = f"{describe(freeze(content))} as {name}"
+                        ways[way] = "forges", (name, to, content)
         if node.replays_left:
             for receiver, old in node.sent_before:
                 way = f"{describe(freeze(old))} to {receiver} again"

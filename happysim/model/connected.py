@@ -74,7 +74,9 @@ class Connected(Node):
                 )
 
     def happysim_check_together(self, peers: Sequence[Node]) -> None:
-        for other in peers if self.connection.ids and self.peers else ():
+        if not (self.connection.ids and self.peers):
+            return
+        for other in peers:
             theirs = getattr(other, "peers", None)
             if other.name in self.peers and theirs and _servers(other) != _servers(self):
                 raise ScenarioError(

@@ -181,10 +181,11 @@ class Connection:
         durable = self.durable if isinstance(self.durable, tuple) else (self.durable,)
         paths = [("outbox", self.outbox), ("sync", self.sync), *(("durable", e) for e in durable)]
         # The method `start` may still create these. Without a problem, their first use checks them.
-        for option, path in paths if problems.errors or self.start is None else ():
-            with problems:
-                if isinstance(path, str):
-                    attribute(option, made, path)
+        if problems.errors or self.start is None:
+            for option, path in paths:
+                with problems:
+                    if isinstance(path, str):
+                        attribute(option, made, path)
         problems.raise_any()
 
     def delivery(self, made: Any, sender: Any, message: Any) -> tuple[Any, ...]:

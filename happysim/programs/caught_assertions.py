@@ -119,7 +119,10 @@ def _fate_in(source: str, line: int) -> _Fate:
             kinds = [ast.unparse(each) for each in node.items]
         else:
             continue
-        for kind in kinds if node.body[0].lineno <= line <= (node.body[-1].end_lineno or 0) else ():
+        is_inside = node.body[0].lineno <= line <= (node.body[-1].end_lineno or 0)
+        if not is_inside:
+            continue
+        for kind in kinds:
             if _EXPECTS.search(kind):
                 return _Fate.EXPECTED
             if _CATCHES_ALL.search(kind):

@@ -295,10 +295,11 @@ def _moved(inner: dict[int, Any], found: list[Splice]) -> dict[int, Any]:
     """
     kept: dict[int, Any] = {}
     indexes, shift, low = sorted(inner), 0, 0
-    for start, stop, items in [*found, Splice(sys.maxsize, sys.maxsize, ())] if inner else ():
-        run = indexes[low : bisect_left(indexes, start)]
-        kept.update(zip(map(shift.__add__, run), map(inner.__getitem__, run), strict=True))
-        shift, low = shift + len(items) - (stop - start), bisect_left(indexes, stop)
+    if inner:
+        for start, stop, items in [*found, Splice(sys.maxsize, sys.maxsize, ())]:
+            run = indexes[low : bisect_left(indexes, start)]
+            kept.update(zip(map(shift.__add__, run), map(inner.__getitem__, run), strict=True))
+            shift, low = shift + len(items) - (stop - start), bisect_left(indexes, stop)
     return kept
 
 

@@ -329,8 +329,9 @@ def intercept_io() -> Callable[[], None]:
         each.apply()
 
     def undo() -> None:
-        for each in patches if PATCHES.level < CALLS else ():
-            each.undo()
+        if PATCHES.level < CALLS:
+            for each in patches:
+                each.undo()
 
     return undo
 
@@ -371,17 +372,18 @@ def _add_patches(title: str, module: ModuleType | None) -> None:
             _define(f"{title}.{name}", module, name, make, _AT_IMPORT.get(title, {}).get(name))
             if kind == "files":
                 _OF_IO.append(DEFINITIONS[f"{title}.{name}"])
-    for of, methods in METHODS.get(title, {}).items() if module else ():
-        owner = getattr(module, of)
-        while owner.__name__ != of and owner.__base__.__name__ == of:  # a fake's subclass
-            owner = owner.__base__
-        for kind, names in methods.items():
-            for name in names.split():
-                reach = InterceptedCall(kind, f"{of}.{name}")
-                make = partial(_method_interceptor, reach=reach, is_of_class=of == "datetime")
-                _define(reach.name, owner, name, make)
-                if kind == "network":
-                    _OF_IO.append(DEFINITIONS[reach.name])
+    if module:
+        for of, methods in METHODS.get(title, {}).items():
+            owner = getattr(module, of)
+            while owner.__name__ != of and owner.__base__.__name__ == of:  # a fake's subclass
+                owner = owner.__base__
+            for kind, names in methods.items():
+                for name in names.split():
+                    reach = InterceptedCall(kind, f"{of}.{name}")
+                    make = partial(_method_interceptor, reach=reach, is_of_class=of == "datetime")
+                    _define(reach.name, owner, name, make)
+                    if kind == "network":
+                        _OF_IO.append(DEFINITIONS[reach.name])
     for path in other_tools.ENTRIES.get(title, ()):
         *owners, name = path.split(".")
         if hasattr(owner := reduce(lambda a, b: getattr(a, b, None), owners, module), name):

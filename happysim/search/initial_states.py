@@ -19,7 +19,9 @@ def initial_violations(
         refinements = [*refinements_in(prop)]
         for each in refinements:
             each.renew()
-        for start, world in scenario.worlds.items() if refinements else ():
+        if not refinements:
+            continue
+        for start, world in scenario.worlds.items():
             is_inside = bounds.within is None or bounds.within(world)
             if is_inside and (reason := initial_violation(prop, world)) is not None:
                 broken[prop] = Broken(

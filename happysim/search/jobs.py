@@ -248,7 +248,9 @@ def _simulation_warnings(properties: Sequence[Property]) -> list[str]:
 
 def _confirm_all(scenario: Scenario, report: Report) -> None:
     """Replay each counterexample in `report` on new instances of its programs, without caches."""
-    for verdict in () if report.is_simulated else report.verdicts.values():
+    if report.is_simulated:
+        return
+    for verdict in report.verdicts.values():
         if isinstance(verdict, Broken) and verdict.schedule and not verdict.of.scenario.loose:
             world = vars(scenario).get("worlds", {}).get(verdict.start)
             if world is not None and verdict.reason not in (scenario.errors or ()):

@@ -91,7 +91,9 @@ def _entries(process: NodeProcess) -> Iterator[CodeType]:
     names = ("on_start", *declared.messages.values(), *declared.timers.values(), *declared.actions)
     guards = (each for action in declared.actions.values() for each in (action.when, action.over))
     for function in (*(getattr(process.kind, name) for name in names), *guards):
-        for each in (function, inspect.unwrap(function)) if function else ():
+        if not function:
+            continue
+        for each in (function, inspect.unwrap(function)):
             if isinstance(code := getattr(each, "__code__", None), CodeType):
                 yield code
 

@@ -125,9 +125,10 @@ class ScriptedSimulation(Simulation):
             live.timers.clock = self._clocks.get(live.name)
             live.timers.may_be_late = not self._complete
         declared, spans = self.cluster.declared, dict[str, Span]()
-        for name in declared.timing.timers if declared.timing else ():
-            low, high = declared.delay_ns(name, 0, 0)
-            spans[name] = low, None if high == inf else int(high)
+        if declared.timing:
+            for name in declared.timing.timers:
+                low, high = declared.delay_ns(name, 0, 0)
+                spans[name] = low, None if high == inf else int(high)
         for each in self.processes.values():
             if isinstance(each, ScriptedNode):
                 each.timers.spans = {**spans, **self._spans}

@@ -97,8 +97,9 @@ def run_once(
     uncollected = no_collection(world.tables.has_programs)
     with uncollected, interruptible(patience, lambda: _progress_text(simulation)):
         try:
-            for each in clients if may_be_cut else ():
-                each.retries_max = _RETRIES_MAX
+            if may_be_cut:
+                for each in clients:
+                    each.retries_max = _RETRIES_MAX
             try:
                 unmet = _run(simulation, properties, knobs)
             except EndlessRetries as why:

@@ -93,15 +93,17 @@ def report_of(
     if last is not None and holds and not any(verdict.unknown for verdict in verdicts.values()):
         verdicts[last] = verdict_of(name, last, prover)
     check_hidden_state(scenario, tables)
-    for prop, verdict in verdicts.items() if tables.gap else ():
-        if getattr(verdict, "schedule", None) is None:
-            verdicts[prop] = Unknown(prop, reason=tables.gap)
-    for prop, verdict in verdicts.items() if scenario.bounds.unknown_passes else ():
-        if prop.is_in_suite and verdict.unknown and not interrupted:
-            note = Note(
-                NoteKind.UNEXPLORED, "the suite leaves out this proof", detail=PROOF_LEFT_OUT
-            )
-            verdicts[prop] = replace(verdict, notes=(*verdict.notes, note))
+    if tables.gap:
+        for prop, verdict in verdicts.items():
+            if getattr(verdict, "schedule", None) is None:
+                verdicts[prop] = Unknown(prop, reason=tables.gap)
+    if scenario.bounds.unknown_passes:
+        for prop, verdict in verdicts.items():
+            if prop.is_in_suite and verdict.unknown and not interrupted:
+                note = Note(
+                    NoteKind.UNEXPLORED, "the suite leaves out this proof", detail=PROOF_LEFT_OUT
+                )
+                verdicts[prop] = replace(verdict, notes=(*verdict.notes, note))
     return Report(
         scenario,
         verdicts,

@@ -174,9 +174,10 @@ def table(run: Run) -> str:
     lines: list[str] = []
     for number, choice in enumerate(run.schedule, 1):
         lines.append(f"{number:>{digits}}  {choice}")
-        for one in steps[number - 1] if number <= len(steps) else ():
-            field = f"{one.node}.{one.field}"
-            lines.append(f"{indent}{field:<{widest}}  {one.before_text} -> {one.after_text}")
+        if number <= len(steps):
+            for one in steps[number - 1]:
+                field = f"{one.node}.{one.field}"
+                lines.append(f"{indent}{field:<{widest}}  {one.before_text} -> {one.after_text}")
     error = raised(run)
     if error is not None:
         lines.append(f"{indent}raised: {error}")

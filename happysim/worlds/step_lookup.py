@@ -116,7 +116,9 @@ def _find_listed(world: World, wanted: Choice) -> tuple[Choice, int, Move | int]
         faults = tables.fault_budgets.network_faults(world.ledger)
         return next(((each, -1, after) for after, each in faults if str(each) == text), None)
     slot = tables.slot_of.get(wanted.node, -1)
-    for move in moves_wanted(tables, slot, world.cells[slot], wanted) if slot >= 0 else ():
+    if slot < 0:
+        return None
+    for move in moves_wanted(tables, slot, world.cells[slot], wanted):
         # A happysim error ends the whole handler, so its move matches any picks.
         if str(move.choice) == text or isinstance(move.raised, Misused):
             return (move.choice, slot, move) if tables.can_take(world.ledger, move, slot) else None

@@ -159,11 +159,13 @@ def differences(name: str, one: Frozen, other: Frozen) -> list[tuple[str, str, s
     Adopted objects are compared attribute by attribute.
     """
     was, now = _by_path(one), _by_path(other)
-    found = [
-        (name + path, was.get(path, "unset"), now.get(path, "unset"))
-        for path in ({**now, **was} if was and now else ())
-        if was.get(path) != now.get(path)
-    ]
+    found = []
+    if was and now:
+        found = [
+            (name + path, was.get(path, "unset"), now.get(path, "unset"))
+            for path in {**now, **was}
+            if was.get(path) != now.get(path)
+        ]
     return found or [(name, describe(one), describe(other))]
 
 

@@ -189,7 +189,9 @@ class CheckResults(Observer):
             return
         if self.first_failed.get(search.group, search) is not search:
             self.later_work[search.group] += work_of(report)
-        for each in self.searches if self.later_work[search.group] >= _WORK_AFTER_FAILURE else ():
+        if self.later_work[search.group] < _WORK_AFTER_FAILURE:
+            return
+        for each in self.searches:
             if each.group == search.group and each is not search:
                 each.skip()
 
@@ -462,7 +464,9 @@ class CheckResults(Observer):
             add_unchecked(self.options.document, prop, self.homes[prop], why, mark, verdict)
 
     def _add_to_document(self, report: Report, results: Sequence[PropertyResult]) -> None:
-        for result in results if self.options.json else ():
+        if not self.options.json:
+            return
+        for result in results:
             runs = (shown for shown, _ in self.shown.values())
             shown = next((each for each in runs if each.verdict is result.verdict), None)
             home, mark = self.homes[result.prop], self.expected.get(result.prop)

@@ -43,8 +43,9 @@ class _Tracer:
         classes = [kind for each in run.worlds[0].node_classes.values() for kind in each]
         functions = () if prop is None else (prop.function, prop.scenario.function)
         self.ownership = Ownership.of(*functions, *classes)
-        for cache in tables.programs.caches.values() if tables.programs else ():
-            self.ownership |= cache.config.ownership
+        if tables.programs:
+            for cache in tables.programs.caches.values():
+                self.ownership |= cache.config.ownership
 
     def event(self, frame: FrameType, event: str, argument: Any) -> None:
         raise NotImplementedError

@@ -136,7 +136,9 @@ def properties_in(
         value.name = name
         yield value
     for name, value in vars(module).items():
-        for case in () if name.startswith("_") else members_of(name, value, module):
+        if name.startswith("_"):
+            continue
+        for case in members_of(name, value, module):
             if id(case.case_of) not in seen:
                 seen.add(id(case.case_of))
                 yield case

@@ -51,8 +51,9 @@ def report_failure(item: Any, error: BaseException) -> None:
             error.add_note(f"not saved: the test draws more than `{name}`; use @example instead")
         else:
             error.add_note(_saved(item, name, replace(values[name], wrong=type(error).__name__)))
-    for each in error.exceptions if isinstance(error, BaseExceptionGroup) else ():
-        report_failure(item, each)
+    if isinstance(error, BaseExceptionGroup):
+        for each in error.exceptions:
+            report_failure(item, each)
 
 
 def _saved(item: Any, name: str, run: Any) -> str:

@@ -105,6 +105,8 @@ def key_of(item: ReportedTest) -> Hashable:
 
 def _violations(test: Searched) -> Iterator[Broken]:
     item, report = test
-    for verdict in () if report is None else (report.verdicts.get(item.prop), raised_in(report)):
+    if report is None:
+        return
+    for verdict in (report.verdicts.get(item.prop), raised_in(report)):
         if isinstance(verdict, Broken) and verdict.schedule is not None:
             yield verdict

@@ -196,15 +196,16 @@ class SharedSearches(Observer):
         The others are searched now, until one has it.
         """
         reports, peers = [report], peers_of(item.prop)
-        for each in self._tests if peers else ():
-            if each.prop is item.prop or _is_left_out(each):
-                continue
-            if peers_of(each.prop) is peers and _fixtures(each) == _fixtures(item):
-                self._search(each)
-                other = self._report_of(each)
-                if other is None or not missing_in(other, each.prop):
-                    return report
-                reports.append(other)
+        if peers:
+            for each in self._tests:
+                if each.prop is item.prop or _is_left_out(each):
+                    continue
+                if peers_of(each.prop) is peers and _fixtures(each) == _fixtures(item):
+                    self._search(each)
+                    other = self._report_of(each)
+                    if other is None or not missing_in(other, each.prop):
+                        return report
+                    reports.append(other)
         return with_inconclusive(reports)[0]
 
     def reports_under(

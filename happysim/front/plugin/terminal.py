@@ -69,8 +69,10 @@ def summarize(terminal: Any, reports: Sequence[Any]) -> None:
     listed = rows if reporter.is_verbose else [_warnings_of(row) for row in rows if row.has_warning]
     samples = [row.sample for row in rows]
     lines = [*exception_lines(samples, screen), *verdict_lines(listed, screen, reporter.is_verbose)]
-    for (group, name), found in merged(samples, True).items() if reporter.is_verbose else ():
-        lines += screen.wrapped(f"evidence in {group}[{name}]: {found}") if str(found) else ()
+    if reporter.is_verbose:
+        for (group, name), found in merged(samples, True).items():
+            if str(found):
+                lines += screen.wrapped(f"evidence in {group}[{name}]: {found}")
     if lines:
         terminal.section("verdicts" if reporter.is_verbose else "happysim warnings")
         for line in lines:

@@ -93,5 +93,6 @@ def pytest_testnodedown(node: Any) -> None:
 
 def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
     """Print a warning for each property that was not checked or not collected."""
-    for line in () if config.getoption("collectonly") else config.stash.get(_LINES, []):
-        terminalreporter.line(f"happysim: warning: {line}")
+    if not config.getoption("collectonly"):
+        for line in config.stash.get(_LINES, []):
+            terminalreporter.line(f"happysim: warning: {line}")

@@ -165,7 +165,9 @@ def _growing_timers(tables: Tables) -> Iterator[tuple[str, str]]:
     for process, states in _in_order(tables):
         sizes: dict[str, list[int]] = {}
         for state in states[:_STATES_MAX]:
-            for timer in state.timers if isinstance(state, NodeState) else ():
+            if not isinstance(state, NodeState):
+                continue
+            for timer in state.timers:
                 if isinstance(timer, DataTimer):
                     sizes.setdefault(timer.name, []).append(_measure(timer.data)[0])
         yield from ((process.name, timer) for timer, each in sizes.items() if _grows(each))

@@ -107,14 +107,17 @@ class Statements:
             if call.held not in names:
                 names[call.held] = self._variable_of(call, after, names.values())
             self._call(call, names[call.held], is_last=has_raised and call is calls[-1])
-        for place, variable in () if has_raised else self.variables.items():
-            self._node = place[0]
-            if place in after:
-                self._become(variable, after[place], is_handler=variable in names.values())
-            elif self._values.get(variable) is not None:
-                self._values[variable] = None
-                self._add(f"{variable} = None")
-        for place in after.keys() & self._objects[number - 1].keys() if number else ():
+        if not has_raised:
+            for place, variable in self.variables.items():
+                self._node = place[0]
+                if place in after:
+                    self._become(variable, after[place], is_handler=variable in names.values())
+                elif self._values.get(variable) is not None:
+                    self._values[variable] = None
+                    self._add(f"{variable} = None")
+        if not number:
+            return
+        for place in after.keys() & self._objects[number - 1].keys():
             old, new = self._objects[number - 1][place], after[place]
             if old.snapshot != new.snapshot:
                 was, now = (helpers.state(self.variables[place], it.copy()) for it in (old, new))
@@ -285,7 +288,9 @@ def _objects_in(world: World) -> dict[Place, Saved]:
             kind = process.at(state).kind
             for field, frozen in zip(kind.happysim_fields, state.fields, strict=True):
                 is_saved = field == "saved" and issubclass(kind, Connected)
-                for path, value in () if is_saved else values_in(thaw(frozen), field):
+                if is_saved:
+                    continue
+                for path, value in values_in(thaw(frozen), field):
                     if issubclass(type(value), Adopted):
                         found[process.name, path] = Saved.of(value)
     return found

@@ -77,7 +77,9 @@ class Script(NamedTuple):
             return self._other_exception(raised, message, [_Frame(*each) for each in frames])
         if written.raised is not None:
             return f"no call raises {type(written.raised).__name__}"
-        for name, text in () if written.has_raised else written.expected.items():
+        if written.has_raised:
+            return ""
+        for name, text in written.expected.items():
             if (found := states.get(name, "unset")) != text:
                 start = max(common_length(found, text) - _CONTEXT, 0)
                 found, wanted = (f"...{each[start:]}" if start else each for each in (found, text))

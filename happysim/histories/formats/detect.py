@@ -45,12 +45,13 @@ def table_of(text: str, named: Collection[str], limits: Limits) -> Table:
     except TooLarge:
         raise
     except FileError:
-        for maps, log in rejoined(text) if len(text) <= _REJOINED_MAX else ():
-            with suppress(FileError):
-                found = _maps(maps, named, limits) or read_log(log, limits)
-                if found is not None:
-                    found.format += " that a spreadsheet split into cells"
-                    return found
+        if len(text) <= _REJOINED_MAX:
+            for maps, log in rejoined(text):
+                with suppress(FileError):
+                    found = _maps(maps, named, limits) or read_log(log, limits)
+                    if found is not None:
+                        found.format += " that a spreadsheet split into cells"
+                        return found
         raise
 
 

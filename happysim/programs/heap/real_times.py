@@ -315,7 +315,9 @@ def _round_offset(
 
     `ns` is the time `found` on the clock of those two. `units` are entries of `_ROUND`.
     """
-    for unit, most in units if found.step < _MS else ():
+    if found.step >= _MS:
+        return None
+    for unit, most in units:
         offset = (ns - first) // unit * unit
         is_possible = offset >= ns - last and (found.clock != _MONOTONIC or offset >= 0)
         if is_possible and abs(offset) <= unit * most:

@@ -172,7 +172,9 @@ def stabilize(kinds: list[type]) -> None:
     objects = gc.get_objects()
     for each in _affected(objects):
         _stable_hash(each)
-    for each in objects if MethodType in kinds else ():
+    if MethodType not in kinds:
+        return
+    for each in objects:
         if type(each) is MethodType:
             _hash_of_method(each)
 
@@ -194,8 +196,9 @@ def pin(objects: list[Any]) -> None:
         objects = [each for each in objects if type(each).__weakrefoffset__]
     elif _NAMES:
         objects = list(_affected(objects))
-    for each in objects if _NAMES else ():
-        _stable_hash(each)
+    if _NAMES:
+        for each in objects:
+            _stable_hash(each)
 
 
 def numbering_of(sandbox: Any, objects: Iterable[Any]) -> Any:
@@ -204,9 +207,10 @@ def numbering_of(sandbox: Any, objects: Iterable[Any]) -> Any:
     They are part of the state, because they decide the order of the sets that the run makes later.
     """
     counts = dict(_COUNTS.get(sandbox, ()))
-    for kind in classes_kept_in_sets() if counts else ():
-        if counts.get(kind.__qualname__, _ALIKE) < _ALIKE:
-            del counts[kind.__qualname__]
+    if counts:
+        for kind in classes_kept_in_sets():
+            if counts.get(kind.__qualname__, _ALIKE) < _ALIKE:
+                del counts[kind.__qualname__]
     return counts and (counts, [_HASHES[at][0] for at in map(id, objects) if at in _HASHES])
 
 

@@ -79,7 +79,9 @@ class _UnlessMocked:
         """
         holders = [mock]
         for holder in holders:
-            for held, replace in _references(holder) if len(holders) < _HOLDERS_MAX else ():
+            if len(holders) >= _HOLDERS_MAX:
+                continue
+            for held, replace in _references(holder):
                 if self._is_stock(held):
                     replace(self._dispatching(held))
                 elif _may_hold_method(held) and all(held is not each for each in holders):

@@ -97,9 +97,10 @@ class Network:
         """
         host = host.decode() if isinstance(host, bytes) else host
         names = self.loop.config.names
-        for name in () if is_loopback(host) else names:
-            if host.lower().removeprefix("::ffff:") in (name.lower(), self.address_of(name)):
-                return name
+        if not is_loopback(host):
+            for name in names:
+                if host.lower().removeprefix("::ffff:") in (name.lower(), self.address_of(name)):
+                    return name
         if (server := self.server_for(host)) or is_loopback(host):
             return server
         self.loop.reject(

@@ -166,10 +166,12 @@ def _line(loop: Any) -> str:
     """
     frames: list[FrameType] = []
     task = asyncio.current_task(loop) if asyncio._get_running_loop() is loop else None
-    for other in loop.tasks if task is not None and sys.version_info < (3, 12) else ():
-        waiting = frames_of(other) if other is not task else []
-        if waiting and waiting[0].f_code is _WAIT_FOR and locals_of(waiting[0]).get("fut") is task:
-            frames += waiting
+    if task is not None and sys.version_info < (3, 12):
+        for other in loop.tasks:
+            waiting = frames_of(other) if other is not task else []
+            is_in_wait_for = waiting and waiting[0].f_code is _WAIT_FOR
+            if is_in_wait_for and locals_of(waiting[0]).get("fut") is task:
+                frames += waiting
     return place(nearest_own(chain(callers(), frames), loop.config.ownership))
 
 

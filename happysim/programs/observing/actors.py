@@ -112,7 +112,9 @@ def stack_of(task: Any, active: list[FrameType] | None = None) -> list[FrameType
 
 
 def _caller_of(task: Any) -> Any:
-    for other in task.get_loop().tasks if sys.version_info < (3, 12) else ():
+    if sys.version_info >= (3, 12):
+        return None
+    for other in task.get_loop().tasks:
         if other is not task and isinstance(other, asyncio.Task) and not other.done():
             frames = (each for each in chain_of(other.get_coro()) if each.f_code is _WAIT_FOR)
             if any(locals_of(each)["fut"] is task for each in frames):

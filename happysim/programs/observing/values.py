@@ -121,7 +121,9 @@ class Reader:
                 frozen = copy.of(value, path)
                 is_assigned = name in scope.assigned and not copy.objects
                 entries[name] = Entry(path, frozen, frozenset(copy.containers), is_own, is_assigned)
-                for at, each in copy.objects if hops < _HOPS_MAX else ():
+                if hops >= _HOPS_MAX:
+                    continue
+                for at, each in copy.objects:
                     owner = self._owner(type(each))
                     is_read = owner and not (self.has_threads and type(each) is threading.local)
                     if is_read and id(each) not in seen and len(seen) < _OBJECTS_MAX:

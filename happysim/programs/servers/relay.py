@@ -217,15 +217,16 @@ def _relay_of_caller() -> Relay | None:
         return None  # An engine connects to its server, for a driver further up the stack.
     FINALIZERS.check()
     package, importer = driver_calling(), late_imports.importer()
-    for machine in importer.config.servers.values() if importer else ():
-        if package in machine.kind.drivers:
-            config = importer.config
-            importer.rejection = ServerError(
-                f"program {config.name} connects to {machine.kind.title} in an import or a log "
-                f"handler ({place(own_caller(config.ownership))}), which is not part of a run; "
-                "nothing was sent. Move that into the program, or into the server's setup="
-            )
-            raise importer.rejection
+    if importer:
+        for machine in importer.config.servers.values():
+            if package in machine.kind.drivers:
+                config = importer.config
+                importer.rejection = ServerError(
+                    f"program {config.name} connects to {machine.kind.title} in an import or a log "
+                    f"handler ({place(own_caller(config.ownership))}), which is not part of a run; "
+                    "nothing was sent. Move that into the program, or into the server's setup="
+                )
+                raise importer.rejection
     return next((relay_of(each) for each in RELAYED if package in each.drivers), None)
 
 

@@ -143,9 +143,10 @@ class Fingerprinter:
             if "cancel" in instance.isolation.reachable.words:
                 walk.all(cancel_messages(walk.kept))
             # Iterating over a set of tasks reveals their order of creation.
-            for tasks in [each for each in walk.kept if type(each) is set] if loop.hashed else ():
-                if len(tasks) > 1 and {Task, Future}.issuperset(map(type, tasks)):
-                    walk.all(tasks)
+            if loop.hashed:
+                for tasks in [each for each in walk.kept if type(each) is set]:
+                    if len(tasks) > 1 and {Task, Future}.issuperset(map(type, tasks)):
+                        walk.all(tasks)
             self.keys, self.numbering = keys, numbering
         self._note_incidentals(walk)
         self.encoding = walk.encoding()
@@ -261,13 +262,14 @@ class Fingerprinter:
         local.incidentals = self.incidentals
         ends = loop.network.ends.items()
         local.ends = {end: len(sock.buffer) for end, sock in ends if end not in self._unreachable}
-        for task in () if local.is_busy else instance.failed:
-            name = type(task._exception).__name__
-            # It may still be awaited. If it never is, the loop reports it when the program ends.
-            loop.note(
-                f"a task of program {instance.config.name} raised {name}, "
-                "and was not awaited at once"
-            )
+        if not local.is_busy:
+            for task in instance.failed:
+                name = type(task._exception).__name__
+                # It may still be awaited. If it never is, the loop reports it at the program's end.
+                loop.note(
+                    f"a task of program {instance.config.name} raised {name}, "
+                    "and was not awaited at once"
+                )
         local.tasks = tasks or (*local.tasks, *task_texts(loop.tasks), *thread_texts(loop.threads))
         if not local.is_busy and not local.pending:
             local.deadlock = deadlock_of(instance)

@@ -409,9 +409,10 @@ class Instance:
         error = loop.failure
         if loop.threads.failed and self.is_done:
             error = error or loop.threads.failed[0]._exception
-        for future in loop.threads.unread if self.is_done else ():
-            what = f"program {self.config.name} raised {type(future._exception).__name__}"
-            loop.note(Note(NoteKind.UNHANDLED, f"{what} in a job whose future was never read"))
+        if self.is_done:
+            for future in loop.threads.unread:
+                what = f"program {self.config.name} raised {type(future._exception).__name__}"
+                loop.note(Note(NoteKind.UNHANDLED, f"{what} in a job whose future was never read"))
         if main.cancelled():
             if not self.was_cancelled:
                 error = error or RuntimeError("its main task was cancelled")

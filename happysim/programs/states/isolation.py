@@ -168,7 +168,8 @@ class Isolation:
         holders = found.places if copied else ()
         self._holders = [each for each in holders if holds_any(each.first, copied)]
         self._modules_with_id = [each for each in found.places if id(each.owner) in found.call_id]
-        values = (each for place in (found.places if found.call_id else ()) for each in place.first)
+        may_hold_ids = found.places if found.call_id else ()
+        values = (each for place in may_hold_ids for each in place.first)
         self.stored_ids = {each for each in values if type(each) is int and each in found.names}
         # An open file has no mark, and each run has a copy of it.
         files = {id(each) for each in hiding if issubclass(type(each), FILE_TYPES)} & copied

@@ -57,9 +57,10 @@ def _cancel_all(loop: Any) -> None:
         if not left or loop.is_blocked:
             return
         # Give unstarted tasks a turn first, because they may hold coroutines to await.
-        for task in left if not loop._ready or number % 8 == 2 else ():
-            if getattr(task.get_coro(), "cr_suspended", True):
-                task.cancel()
+        if not loop._ready or number % 8 == 2:
+            for task in left:
+                if getattr(task.get_coro(), "cr_suspended", True):
+                    task.cancel()
         with suppress(SystemExit):
             loop.turn()
 

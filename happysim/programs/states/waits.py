@@ -65,8 +65,9 @@ def _is_in_driver(held: Any, drivers: set[str]) -> bool:
         # A driver may also sleep, as between two attempts to take a lock.
         if any(each.f_code.co_qualname == "ThreadScheduler.sleep" for each in frames):
             return False
-    for handle in held if type(held) is list else ():
-        # The callback of `asyncio.timeout`, and of its backport, is a method.
-        task = getattr(getattr(handle._callback, "__self__", None), "_task", None)
-        frames += [] if task is None else frames_of(task)
+    if type(held) is list:
+        for handle in held:
+            # The callback of `asyncio.timeout`, and of its backport, is a method.
+            task = getattr(getattr(handle._callback, "__self__", None), "_task", None)
+            frames += [] if task is None else frames_of(task)
     return not drivers.isdisjoint(map(package_of, frames))

@@ -84,5 +84,6 @@ def hash_locals(
     """
     others = [each for each in threads.all if each.number and each.strand.has_started]
     found = [*known, *(each for each in encoder.kept if issubclass(type(each), threading.local))]
-    for thread in sorted(others, key=lambda each: each.number) if found else ():
-        encoder.all(thread.strand.ask(partial(local_values, found)))
+    if found:
+        for thread in sorted(others, key=lambda each: each.number):
+            encoder.all(thread.strand.ask(partial(local_values, found)))

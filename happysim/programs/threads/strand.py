@@ -172,8 +172,9 @@ class Strand:
             self._unwinds += 1
             if self._unwinds > _UNWINDS_MAX:
                 self._hand_back()
-            for frame in callers() if self._unwinds > _UNWINDS_CAUGHT else ():
-                _raise_at_next_line(frame)
+            if self._unwinds > _UNWINDS_CAUGHT:
+                for frame in callers():
+                    _raise_at_next_line(frame)
             raise Gone
 
     def _hand_back(self) -> None:

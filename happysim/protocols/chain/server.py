@@ -241,8 +241,9 @@ class ChainServer(ChainState):
             self.stable_state, _ = apply_command(self.machine, self.stable_state, entry.command)
         self.stable = max(self.stable, number)
         self.persist(host)
-        for operation, result in answers if self.is_tail else ():
-            answer(host, result, operation)
+        if self.is_tail:
+            for operation, result in answers:
+                answer(host, result, operation)
 
     def acknowledge(self, host: Host) -> None:
         """Send the predecessor the progress of this server and of the tail."""

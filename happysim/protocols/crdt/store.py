@@ -140,12 +140,13 @@ class CRDTStore(Node, CallsTheRoll):
     def __post_init__(self, network: Network | None) -> None:
         check_roll_call(self.name, self.roll_call)
         check_peers(self.name, self.peers)
-        for other in network.members if network is not None else ():
-            if isinstance(other, CRDTStore) and other.replica_id == self.replica_id:
-                raise ProtocolError(
-                    f"{self.name}: {other.name} has the same replica id {self.replica_id!r}, so "
-                    "updates would be lost; give each store its own node_id"
-                )
+        if network is not None:
+            for other in network.members:
+                if isinstance(other, CRDTStore) and other.replica_id == self.replica_id:
+                    raise ProtocolError(
+                        f"{self.name}: {other.name} has the same replica id {self.replica_id!r}, "
+                        "so updates would be lost; give each store its own node_id"
+                    )
         if network is not None:
             network.join(self)
 

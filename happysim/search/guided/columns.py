@@ -116,9 +116,10 @@ class Columns:
                 found = [((own, key), path, next(places)) for key in table.keys for path in paths]
             elif opened.get(index):
                 found = [((family, None), f"{name}.{each}", next(places)) for each in opened[index]]
-            for part, path, place in () if name in kind.happysim_hidden else found:
-                column, sort = self._columns[family, path], self._values.sort(path)
-                parts.setdefault(part, []).append(Source(column, sort, place, bool(is_core)))
+            if name not in kind.happysim_hidden:
+                for part, path, place in found:
+                    column, sort = self._columns[family, path], self._values.sort(path)
+                    parts.setdefault(part, []).append(Source(column, sort, place, bool(is_core)))
         return [(part[0], sorted(columns)) for part, columns in parts.items()]
 
     def _open(self, value: Any) -> tuple[tuple[Any, ...], ...]:

@@ -51,8 +51,9 @@ class IdleSteps(GuidedRuns):
                 for move, sent in self._idle(Move(slot, EVENT, event), kind, copied):
                     if self._lacks(sent, copied):
                         stepper.redo(move)
-                    for each in () if self._setup.is_ordered else sent:
-                        self._reply_idly(move, each, copied)
+                    if not self._setup.is_ordered:
+                        for each in sent:
+                            self._reply_idly(move, each, copied)
 
     def _reply_idly(self, first: Move, message: int, copied: int) -> None:
         stepper = self._stepper

@@ -209,7 +209,9 @@ class Novelty:
                 census = sorted(row[at] for row in rows)
                 for each in changed:
                     self._add(_QUORUMS, (each.number, column.number, *census))
-            for row in rows if column in changed else ():
+            if column not in changed:
+                continue
+            for row in rows:
                 for other in range(len(columns)):
                     if other != at:
                         first, last = min(at, other), max(at, other)

@@ -159,9 +159,13 @@ class Stepper:
     def _local(self, slot: int, state: int) -> Local:
         layout, is_up, content = self.model.local(slot, state)
         values, parts = [self.model.values.numbers[each] for each in content], []
-        for kind, sources in self._layout(layout) if layout >= 0 else ():
-            columns = (Column(number, sort, values[at], core) for number, sort, at, core in sources)
-            parts.append(Part(kind, {each.number: each for each in columns}))
+        if layout >= 0:
+            for kind, sources in self._layout(layout):
+                columns = {
+                    number: Column(number, sort, values[at], core)
+                    for number, sort, at, core in sources
+                }
+                parts.append(Part(kind, columns))
         read = [values[each] for each in self._fields[slot] if each < len(values)]
         return Local(is_up, parts, (is_up, *read))
 

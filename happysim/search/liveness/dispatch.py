@@ -181,11 +181,12 @@ def _at_random(search: TemporalSearch, how: LivenessSearch) -> Unknown:
     with _until_interrupted(search):
         while search.should_continue() and search.runs < policy.runs:
             steps = search.random_run(policy, needs_proof=False)
-            for _ in guided.advance(_WORK_PER_STEP * (done.steps + steps)) if guided else ():
-                if counted and counted.runs >= policy.runs:
-                    done.stopped = "runs"
-                if not search.should_continue():
-                    break
+            if guided:
+                for _ in guided.advance(_WORK_PER_STEP * (done.steps + steps)):
+                    if counted and counted.runs >= policy.runs:
+                        done.stopped = "runs"
+                    if not search.should_continue():
+                        break
             done.steps, done.depth = done.steps + steps, max(done.depth, steps + 1)
             done.worlds = done.steps + search.runs
             if most is not None and done.worlds >= most:

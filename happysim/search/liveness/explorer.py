@@ -96,7 +96,9 @@ class PlainExplorer:
         A step's key is its fairness label, whether it must wait, and the key of its next state.
         """
         steps: dict[tuple[Hashable, ...], tuple[str, State | None]] = {}
-        for offer in space.offers(state) if self._is_expanded(state) else ():
+        if not self._is_expanded(state):
+            return steps
+        for offer in space.offers(state):
             is_open = not offer.is_held and offer.raised is None
             after = space.take(state, offer) if is_open else None
             key = after and (space.key(after) if self._is_expanded(after) else True)

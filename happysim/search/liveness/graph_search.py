@@ -269,9 +269,10 @@ class GraphSearch:
             self._cleanup.callback(self._take_guided_findings, runs)
             self._budget.guided = runs
         runs.other_work, runs.may_run_ahead = spent.work, shares.is_far_from_end(spent)
-        for _ in () if runs.found else runs.advance(shares.for_new_states(spent), at_least):
-            if runs.found or (runs.runs % _RUNS_PER_TICK == 0 and not self._wants_runs()):
-                break
+        if not runs.found:
+            for _ in runs.advance(shares.for_new_states(spent), at_least):
+                if runs.found or (runs.runs % _RUNS_PER_TICK == 0 and not self._wants_runs()):
+                    break
         # A young search goes on, because it may find a shortest schedule.
         if not shares.is_young(spent):
             self._take_guided_findings(runs)
@@ -282,7 +283,9 @@ class GraphSearch:
 
     def _take_turn(self, sampler: Sampler, work: int) -> None:
         search = self.search
-        for _ in sampler.advance(work) if search.should_continue() else ():
+        if not search.should_continue():
+            return
+        for _ in sampler.advance(work):
             search.found |= sampler.found
             search.note_size(sampler.runs, Unit.RUNS)
             if not self._wants_runs():

@@ -129,12 +129,13 @@ def drops_of(prefix: Prefix) -> dict[int, Choice]:
     """Map each message that can arrive, and may be lost, to the step that drops it."""
     world, tables = prefix.state.world, prefix.space.tables
     found = {}
-    for message, _ in _in_flight(prefix) if world.faults_left["drops"] else ():
-        source, target, _, _, text, _ = tables.envelopes.values[message]
-        ends = tables.names[source], tables.names[target]
-        is_up = tables.receives(target, world.state_number(target))
-        if is_up and not tables.blocked(world.ledger, source, target):
-            found[message] = Choice(Kind.DROP, ends[1], ends[0], text)
+    if world.faults_left["drops"]:
+        for message, _ in _in_flight(prefix):
+            source, target, _, _, text, _ = tables.envelopes.values[message]
+            ends = tables.names[source], tables.names[target]
+            is_up = tables.receives(target, world.state_number(target))
+            if is_up and not tables.blocked(world.ledger, source, target):
+                found[message] = Choice(Kind.DROP, ends[1], ends[0], text)
     return {
         at: each for at, each in found.items() if tables.faults.may_drop(each.source, each.node)
     }

@@ -78,7 +78,9 @@ def with_undecided_recoveries(report: Report) -> Report:
     """Return `report` with `Unknown` for each `recovers` that passed only because it gave up."""
     verdicts, warnings = dict(report.verdicts), list(report.warnings)
     for prop, verdict in report.verdicts.items():
-        for each in recoveries_in(prop) if not verdict.broken else ():
+        if verdict.broken:
+            continue
+        for each in recoveries_in(prop):
             if suspicion := each.suspicion(report.scenario.tables):
                 warnings.append(suspicion.warning(prop.name))
             if isinstance(verdict, Holds) and (count := each.undecided(report.scenario.tables)):

@@ -168,12 +168,13 @@ def _lazy_moves(tables: Tables, slot: int, state: int, inbox: Inbox) -> Iterator
         return own(choice, cost, partial(tables.effects_of, slot, state, event, choice, cost))
 
     is_program = is_searched_program(tables.fixed_kinds[slot])
-    for number in tables.network.heads(inbox) if tables.receives(slot, state) else ():
-        envelope = tables.envelopes.values[number]
-        choice = Choice(Kind.DELIVER, name, tables.names[envelope.source], envelope.text)
-        made = _LazyMove(-1, (), 0, FREE, envelope.source, choice)
-        made.compute = partial(_deliveries, tables, slot, state, inbox, number)
-        yield made
+    if tables.receives(slot, state):
+        for number in tables.network.heads(inbox):
+            envelope = tables.envelopes.values[number]
+            choice = Choice(Kind.DELIVER, name, tables.names[envelope.source], envelope.text)
+            made = _LazyMove(-1, (), 0, FREE, envelope.source, choice)
+            made.compute = partial(_deliveries, tables, slot, state, inbox, number)
+            yield made
     yield from tables.faults_of(slot, state, inbox, [])
     if isinstance(tables, JointTables) and slot in tables.joint:
         for choice, effects in tables.uncomputed_effects(slot, state):

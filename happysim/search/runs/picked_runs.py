@@ -74,11 +74,14 @@ class PickedRuns:
             if not (options := self._options(state)):
                 break
             useful = {name for name, each in options.items() if not each.is_ignored}
-            for name in useful - known if names else ():
-                choice = options[name].choice
-                is_member = choice.node == trigger[1] or _unit(seed, trigger, choice.node) < member
-                if choice.kind in _CAUSED and is_member and not choice.crashing:
-                    burst.add(name)
+            if names:
+                for name in useful - known:
+                    choice = options[name].choice
+                    is_member = (
+                        choice.node == trigger[1] or _unit(seed, trigger, choice.node) < member
+                    )
+                    if choice.kind in _CAUSED and is_member and not choice.crashing:
+                        burst.add(name)
             burst &= useful
             groups = {n: "burst" if n in burst else _group_of(e, moved) for n, e in options.items()}
             group = min({*groups.values()}, key=lambda e: -log(_unit(seed, pick, e)) / weights[e])

@@ -191,10 +191,8 @@ class Adversary:
             at = inf if each.has_come else times.get(each[:4], each.first + self._gap)
             if (each.is_due or at < inf) and min(at, each.last) < best[0]:
                 best = min(at, each.last), each.target, each
-        for slot in steps.nodes if moment.faults else ():
-            if (at := times.get(("restart", slot), inf)) < best[0]:
-                ways = steps.faults(moment, slot) if steps.status(moment, slot) == DOWN else []
-                best = (at, slot, self._pick(ways)) if ways else best
+        if moment.faults:
+            best = self._earlier_restart(moment, best)
         for slot in self._eager:
             if events := steps.actions(moment, slot):
                 if ("act", slot) not in times:
@@ -205,6 +203,19 @@ class Adversary:
                 if (at := times["act", slot]) < best[0]:
                     best = at, slot, self._pick(events)
         return max(best[0], moment.now), *best[1:]
+
+    def _earlier_restart(
+        self, moment: Moment, best: tuple[float, int, Cause | None]
+    ) -> tuple[float, int, Cause | None]:
+        """Return the first planned restart if it precedes the step `best`, and otherwise `best`."""
+        steps = self.steps
+        for slot in steps.nodes:
+            at = self.state.times.get(("restart", slot), inf)
+            if at < best[0] and steps.status(moment, slot) == DOWN:
+                ways = steps.faults(moment, slot)
+                if ways:
+                    best = at, slot, self._pick(ways)
+        return best
 
     def _firing(self, slot: int, name: str, first: int, last: float) -> float:
         drawn = self._draw()
@@ -273,12 +284,13 @@ class Adversary:
     def _with_times(self, moment: Moment) -> Moment:
         """Decide what becomes of the messages that the last step sent on links in trouble."""
         trouble, times = self.state[:2]
-        for each in reversed(moment.flights) if trouble else ():
-            if each.sent < moment.now:
-                break
-            if (is_held := trouble.get(each[1:3])) is not None and each[:4] not in times:
-                slow = each.last if each.last < inf else each.first + self.duration()
-                times[each[:4]] = inf if is_held else slow
+        if trouble:
+            for each in reversed(moment.flights):
+                if each.sent < moment.now:
+                    break
+                if (is_held := trouble.get(each[1:3])) is not None and each[:4] not in times:
+                    slow = each.last if each.last < inf else each.first + self.duration()
+                    times[each[:4]] = inf if is_held else slow
         if len(moment.flights) <= _HELD_MAX or moment.raised is not None:
             return moment
         lost = [each for each in moment.flights[:-6] if not each.is_due and self._draw() < 0.4]
@@ -395,8 +407,9 @@ class Adversary:
             return None
         if self._draw() < 0.6:
             self._heal(flight)
-        for each in late if self._draw() < 0.2 else ():
-            times[each[:4]] = at
+        if self._draw() < 0.2:
+            for each in late:
+                times[each[:4]] = at
         return self._take(moment, flight.target, flight, at)
 
     def _act(self, moment: Moment, at: int) -> Moment | None:

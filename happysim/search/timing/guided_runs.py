@@ -99,8 +99,9 @@ class GuidedRuns:
             self._episodes += 1
             draw = floats(self._seed, f"timed episode {self._episodes}")
             episode = self._episode = _Episode(self._search, properties, draw, self._episodes)
-            for path in self._along[1] if self._episodes == 1 else ():
-                episode.archive(self._along[0], path)
+            if self._episodes == 1:
+                for path in self._along[1]:
+                    episode.archive(self._along[0], path)
         steps, work = episode.steps, episode.work
         try:
             episode.run()
@@ -155,8 +156,9 @@ class _Episode:
             Adversary(Steps(world, self._checks_ends or bool(fair), search.history), draw)
             for world in search.starts.values()
         ]
-        for each in self._adversaries if fair else ():
-            each.steps.fairness = fair[0]
+        if fair:
+            for each in self._adversaries:
+                each.steps.fairness = fair[0]
         self._call_work, self._causes = call_work(search), Numbers()
         self._shapes, self._shape = Numbers(), cache(self._shape_of)
         self._seen: dict[Hashable, int] = {}
@@ -348,8 +350,12 @@ class _Episode:
         nodes, timers = self._adversary.steps.nodes, moment.timers
         for name, (first, last) in timers[slot].items():
             near = (first - moment.now) // 8
-            for other in nodes if old.get(name) != (first, last) else ():
-                for theirs, (_, late) in timers[other].items() if other != slot else ():
+            if old.get(name) == (first, last):
+                continue
+            for other in nodes:
+                if other == slot:
+                    continue
+                for theirs, (_, late) in timers[other].items():
                     if abs(late - first) <= near and name_of(name) != name_of(theirs):
                         count = sum(timers[e].get(name, (inf,))[0] <= late + near for e in nodes)
                         self._offer(_RACES, (name_of(name), name_of(theirs), count), holder=other)

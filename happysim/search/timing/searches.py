@@ -291,7 +291,9 @@ class Zones(Search):
         self.declined |= zones.declined
         self._hits = [(prop, *hit[:2]) for prop, hit in zones.found.items() if prop in properties]
         has_raised = any(each.sort is Sort.NO_RAISE for each in zones.found)
-        for prop in properties if zones.is_complete and not has_raised else ():
+        if has_raised or not zones.is_complete:
+            return
+        for prop in properties:
             if prop not in zones.found and prop not in zones.declined:
                 self.proved[prop] = self._verdict(prop, zones)
 

@@ -244,13 +244,15 @@ class Steps:
             names, envelopes = self.tables.names, self.tables.envelopes.values
             timer = labels.of(Choice(Kind.FIRE, names[slot], "", str(cause)))
             is_patient = labels.flags[timer] & PATIENT and cause not in (START, FAIL, RESUME)
-            for each in self.coming(moment) if is_patient else ():
-                ends, text = (names[each.target], names[each.source]), envelopes[each.number].text
-                can_arrive = each.is_due and each.first <= at
-                if can_arrive and labels.waits_for(
-                    timer, labels.of(Choice(Kind.DELIVER, *ends, text))
-                ):
-                    return each.target, each
+            if is_patient:
+                for each in self.coming(moment):
+                    ends = names[each.target], names[each.source]
+                    text = envelopes[each.number].text
+                    can_arrive = each.is_due and each.first <= at
+                    if can_arrive and labels.waits_for(
+                        timer, labels.of(Choice(Kind.DELIVER, *ends, text))
+                    ):
+                        return each.target, each
         return slot, cause
 
     def deadline(self, moment: Moment) -> tuple[float, int, Flight | str]:
@@ -259,7 +261,9 @@ class Steps:
         for slot, name, _, last in self.timers(moment):
             if last < found[0]:
                 found = last, slot, name
-        for each in self.coming(moment) if self.must_arrive else ():
+        if not self.must_arrive:
+            return found
+        for each in self.coming(moment):
             if each.is_due and each.last < found[0]:
                 found = each.last, each.target, each
         return found
@@ -420,8 +424,9 @@ class Steps:
             return None
         if cost != DROP:
             new.flights.insert(new.flights.index(like[-1]), like[-1])
-        for each in like[: None if self.is_duplicating else 1] if cost == DROP else ():
-            new.flights.remove(each)
+        if cost == DROP:
+            for each in like[: None if self.is_duplicating else 1]:
+                new.flights.remove(each)
         return new
 
     def without(self, moment: Moment, flights: Sequence[Flight]) -> Moment:

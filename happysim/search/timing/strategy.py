@@ -245,8 +245,9 @@ class TimedCheck:
                     self._unconfirmed.add(prop)
         for prop in [each for each in asked if each.is_of_liveness]:
             self._suspicions[prop] = shortest(self._suspicions.get(prop), search.suspicion)
-        for prop, verdict in () if self._has_raised else search.proved.items():
-            self.verdicts.setdefault(prop, verdict)
+        if not self._has_raised:
+            for prop, verdict in search.proved.items():
+                self.verdicts.setdefault(prop, verdict)
 
     def _follow(self, replay: Replay) -> None:
         start = next(iter(self.search.starts)) if replay.start is None else replay.start

@@ -254,7 +254,12 @@ class CheckedRun:
             self.world = after
         if step.node:
             self._apply(step)
-        for each in closed if self.declared.is_ordered else ():
+        if self.declared.is_ordered:
+            self._extend_reopened(closed)
+
+    def _extend_reopened(self, closed: list[Trip]) -> None:
+        """Allow a whole latency for each of the trips that were `closed`, if it is open now."""
+        for each in closed:
             if self._is_open(each):
                 high = self.declared.latency_ns(*each.content[:2])[1]
                 each.last = max(each.last, self.now + high)

@@ -75,10 +75,12 @@ def unchanging_globals(prop: Property, changed: Collection[str]) -> list[str]:
     definition = definition_of(function.__code__, function.__code__.co_filename)
     module = function.__module__.rpartition(".")[2]
     paths = {each.replace("'.", ".").rstrip("'").removeprefix(f"{module}.") for each in changed}
+    if not definition:
+        return []
     return sorted(
         {
             text
-            for node in (_direct_reads(definition) if definition else ())
+            for node in _direct_reads(definition)
             if _is_global(text := ast.unparse(node), function)
             if any(_overlap(text, value_of(node, function), path) for path in paths)
         }

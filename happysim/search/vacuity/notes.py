@@ -162,9 +162,12 @@ def _of_property(prop: Property, report: Report, starts: list[World]) -> Iterato
         return
     yield from map(note, ineffective_checks(prop))
     programs = starts[0].tables.programs if starts else None
-    for name in unchanging_globals(prop, programs.changed_globals) if programs else ():
-        advice = f"; write world[PROGRAM].read(lambda: {name})"
-        yield note(f"it reads the initial `{name}`, but programs change their own copies", advice)
+    if programs:
+        for name in unchanging_globals(prop, programs.changed_globals):
+            advice = f"; write world[PROGRAM].read(lambda: {name})"
+            yield note(
+                f"it reads the initial `{name}`, but programs change their own copies", advice
+            )
     if not starts or starts[0].tables.has_programs:
         return
     is_constant = all(_reads_nothing(prop, each) for each in starts)

@@ -224,7 +224,9 @@ def _of_count(count: ast.expr, most: int) -> _Guards:
 
 
 def _of_loops(element: ast.expr, loops: list[ast.comprehension]) -> _Guards:
-    for loop in loops if _is_test(element) else ():
+    if not _is_test(element):
+        return None
+    for loop in loops:
         if loop.ifs and _is_simple(loop.ifs[0]):
             return [_Trigger(loop.ifs[0], "true")]
         if _is_collection(loop.iter):

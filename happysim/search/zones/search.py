@@ -97,8 +97,9 @@ class ZoneSearch:
                 failed += suspects
         failed += [prop for _, suspects in left for prop in suspects]
         # A path that needs changing rates may have hidden one that does not.
-        for corner in [*corner_rates(whole, [*involved])][:_SEARCHES] if left else ():
-            yield from self._search({name: (rate, rate) for name, rate in corner.items()})
+        if left:
+            for corner in [*corner_rates(whole, [*involved])][:_SEARCHES]:
+                yield from self._search({name: (rate, rate) for name, rate in corner.items()})
         self.checks.decline([prop for prop in self.checks.open if prop in failed], _UNDECIDED)
         self.is_complete = True
 

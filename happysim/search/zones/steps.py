@@ -134,9 +134,10 @@ class Steps:
         tables, paused = self.tables, dict(state.paused)
         yield from self._of_messages(state)
         for slot, local in enumerate(state.locals):
-            for event in () if slot in paused else tables.events(slot, local):
-                if event.kind != "fire":
-                    yield Option((), state, slot, event)
+            if slot not in paused:
+                for event in tables.events(slot, local):
+                    if event.kind != "fire":
+                        yield Option((), state, slot, event)
             if any(tables.budgets):
                 yield Option((), state, slot)
         for at, (slot, timer, time) in enumerate(state.timers):
@@ -151,7 +152,12 @@ class Steps:
         for at, (slot, end) in enumerate(state.paused):
             rest = state._replace(paused=_spliced(state.paused, at))
             yield Option(((end, 0, 0),), rest, cause=Choice(Kind.RESUME, tables.names[slot]))
-        for slot, name in enumerate(tables.names) if state.pauses_left else ():
+        if state.pauses_left:
+            yield from self._pauses(state)
+
+    def _pauses(self, state: State) -> Iterator[Option]:
+        paused = dict(state.paused)
+        for slot, name in enumerate(self.tables.names):
             is_running = slot not in paused and self.status(slot, state.locals[slot]) == UP
             if is_running and self.declared.may_pause(name):
                 more = tuple(sorted([*state.paused, (slot, (0, PAUSE))]))

@@ -327,7 +327,9 @@ class Adversary(TimedRun):
             0.7 if self.bounds.must_arrive else 0.05
         ):
             self._cut(trouble, side)
-        for trip in self.sent if trouble.only or self.draw() < 0.5 else ():
+        if not (trouble.only or self.draw() < 0.5):
+            return
+        for trip in self.sent:
             if trip.route.ends in trouble.links and trip.at is not None:
                 self._disturb(trip, trouble)
 

@@ -179,9 +179,10 @@ class LiveRuns:
         size = _size(plan[-1].scales[-1])
         self._spent[size] = self._spent.get(size, 0) + run.steps + _STEPS_MIN
         scales = set(run.silences)
-        for timer, delays in () if run.is_probe else run.adversary.delays.items():
-            limit = self._limits[timer] = self._limits.get(timer) or 32 * delays[1]
-            scales.update(each for each in delays if each <= limit)
+        if not run.is_probe:
+            for timer, delays in run.adversary.delays.items():
+                limit = self._limits[timer] = self._limits.get(timer) or 32 * delays[1]
+                scales.update(each for each in delays if each <= limit)
         for scale in sorted(scales, reverse=True):
             if _SCALE_MIN <= scale <= _SCALE_MAX:
                 self._scales.setdefault(_size(scale), scale)

@@ -393,8 +393,10 @@ class TimedRun(Controls):
         timers, is_first = [*live.waiting], self.draw() < 0.5
         live.waiting.clear()
         self.note(Kind.RESUME, "", live.name)
-        for timer in timers if is_first else ():
-            self.event_queue.at(self.now, *timer)
+        if is_first:
+            for timer in timers:
+                self.event_queue.at(self.now, *timer)
         self._change_links(live.resume)
-        for timer in () if is_first else timers:
-            self.event_queue.at(self.now, *timer)
+        if not is_first:
+            for timer in timers:
+                self.event_queue.at(self.now, *timer)

@@ -108,7 +108,9 @@ class ScriptedTimers(Timers):
 
     def overdue(self, now: int) -> str:
         """Describe a timer that should have fired before `now`, or return ""."""
-        for name in () if self.may_be_late else self.deadlines:
+        if self.may_be_late:
+            return ""
+        for name in self.deadlines:
             latest = self._latest[name]
             if latest is not None and latest < now:
                 return f"timer {name} of {self.name} must fire by {seconds_text(latest)} s"

@@ -104,5 +104,6 @@ class ScriptedRoute(Route):
         self.in_flight = []
 
     def _reopen(self) -> None:
-        for pending in () if self.clogs or self.cuts else self.in_flight:
-            pending.held = False
+        if not (self.clogs or self.cuts):
+            for pending in self.in_flight:
+                pending.held = False

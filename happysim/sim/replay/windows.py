@@ -230,9 +230,10 @@ class WindowNode(GuidedNode):
         """Yield the windows of the timers if `kind` is `FIRE`, or of the actions for `ACT`."""
         if kind is Kind.FIRE:
             yield from self.timers.windows()
-        for step in sorted(self.actions) if kind is Kind.ACT else ():
-            last = self._due[step]
-            yield Window(step, last - NS + 1, last, partial(self._pull, step))
+        if kind is Kind.ACT:
+            for step in sorted(self.actions):
+                last = self._due[step]
+                yield Window(step, last - NS + 1, last, partial(self._pull, step))
 
     def _pull(self, step: str, at: int) -> None:
         self._due[step] = at

@@ -144,9 +144,10 @@ class StepBounds:
             for vertex in sorted(own - {RAISED}):
                 if (slot, vertex) in self.place_bounds:
                     ways += self.place_bounds[slot, vertex].vectors
-            for at, arc in enumerate(self.arcs[slot]) if RAISED in own else ():
-                if arc.target == RAISED and at in self.arc_bounds[slot]:
-                    ways += self.arc_bounds[slot][at].vectors
+            if RAISED in own:
+                for at, arc in enumerate(self.arcs[slot]):
+                    if arc.target == RAISED and at in self.arc_bounds[slot]:
+                        ways += self.arc_bounds[slot][at].vectors
             both = (_maxima(one, other) for one in needed for other in lower_bound(ways))
             needed = lower_bound(each for each in both if sum(each) <= self.steps_max)
         return needed
@@ -169,8 +170,10 @@ class StepBounds:
         after = self._bounds_after(slot, own)
         for at, bound in self.arc_bounds[slot].items():
             left = after.get(self.arcs[slot][at].target)
-            for needs in bound.vectors if left else ():
-                for to_come in left.vectors if left else ():
+            if not left:
+                continue
+            for needs in bound.vectors:
+                for to_come in left.vectors:
                     both = _maxima(needs, to_come)
                     both = (*both[:slot], needs[slot] + to_come[slot], *both[slot + 1 :])
                     for end in ends:
@@ -195,8 +198,9 @@ class StepBounds:
         while waiting:
             _, vector, vertex = heappop(waiting)
             new = after.setdefault(vertex, LowerBound()).add(vector)
-            for at in into.get(vertex, ()) if new is not None else ():
-                assert new is not None
+            if new is None:
+                continue
+            for at in into.get(vertex, ()):
                 for needs in self.arc_bounds[slot][at].vectors:
                     both = _maxima(needs, new)
                     left = (*both[:slot], new[slot] + 1, *both[slot + 1 :])

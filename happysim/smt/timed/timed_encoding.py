@@ -247,13 +247,15 @@ def check_no_timer_only_steps(closure: Closure) -> None:
         mine = [each for each in sent if tables.envelopes.values[each].target == slot]
         for number, vertex in enumerate(graph.vertices):
             timers = _timers_of(closure, slot, number)
-            for effect in tables.own_effects(slot, vertex.state)[0] if timers else ():
+            if not timers:
+                continue
+            for effect in tables.own_effects(slot, vertex.state)[0]:
                 if effect.state == vertex.state and not effect.own and not effect.sends:
                     raise NotTimedError(
                         f"{effect.choice} changes only the timers of {graph.name}; count such "
                         "steps in a field"
                     )
-            for envelope in mine if timers else ():
+            for envelope in mine:
                 if closure.copies_max and vertex.copies_received(envelope) >= closure.copies_max(
                     envelope
                 ):

@@ -95,10 +95,12 @@ def explain(error: BaseException) -> str:
 def _asserts_at(code: CodeType, file: str, line: int) -> list[_Assert]:
     """Return the asserts on `line`. `code` is a cache key, because the file may be edited."""
     syntax = syntax_of(file)
+    if not syntax:
+        return []
     return [
         _Assert(syntax, node, file)
-        for node in (ast.walk(syntax.tree) if syntax else ())
-        if syntax and type(node) is ast.Assert and node.lineno <= line <= (node.end_lineno or 0)
+        for node in ast.walk(syntax.tree)
+        if type(node) is ast.Assert and node.lineno <= line <= (node.end_lineno or 0)
     ]
 
 

@@ -88,7 +88,9 @@ class Records:
             for each in self.made
             if not each.variable and each.scope is scope and each.original() is not None
         }
-        for name, value in list(scope.items()) if waiting else ():
+        if not waiting:
+            return
+        for name, value in list(scope.items()):
             if (record := waiting.pop(id(value), None)) is not None:
                 record.variable = name
 

@@ -184,10 +184,11 @@ def linearize(
             _set(made, name, value)
         return made
 
-    for part in () if any(each.refuted for each in parts) else parts:
-        if not part.done and (violation := violation_in(events, object, part.all_rows)):
-            why = violation_text(part, violation)
-            return found(Outcome.NOT_LINEARIZABLE, part.longest().copy, why)
+    if not any(each.refuted for each in parts):
+        for part in parts:
+            if not part.done and (violation := violation_in(events, object, part.all_rows)):
+                why = violation_text(part, violation)
+                return found(Outcome.NOT_LINEARIZABLE, part.longest().copy, why)
     _search(parts, limits)
     for part in parts:
         if part.refuted:

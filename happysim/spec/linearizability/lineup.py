@@ -101,10 +101,11 @@ class Lineup:
             if not self.is_placed(here, writers[index]):
                 return True
         operations = self.calls.operations
-        for other in self.ready[call] if writers else ():
-            gives = other != call and self.given(operations[other]) == value
-            if gives and not self.is_placed(here, other):
-                return True
+        if writers:
+            for other in self.ready[call]:
+                gives = other != call and self.given(operations[other]) == value
+                if gives and not self.is_placed(here, other):
+                    return True
         opened = self.open_writers.get(value, ())
         return any(other < self.open_ready[call] and not here.used >> other & 1 for other in opened)
 

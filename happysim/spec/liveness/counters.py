@@ -62,9 +62,10 @@ def counters_of(run: Continuation, since: int) -> list[Counter]:
     for at, effect in enumerate(run.taken[begin:], begin):
         slot, now = tables.slot_of[effect.choice.node], bisect_right(run.round_ends, at)
         held = [*_holders(slot, tables.states[slot].values[effect.state])]
-        for message in tables.sent_by(effect) if has_messages else ():
-            envelope = tables.envelopes.values[message]
-            held.append((_route(envelope), envelope.message))
+        if has_messages:
+            for message in tables.sent_by(effect):
+                envelope = tables.envelopes.values[message]
+                held.append((_route(envelope), envelope.message))
         for holder, value in held:
             samples.setdefault(holder, []).append((now, value))
     # Clocks are moved too, and the readings that nodes keep, in any usual unit, must keep up.

@@ -226,14 +226,20 @@ class Futures:
             if not waiting:
                 return True
             slot, state, cause = waiting.popleft()
-            is_enabled = type(cause) is not int or tables.receives(slot, state)
-            for effect, messages in steps.outcomes(slot, state, cause) if is_enabled else ():
+            for effect, messages in self._enabled_outcomes(slot, state, cause):
                 if effect.raised is not None or self._value(slot, effect.state) != values[slot]:
                     return False
                 reach(slot, effect.state)
                 for message in messages:
                     send(message)
         return None
+
+    def _enabled_outcomes(self, slot: int, state: int, cause: Any) -> Iterable[Any]:
+        """Return the outcomes of `cause`, an event or a message's number, if it is enabled."""
+        assert self._dead is not None
+        if type(cause) is int and not self._tables.receives(slot, state):
+            return ()
+        return self._dead.steps.outcomes(slot, state, cause)
 
 
 class _Watch:

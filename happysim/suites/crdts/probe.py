@@ -124,9 +124,10 @@ def _conventions_of_updates(data_type: DataType, new: Saved, trials: list[_Trial
     rejected = [(at, each) for at, replica, each in trials if replica is new]
     preconditions = {(at, type(each)) for at, each in rejected if isinstance(each, _PRECONDITIONS)}
     calls: dict[int, list[tuple[Saved, Called]]] = {}
-    for index, replica, outcome in trials if data_type.definition.is_state_based else ():
-        if isinstance(outcome, Called):
-            calls.setdefault(index, []).append((replica, outcome))
+    if data_type.definition.is_state_based:
+        for index, replica, outcome in trials:
+            if isinstance(outcome, Called):
+                calls.setdefault(index, []).append((replica, outcome))
     deltas = any(_returns_deltas(data_type, each) for each in calls.values())
     return Conventions(update_deltas=deltas, preconditions=frozenset(preconditions))
 

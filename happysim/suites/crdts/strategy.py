@@ -141,10 +141,11 @@ class _Search:
             warnings += self._vacuity_warnings()
         report = self._search.report(counts, verdicts, warnings)
         runs = 0
-        for happened, count in self._sample.runs.items() if self._sample else ():
-            runs += count
-            for _ in range(count):
-                count_run(self._bounds, happened)
+        if self._sample:
+            for happened, count in self._sample.runs.items():
+                runs += count
+                for _ in range(count):
+                    count_run(self._bounds, happened)
         unique = dict.fromkeys(report.warnings)
         return replace(report, runs=runs, warnings=tuple(unique))
 

@@ -218,10 +218,11 @@ class PlanEditor:
         kinds = [Kind.DROP] if tables.faults.drops else []
         if tables.faults.duplicates:
             kinds.append(Kind.DUPLICATE)
-        for message in follower.deliverable(at) if kinds else ():
-            if (step := follower.delivery(message)).node == node and message > NOWHERE:
-                choice = replace(step.choice, kind=self._random.choice(kinds))
-                yield step._replace(choice=choice), message
+        if kinds:
+            for message in follower.deliverable(at):
+                if (step := follower.delivery(message)).node == node and message > NOWHERE:
+                    choice = replace(step.choice, kind=self._random.choice(kinds))
+                    yield step._replace(choice=choice), message
         if network := [*tables.fault_budgets.network_faults(world.ledger)]:
             yield Step(new_id(), self._random.choice(network)[1], NOWHERE), NOWHERE
 

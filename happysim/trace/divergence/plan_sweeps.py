@@ -187,7 +187,9 @@ class PlanSweeper:
         """
         follower, new_id = self._follower, self._follower.matcher.new_id
         is_ordered = follower.tables.network.kind == "ordered"
-        for start, _, plan, *_ in places if follower.tables.faults.crashes else ():
+        if not follower.tables.faults.crashes:
+            return
+        for start, _, plan, *_ in places:
             node, later = plan[0].node, {each.id for each in plan}
             sent = [e for e in plan if is_ordered and e.source == node and e.cause not in later]
             at = follower.follow(start, sent, PLAIN) if node != NOWHERE else None
@@ -215,10 +217,11 @@ class PlanSweeper:
         options = []
         for at, place in enumerate(places):
             node, names = place.plan[0].node, set[tuple[Kind, str]]()
-            for step in self._follower.events(place.start, node) if node != NOWHERE else ():
-                is_second = _event_name(step) in names
-                names.add(_event_name(step))
-                options += [(is_second + alone, at, alone, step) for alone in (False, True)]
+            if node != NOWHERE:
+                for step in self._follower.events(place.start, node):
+                    is_second = _event_name(step) in names
+                    names.add(_event_name(step))
+                    options += [(is_second + alone, at, alone, step) for alone in (False, True)]
         for _, at, is_alone, step in sorted(options, key=lambda each: each[:2]):
             yield from self._inserted(places[at], step, NOWHERE, is_alone)
 

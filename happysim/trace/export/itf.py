@@ -106,6 +106,7 @@ def _state(world: World, budgets: Sequence[str]) -> dict[str, Any]:
             texts = world.tables.state_text(slot, world.state_number(slot))
             nodes.append([process.name, _node(process.at(state), state, texts)])
     left, links = world.faults_left, [{"#tup": [*each]} for each in sorted(world.cut_links)]
+    calls = world.history.calls if world.history_number >= 0 else ()
     return {
         "nodes": {"#map": nodes},
         "programs": {"#map": list(_programs(world))},
@@ -121,7 +122,7 @@ def _state(world: World, budgets: Sequence[str]) -> dict[str, Any]:
                 "done": call.done,
                 "result": value_of(freeze(call.result)),
             }
-            for call in (world.history.calls if world.history_number >= 0 else ())
+            for call in calls
         ],
         "faults_left": {"#map": [[name, value_of(int(left[name]))] for name in budgets]},
         "partition": world.partition or "",
@@ -147,7 +148,9 @@ def _node(
 
 def _programs(world: World) -> Iterator[list[Any]]:
     for node in world.own_nodes():
-        for name in (node.happysim_members or [node.name]) if isinstance(node, ProgramNode) else ():
+        if not isinstance(node, ProgramNode):
+            continue
+        for name in node.happysim_members or [node.name]:
             program = world[name]
             try:
                 result = value_of(freeze(program.result))

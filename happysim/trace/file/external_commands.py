@@ -95,10 +95,11 @@ def _declared(key: str, module: ModuleType, prop: Property) -> Iterator[Any]:
 def _parametrized(key: str, argnames: Any, argvalues: Any, *_: Any, **__: Any) -> Iterator[Any]:
     is_text = isinstance(argnames, str)
     names = argnames.replace(",", " ").split() if is_text else list(argnames)
-    for row in argvalues if key in names else ():
-        is_bare = is_text and len(names) == 1
-        values = row.values if hasattr(row, "marks") else [row] if is_bare else row
-        yield values[names.index(key)]
+    if key in names:
+        for row in argvalues:
+            is_bare = is_text and len(names) == 1
+            values = row.values if hasattr(row, "marks") else [row] if is_bare else row
+            yield values[names.index(key)]
 
 
 def _literals(key: str, module: ModuleType) -> list[Any]:

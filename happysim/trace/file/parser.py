@@ -209,8 +209,10 @@ class _Parser:
 
     def setup(self, value: str | None) -> dict[str, str]:
         """Parse `value`, that of the header `setup` if there is one."""
-        digests = {}
-        for entry in value.split(", ") if value else ():
+        digests: dict[str, str] = {}
+        if not value:
+            return digests
+        for entry in value.split(", "):
             match = re.fullmatch(r"([a-z]{1,20}) ([0-9a-f]{4})", entry)
             if match is None:
                 why = f"expected a digest such as `setup: faults 5f0c`, not {entry!r:.20}"

@@ -102,7 +102,9 @@ class SourceCheck:
         path = file_of(self.root, module_name)
         is_package = path is not None and path.name == "__init__.py"
         package = module_name.split(".")[: None if is_package else -1]
-        for node in ast.walk(tree) if tree is not None else ():
+        if tree is None:
+            return
+        for node in ast.walk(tree):
             if isinstance(node, ast.Import):
                 yield from ((each.name, each.asname or each.name) for each in node.names)
             elif isinstance(node, ast.ImportFrom) and (relative or not node.level):

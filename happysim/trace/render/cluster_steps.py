@@ -158,6 +158,7 @@ class Cluster:
         while waiting:
             far, negated = heapq.heappop(waiting)
             found.append(-negated)
-            for length, other in self._edges.pop(-negated, ()) if negated else ():
-                heapq.heappush(waiting, (far + length + log2(self._alike[other]) / 4, -other))
+            if negated:
+                for length, other in self._edges.pop(-negated, ()):
+                    heapq.heappush(waiting, (far + length + log2(self._alike[other]) / 4, -other))
         return [*filter(None, dict.fromkeys(found))]

@@ -213,8 +213,9 @@ class _Graph:
                 yield _LOSS, number
         if self.facts and self.facts.ages:
             yield _DATA, max(self.facts.ages, key=self.facts.ages.__getitem__)
-        for name in names if self.is_stuck else ():
-            yield from ((_CAUSE, each[-1]) for each in self.writers[name].values())
+        if self.is_stuck:
+            for name in names:
+                yield from ((_CAUSE, each[-1]) for each in self.writers[name].values())
 
     def meanwhile(self, keys: Iterable[_Key]) -> Iterator[_Edge]:
         """Yield each node's steps since it last changed its part of `keys`; under a timing, all."""
@@ -290,8 +291,9 @@ class _Graph:
         for writers in self._values_read(number, choice):
             if earlier := bisect_left(writers, number):
                 yield _DATA, writers[earlier - 1]
-        for later in self.fates[number] if self.is_stuck else ():
-            yield _FATE if self.run.schedule[later - 1].kind is not Kind.DROP else 0, later
+        if self.is_stuck:
+            for later in self.fates[number]:
+                yield _FATE if self.run.schedule[later - 1].kind is not Kind.DROP else 0, later
 
     def _timer_set(self, number: int, fire: Choice) -> int:
         """Return the step since which the timer that step `number` fires has been pending."""

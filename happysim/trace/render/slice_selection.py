@@ -33,8 +33,9 @@ class SliceSelection:
         slices = [each for each in slices if each.actor.role is not Role.CALLBACK]
         self._writers: dict[tuple[str, int, str], set[Actor]] = defaultdict(set)
         for each in slices:
-            for path, _ in each.library_edits if not each.actor.is_internal else ():
-                self._writers[each.actor.program, each.actor.restarts, path].add(each.actor)
+            if not each.actor.is_internal:
+                for path, _ in each.library_edits:
+                    self._writers[each.actor.program, each.actor.restarts, path].add(each.actor)
         causes = (each.activity.cause for each in steps if each.step.kind is StepKind.CANCEL)
         self._cancelled = {each.actor for each in causes if each}
         crashed = {each.step.program for each in steps if each.step.kind is StepKind.CRASH}

@@ -107,7 +107,9 @@ class TimedFacts:
     def _due_with(self, fire: Choice, last_set: dict[tuple[str, str], int]) -> Iterator[Choice]:
         """Yield the timers that were set just before that of `fire`, and end at the same time."""
         timers, own, at = self._checked.timers, (fire.node, fire.what), fire.at or 0
-        for key, (_, last) in timers.items() if timers.get(own, (0,))[0] >= at else ():
+        if timers.get(own, (0,))[0] < at:
+            return
+        for key, (_, last) in timers.items():
             one, other = last_set.get(key, 0), last_set.get(own, 0)
             if key != own and last <= at + 1 and one <= other and self._at(one) == self._at(other):
                 yield Choice(Kind.FIRE, key[0], what=key[1], at=at)
@@ -172,15 +174,17 @@ class TimedFacts:
         checked = self._checked
         ages = [(age, f"takes {{}} (step {n}, ", checked.taken[n]) for n, age in self.ages.items()]
         ages += [(checked.now - e.sent, "is still in flight after {} (", e) for e in self._slow]
-        for age, text, trip in [max(ages, key=lambda each: each[0])] if ages else ():
-            source, target = trip.content[:2]
-            bound = checked.declared.latency_ns(source, target)[1]
-            limit = "no bound on latency" if bound == inf else f"the bound is {seconds(bound)}"
-            if age > bound:
-                limit += ", not counting a cut link, a crash or a pause"
-            kind = "a packet" if self._run.world.tables.has_programs else self._class_of(trip)
-            which = f"{kind} from {source} to {target}"
-            yield f"the slowest message, {which}, {text.format(seconds(age))}{limit})"
+        if not ages:
+            return
+        age, text, trip = max(ages, key=lambda each: each[0])
+        source, target = trip.content[:2]
+        bound = checked.declared.latency_ns(source, target)[1]
+        limit = "no bound on latency" if bound == inf else f"the bound is {seconds(bound)}"
+        if age > bound:
+            limit += ", not counting a cut link, a crash or a pause"
+        kind = "a packet" if self._run.world.tables.has_programs else self._class_of(trip)
+        which = f"{kind} from {source} to {target}"
+        yield f"the slowest message, {which}, {text.format(seconds(age))}{limit})"
 
     def _lost(self) -> Iterator[str]:
         dropped = (each for n, each in self._checked.taken.items() if self._is(n, Kind.DROP))

@@ -51,10 +51,11 @@ def changes_read(run: Run, shown: Container[int] | None) -> dict[int, list[tuple
         with programs.reading() as read:
             _evaluate(prop, run, sorted(states))
             # An `and` or an `all` reaches some programs only once the others are as at the end.
-            for name, at in product(names, sorted(states)) if prop.sort in _OF_ONE_STATE else ():
-                if (name, local_of(run.worlds[at], name).name) not in read:
-                    with suppress(PropertyError, ScenarioError):
-                        prop.judge(_WithProgram(run.world, name, run.worlds[at]))
+            if prop.sort in _OF_ONE_STATE:
+                for name, at in product(names, sorted(states)):
+                    if (name, local_of(run.worlds[at], name).name) not in read:
+                        with suppress(PropertyError, ScenarioError):
+                            prop.judge(_WithProgram(run.world, name, run.worlds[at]))
         vars(run)["read"] = states, read
     found: dict[int, list[tuple[str, str, str]]] = {}
     last: dict[tuple[str, str], str] = {}

@@ -352,7 +352,9 @@ class _Shrinker:
     def silence_clients(self) -> None:
         """Silence each optional client of a suite that the violation does not need."""
         is_safety = not (self.candidates.is_of_liveness or self.candidates.needs_quiescence)
-        for name in optional_clients(self.broken.of.scenario) if is_safety else ():
+        if not is_safety:
+            return
+        for name in optional_clients(self.broken.of.scenario):
             order, rules = self.best.order, self.best.rules
             if steps := [each for each, _ in order if name in edits.processes(each)]:
                 idle = tuple(sorted({*rules.idle, name}))
@@ -460,9 +462,10 @@ class _Shrinker:
     def remove_clock_starts(self) -> None:
         """Make each clock exact, if the timing allows that and the run still fails."""
         least, most = (self.world.tables.declared.timing or Timing()).offsets
-        for start in self.best.rules.clock_starts if least <= 0 <= (most or 0) else ():
-            left = tuple(each for each in self.best.rules.clock_starts if each is not start)
-            self.attempt(self.best.order, replace(self.best.rules, clock_starts=left))
+        if least <= 0 <= (most or 0):
+            for start in self.best.rules.clock_starts:
+                left = tuple(each for each in self.best.rules.clock_starts if each is not start)
+                self.attempt(self.best.order, replace(self.best.rules, clock_starts=left))
 
     def removable(self, is_loss: bool) -> list[Choice]:
         choices = [each.choice for each in self.best.order]

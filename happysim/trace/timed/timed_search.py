@@ -139,10 +139,11 @@ class TimedSearch:
         declared = self._world.tables.declared
         if declared.timing is None:
             return True
-        for each in () if guide.has_link_faults else guide.trips:
-            low, high = declared.latency_ns(each.source, each.target)
-            if each.came is not None and not low <= each.came - each.sent <= high:
-                return False
+        if not guide.has_link_faults:
+            for each in guide.trips:
+                low, high = declared.latency_ns(each.source, each.target)
+                if each.came is not None and not low <= each.came - each.sent <= high:
+                    return False
         return [*clocks_within(declared.timing, guide.clock_starts)] == guide.clock_starts
 
     def _steps_of_a_run(self, share: float) -> int | None:

@@ -74,8 +74,9 @@ class Variation(Guide):
         # Only the recorded delays show how a link behaved under a fault.
         has_link_faults = any(each.kind is Kind.LINK for each in faults)
         self._draws_delays = number > 1 and not has_link_faults and not random.below(3)
-        for fates in self._fates.values() if number > 1 else ():
-            _reorder(random, fates)
+        if number > 1:
+            for fates in self._fates.values():
+                _reorder(random, fates)
 
     def _key(self, source: str, target: str, now: int) -> tuple[str, str, int]:
         return source, target, bisect_right(self._fault_times, now)

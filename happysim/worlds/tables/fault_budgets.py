@@ -93,10 +93,11 @@ class FaultBudgets(Numbering):
         else:
             for side in self.splits:
                 yield value._replace(cut=side), Choice(Kind.PARTITION, what=self.cut_text(side))
-        for link in permutations(self._nodes, 2) if self.faults.cuts else ():
-            kind = Kind.MEND if link in value.links else Kind.CUT
-            text = " -> ".join(self.names[slot] for slot in link)
-            yield value._replace(links=value.links ^ {link}), Choice(kind, what=text)
+        if self.faults.cuts:
+            for link in permutations(self._nodes, 2):
+                kind = Kind.MEND if link in value.links else Kind.CUT
+                text = " -> ".join(self.names[slot] for slot in link)
+                yield value._replace(links=value.links ^ {link}), Choice(kind, what=text)
 
     def moves(self, fault_state: int) -> tuple[int, ...]:
         """Return the fault states that the `network_faults` lead to from `fault_state`."""

@@ -201,10 +201,11 @@ class JointTables(Tables):
         for kind, what in (Kind.FIRE, "next"), (Kind.CRASH, ""), (Kind.RESTART, ""):
             if kind in has:
                 yield Event(kind.value), Choice(kind, self.names[slot], "", what), None
-        for side in self.fault_budgets.between if Kind.PARTITION in has else ():
-            names = freeze(tuple(self.names[each] for each in self.joint if each in side))
-            choice = Choice(Kind.PARTITION, what=self.fault_budgets.cut_text(side))
-            yield Event("partition", names), choice, side
+        if Kind.PARTITION in has:
+            for side in self.fault_budgets.between:
+                names = freeze(tuple(self.names[each] for each in self.joint if each in side))
+                choice = Choice(Kind.PARTITION, what=self.fault_budgets.cut_text(side))
+                yield Event("partition", names), choice, side
         if Kind.HEAL in has:
             yield Event("heal"), Choice(Kind.HEAL), frozenset()
 

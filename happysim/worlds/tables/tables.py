@@ -256,17 +256,18 @@ class Tables(LocalSteps):
         network, cells = self.network, self.cells[slot]
         drops, duplicates = self.budgets[DROP - 1], self.budgets[DUPLICATE - 1]
         messages = network.heads(inbox) if messages is None else messages
-        for number in messages if drops or duplicates else ():
-            envelope: Envelope = self.envelopes.values[number]
-            about = (self.names[slot], self.names[envelope.source], envelope.text)
-            if drops and self.faults.may_drop(about[1], about[0]):
-                rest = network.drop(inbox, number, envelope.source)
-                choice = Choice(Kind.DROP, *about)
-                yield Move(cells.number(Cell(state, rest)), (), 0, DROP, NOWHERE, choice)
-            more = network.copy(inbox, number, envelope.source, self.envelopes.rank)
-            if duplicates and more != inbox:
-                choice = Choice(Kind.DUPLICATE, *about)
-                yield Move(cells.number(Cell(state, more)), (), 0, DUPLICATE, NOWHERE, choice)
+        if drops or duplicates:
+            for number in messages:
+                envelope: Envelope = self.envelopes.values[number]
+                about = (self.names[slot], self.names[envelope.source], envelope.text)
+                if drops and self.faults.may_drop(about[1], about[0]):
+                    rest = network.drop(inbox, number, envelope.source)
+                    choice = Choice(Kind.DROP, *about)
+                    yield Move(cells.number(Cell(state, rest)), (), 0, DROP, NOWHERE, choice)
+                more = network.copy(inbox, number, envelope.source, self.envelopes.rank)
+                if duplicates and more != inbox:
+                    choice = Choice(Kind.DUPLICATE, *about)
+                    yield Move(cells.number(Cell(state, more)), (), 0, DUPLICATE, NOWHERE, choice)
         for effect in own:
             yield self.move(slot, inbox, effect)
 

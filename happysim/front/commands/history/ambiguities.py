@@ -94,7 +94,9 @@ def check_table(
         result.notes += unchecked_results(contents.recording, result.model, own, options)
     outcomes = possible_outcomes(contents.records)
     result.notes += [ignored_outcome(*each) for each in outcomes.items()]
-    for each in () if result.holds is None else _alternatives(contents, result, options, outcomes):
+    if result.holds is None:
+        return contents, result
+    for each in _alternatives(contents, result, options, outcomes):
         changed = argparse.Namespace(**vars(options) | each.changes)
         try:
             other = contents_of(table, reading_of(changed, own), limits)

@@ -223,7 +223,9 @@ class Planner:
         if found := resource_ids.find_id(name, noun, schema, sent):
             return plan, found[1]
         texts = {each for each in sent.values() if isinstance(each, str)}
-        for listing in self._listings(plan) if texts else ():
+        if not texts:
+            return None
+        for listing in self._listings(plan):
             assert listing.answer is not None
             keys, row = resource_ids.find_row(listing.answer.values, texts) or ((), None)
             # A row of a table starts with its id.
@@ -269,7 +271,9 @@ class Planner:
                 continue
             yield user
             for login, form in forms.items():
-                for request in _filled(form, user.request) if login is not register else ():
+                if login is register:
+                    continue
+                for request in _filled(form, user.request):
                     answer = self._send((*user.steps, request))
                     plan = self._labelled(Plan(request, user.steps, user.steps, answer))
                     if _with_token(plan):

@@ -76,8 +76,9 @@ def _within(error: BaseException | None) -> Iterator[BaseException]:
     """Yield `error` and, if it is an exception group as Hypothesis raises, all its members."""
     if error is not None:
         yield error
-        for each in error.exceptions if isinstance(error, BaseExceptionGroup) else ():
-            yield from _within(each)
+        if isinstance(error, BaseExceptionGroup):
+            for each in error.exceptions:
+                yield from _within(each)
 
 
 class _Reports:

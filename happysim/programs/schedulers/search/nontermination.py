@@ -29,7 +29,9 @@ def nontermination_notes(
     last = [n for n, each in known.items() if len(taken[n]) < max(1, len(each.options))]
     # A state from which the search goes on may lead to the end of every program.
     closed = known.keys() - reachable_from(last, before)
-    for place, config in enumerate(configs) if closed else ():
+    if not closed:
+        return
+    for place, config in enumerate(configs):
         local_states = {
             name: each.state.programs[place] for name, each in known.items() if name in closed
         }

@@ -199,8 +199,9 @@ class _HandlerScheduler(Scheduler):
             node.chance = -pace
         for lane in node.lanes.split():
             self.host._record_for("abandon", lane, None)
-        for peer in self.peers if node.boot else ():
-            self._send(Packet(_IS_BACK, End(node.name, peer, 0, 0, True)))
+        if node.boot:
+            for peer in self.peers:
+                self._send(Packet(_IS_BACK, End(node.name, peer, 0, 0, True)))
         node.own, node.tasks = self.local.name, self.local.tasks
         if not self.local.is_done:
             disk = tuple(
@@ -287,8 +288,9 @@ class _HandlerScheduler(Scheduler):
         if kind == _RESEND:
             self._resend(what)
         elif not local.is_up:
-            for reply in os_rules.replies_while_down(what) if kind == PACKET else ():
-                self._send(reply)
+            if kind == PACKET:
+                for reply in os_rules.replies_while_down(what):
+                    self._send(reply)
         elif kind in (DUE, PACKET):
             if kind == PACKET and what.kind == packets.LETTER:
                 what = what._replace(data=freeze(what.data))
@@ -486,8 +488,9 @@ class _HandlerScheduler(Scheduler):
             self.node.ports[True, message.packet.end.number] = peer
             self._arrive(message.packet)
         elif isinstance(message, Segment):
-            for packet in channel.take(message) if is_meant else ():
-                self._arrive(packet)
+            if is_meant:
+                for packet in channel.take(message):
+                    self._arrive(packet)
             if not self.config.is_on_links:
                 self.host.send(peer, Acknowledged(channel.taken, channel.boots))
             elif not is_meant:

@@ -215,14 +215,15 @@ class Session:
             names = literal(encoded(custom) or b"")
             script = [each or b"" for (each,) in self._ask(b"select happysim.session(%b)" % names)]
         prepared = [self.prepared[b""]] if b"" in self.prepared else []
-        for row in self._ask(_PREPARED) if self.may_have_state or self.prepared else ():
-            name, sql, types, is_from_sql = (each or b"" for each in row)
-            if is_from_sql == b"t" and b";" in sql.rstrip(b"; \n"):
-                return None
-            if is_from_sql == b"t":
-                script.append(sql)
-            else:
-                prepared.append(Parse(name, sql, tuple(map(int, re.findall(rb"\d+", types)))))
+        if self.may_have_state or self.prepared:
+            for row in self._ask(_PREPARED):
+                name, sql, types, is_from_sql = (each or b"" for each in row)
+                if is_from_sql == b"t" and b";" in sql.rstrip(b"; \n"):
+                    return None
+                if is_from_sql == b"t":
+                    script.append(sql)
+                else:
+                    prepared.append(Parse(name, sql, tuple(map(int, re.findall(rb"\d+", types)))))
         if has_new_schema and not all(map(self._is_valid, prepared)):
             return None
         listens = any(each.startswith(b"listen") for each in script)

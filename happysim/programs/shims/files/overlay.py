@@ -270,7 +270,9 @@ class Overlay:
     def walk(self, folder: str = "") -> Iterator[tuple[str, os.stat_result]]:
         """Yield each path below `folder` that has a copy in the overlay, with the copy's status."""
         real = self.root + folder
-        for name in _as_owner(real, lambda: system.listdir(real)) if self.root else ():
+        if not self.root:
+            return
+        for name in _as_owner(real, lambda: system.listdir(real)):
             path = f"{folder}/{name}"
             status = system.lstat(self.root + path)
             yield path, status

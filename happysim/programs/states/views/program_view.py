@@ -152,9 +152,10 @@ class ProgramView:
         For an ASGI app that is down or still starting, the state after its startup is used.
         """
         local, cache = self._local, self._cache
-        for local in startup_states(cache, self._local) if cache.config.is_app else ():
-            if local.is_up and is_serving(cache.instance_at(local).loop):
-                break
+        if cache.config.is_app:
+            for local in startup_states(cache, self._local):
+                if local.is_up and is_serving(cache.instance_at(local).loop):
+                    break
         return cache.instance_at(local)
 
 

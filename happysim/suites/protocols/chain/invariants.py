@@ -83,7 +83,9 @@ def durability(world: World) -> bool | str:
             and isinstance(each.operation, Update)
             and not isinstance(each.result, Redirect | TimedOut)
         ]
-        for name in (holders or chain.servers) if acknowledged else ():
+        if not acknowledged:
+            continue
+        for name in holders or chain.servers:
             session, number = world[name].sessions.get(client), acknowledged[-1]
             if session is None or session.operation < number:
                 where = f"{name} does not have it" if holders else "is gone"
@@ -156,7 +158,9 @@ def clean_keys_are_committed(world: World, *queries: Any) -> bool | str:
     `queries` are the read commands to try. Returns True or the violation.
     """
     for server in servers_of(world):
-        for query in queries if server.is_full else ():
+        if not server.is_full:
+            continue
+        for query in queries:
             _, here = server.machine.apply(server.state, query)
             _, committed = server.machine.apply(server.stable_state, query)
             if here != committed and not server.is_dirty(query):

@@ -116,7 +116,9 @@ class SoundBeliefs(ServerMonitor):
     def _of_master(self, world: World) -> Iterator[str]:
         chain = world["master"].chain
         before, self.chain = self.chain or chain, chain
-        for name in before.servers if chain != before else ():
+        if chain == before:
+            return
+        for name in before.servers:
             if name not in chain.servers and world.now < (world[name].lease_until or 0):
                 yield f"{name} is removed before its lease ends"
 

@@ -141,8 +141,12 @@ def gossip_continues(world: World) -> bool | str:
         lacking = store.lacking
         if ("gossip" in store.timers) != bool(lacking):
             return f"{store.name} has the timers {store.timers}, but {len(lacking)} keys to send"
-        for peer, theirs in entries.items() if store.is_up else ():
-            for key, entry in entries[store.name].items() if peer != store.name else ():
+        if not store.is_up:
+            continue
+        for peer, theirs in entries.items():
+            if peer == store.name:
+                continue
+            for key, entry in entries[store.name].items():
                 if (peer, key) not in lacking and not (key in theirs and entry.leq(theirs[key])):
                     return f"{store.name} will not send the {key[0]} {key[1]!r}, which {peer} lacks"
     return True

@@ -73,7 +73,9 @@ def hold_ends_by_release_or_expiry(before: World, after: World) -> bool | str:
 def grant_has_full_lease(before: World, after: World) -> bool | str:
     """A new holder gets a whole lease, not the rest of the previous one."""
     for name, old, new, entries in _applied(before, after):
-        for held in new.held if len(entries) == 1 else ():
+        if len(entries) != 1:
+            continue
+        for held in new.held:
             if held.aged and _is_new(held, old):
                 return f"on {name}, the lease of {held.session} has aged before it began"
     return True

@@ -121,9 +121,10 @@ def chosen_in_one_ballot(world: World) -> bool | str:
     """
     learned = _learned(world)
     voters: dict[int, dict[Ballot, list[str]]] = {}
-    for server in servers_of(world) if learned else ():
-        for slot, ballot, _ in _VOTES.of(world, server):
-            voters.setdefault(slot, {}).setdefault(ballot, []).append(server.name)
+    if learned:
+        for server in servers_of(world):
+            for slot, ballot, _ in _VOTES.of(world, server):
+                voters.setdefault(slot, {}).setdefault(ballot, []).append(server.name)
     for name, slot, entry in learned:
         is_quorum, ballots = _phases(world).choosing.holds, voters.get(slot, {}).items()
         if entry and not any(each <= entry.ballot and is_quorum(by) for each, by in ballots):
@@ -191,10 +192,13 @@ def tallies_are_accurate(world: World) -> bool | str:
     """Candidates and leaders count only servers that have responded to their current ballot."""
     servers = {server.name: server for server in servers_of(world)}
     for name, server in servers.items():
-        for peer in sorted(server.promised_by) if server.role is Role.CANDIDATE else ():
-            if peer not in servers or servers[peer].ballot < server.ballot:
-                return f"{name} counts {peer}, which has not promised {shown(server.ballot)}"
-        for slot, counted in server.accepted_by.items() if server.role is Role.LEADER else ():
+        if server.role is Role.CANDIDATE:
+            for peer in sorted(server.promised_by):
+                if peer not in servers or servers[peer].ballot < server.ballot:
+                    return f"{name} counts {peer}, which has not promised {shown(server.ballot)}"
+        if server.role is not Role.LEADER:
+            continue
+        for slot, counted in server.accepted_by.items():
             for peer in sorted(counted):
                 entry = _at(servers[peer].log, slot) if peer in servers else None
                 if entry is None or entry.ballot < server.ballot:

@@ -67,8 +67,9 @@ def simulated_cases(
     for (name, by, all_recover), load in zip(kinds, loads[::-1], strict=True):
         checks = {**with_clients(load), "progress": _progress(all_recover)}
         yield Case(name, partial(make, load), checks, by)
-    for patient in modes if sample.heartbeat_seconds is not None else ():
-        yield _fault_free(plan, clusters[0], loads[0], patient, timing)
+    if sample.heartbeat_seconds is not None:
+        for patient in modes:
+            yield _fault_free(plan, clusters[0], loads[0], patient, timing)
     first = clusters[0]
     is_needed = not first.are_enough(first.names[1:])
     if progress is not None and not is_needed and plan.env.allows(Partition()):

@@ -110,7 +110,9 @@ def tallies_are_accurate(world: World) -> bool | str:
         for peer in sorted(node.promised_by):
             if peer not in nodes or nodes[peer].promised < node.ballot:
                 return f"{name} counts {peer}, which has not promised {shown(node.ballot)}"
-        for peer in sorted(node.accepted_by) if node.value is not None else ():
+        if node.value is None:
+            continue
+        for peer in sorted(node.accepted_by):
             accepted = nodes[peer].accepted if peer in nodes else None
             if accepted is None or accepted.ballot < node.ballot:
                 return f"{name} counts {peer}, which has not accepted {shown(node.ballot)}"

@@ -23,7 +23,9 @@ def servers_of(world: World) -> tuple[Any, ...]:
 def prefix_consistency(world: World) -> bool | str:
     """A backup's log is a prefix of its primary's, once it has joined the primary's epoch."""
     for primary in servers_of(world):
-        for backup in servers_of(world) if primary.is_primary else ():
+        if not primary.is_primary:
+            continue
+        for backup in servers_of(world):
             if not backup.epoch == backup.joined == primary.epoch:
                 continue
             places = [primary.base, *(entry.place for entry in primary.log)]
@@ -76,7 +78,9 @@ def _acknowledged(world: World) -> Iterator[tuple[str, int]]:
                 yield name, number
                 break
     for server in servers_of(world):
-        for name, session in server.sessions.items() if server.answered else ():
+        if not server.answered:
+            continue
+        for name, session in server.sessions.items():
             if session.number <= server.answered:
                 yield name, session.operation
 
@@ -92,7 +96,9 @@ def replication_quorum(world: World) -> bool | str:
     The backups are those of the last settled view, which is the last one allowed to serve clients.
     """
     view, mode = world["views"].settled, world["n1"].mode
-    for name, number in _acknowledged(world) if mode is not Mode.ASYNC else ():
+    if mode is Mode.ASYNC:
+        return True
+    for name, number in _acknowledged(world):
         backups = [each for each in view.backups if _has(world[each], name, number)]
         if len(backups) < mode.backups_needed(len(view.backups)):
             return f"command {number} of {name} was answered, and is on {backups} of {view}"
@@ -111,7 +117,9 @@ def durability(world: World) -> bool | str:
 def sound_confirmations(world: World) -> bool | str:
     """A backup has every entry that its primary counts as confirmed, until it joins a new epoch."""
     for primary in servers_of(world):
-        for name, place in primary.confirmed.items() if primary.is_primary else ():
+        if not primary.is_primary:
+            continue
+        for name, place in primary.confirmed.items():
             if (world[name].joined, world[name].last) < (primary.epoch, place):
                 belief = f"{name} to have confirmed {place} in epoch {primary.epoch}"
                 return f"{primary.name} takes {belief}"

@@ -240,7 +240,9 @@ class LeaseSafety(RaftMonitor):
     def _forgets_promise(self, world: Any, server: Any) -> str | None:
         name, has_restarted = server.name, server.is_up and server.name in self.down
         self.down = self.down - {name} if server.is_up else self.down | {name}
-        for holder, until in self.leases.items() if has_restarted else ():
+        if not has_restarted:
+            return None
+        for holder, until in self.leases.items():
             leader = world[holder]
             is_counted = leader.rounds.get(name, 0) >= max(1, confirmed(leader))
             if world.now < until and is_counted and not server.has_leader():

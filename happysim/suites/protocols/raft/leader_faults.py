@@ -145,8 +145,9 @@ class _Churn:
         if not elected:
             self.later(plan.latency / 2, self.watch)
             return
-        for name in elected if plan.replays else ():
-            self.replay_to(name)
+        if plan.replays:
+            for name in elected:
+                self.replay_to(name)
         # Its time as the leader: too short for any message, enough for some, or for a few commits.
         spans = (0.0, 0.0, 2 * plan.latency, 5 * plan.latency, plan.pace, 2 * plan.pace)
         tenure = random.choice(spans) * (0.25 + 0.75 * random.unit())

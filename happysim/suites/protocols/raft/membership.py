@@ -127,7 +127,9 @@ def snapshot_matches_log(servers: Servers) -> str | None:
                 f"{name} has commit index {server.commit_index}, a snapshot up to {index} and a "
                 f"log up to {log.last_index}"
             )
-        for other in servers.values() if index else ():
+        if not index:
+            continue
+        for other in servers.values():
             if other.snapshot.index <= index and term_at(other.log, index) == snapshot.term:
                 known = configuration_at(other, index, servers)
                 if known.voters and known != snapshot.configuration:

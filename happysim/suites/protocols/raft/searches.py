@@ -49,8 +49,9 @@ def _writes_and_reads(servers: tuple[str, ...], timeout: float) -> Iterator[Any]
     for serial in range(1, 31):
         request = ClientRequest(f"c{serial}", serial)
         result = yield call(servers[serial % len(servers)], request, timeout)
-        for server in () if isinstance(result, TimedOut | NoResult) else servers:
-            yield call(server, ReadRequest("read"), timeout)
+        if not isinstance(result, TimedOut | NoResult):
+            for server in servers:
+                yield call(server, ReadRequest("read"), timeout)
 
 
 def _proof(subject: RaftUnderTest, scale: int) -> Case:

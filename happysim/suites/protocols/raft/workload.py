@@ -202,10 +202,11 @@ def recover(
     session = _Session(LATE_CLIENT, seed, servers, timeout)
     yield from session.ask(ClientRequest(LATE_WRITE, 1), int)
     numbers = count(1)
-    for server in servers if census else ():
-        result = TimedOut()
-        while isinstance(result, TimedOut):
-            result = yield call(server, ReadRequest(f"read {next(numbers)}"), timeout=timeout)
+    if census:
+        for server in servers:
+            result = TimedOut()
+            while isinstance(result, TimedOut):
+                result = yield call(server, ReadRequest(f"read {next(numbers)}"), timeout=timeout)
     yield from session.ask(LAST_READ, int)
 
 

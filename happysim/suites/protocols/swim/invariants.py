@@ -40,7 +40,9 @@ def monotonic_claims(before: World, after: World) -> bool | str:
     """A member's record of another's (incarnation, status) never goes back, until it restarts."""
     for member in members_of(before):
         now = after[member.name]
-        for name, claim in member.claims.items() if member.is_up and now.is_up else ():
+        if not (member.is_up and now.is_up):
+            continue
+        for name, claim in member.claims.items():
             if name not in now.claims or now.claims[name] < claim:
                 return f"{member.name} went back from {claim} to {now.claims.get(name)} of {name}"
     return True
@@ -193,7 +195,9 @@ def indirect_probes(world: World) -> bool | str:
     """
     for member in active(world):
         probe = member.probe
-        for delegate in probe.delegates if probe is not None else ():
+        if probe is None:
+            continue
+        for delegate in probe.delegates:
             if not any(
                 isinstance(sent.message, PingRequest)
                 and sent.source == member.name
