@@ -305,15 +305,17 @@ def test_each_term_of_the_glossary_is_on_the_page_that_it_links_to() -> None:
 
 
 @pytest.mark.parametrize(
-    ("page", "prefix", "names"),
+    ("page", "heading", "prefix", "names"),
     [
-        ("nodes.md", "host.", {name for name in dir(Host) if not name.startswith("_")}),
-        ("faults.md", "", {field.name for field in fields(Faults)}),
+        ("nodes.md", "The host", "host.", {name for name in dir(Host) if not name.startswith("_")}),
+        ("faults.md", "All options", "", {field.name for field in fields(Faults)}),
     ],
     ids=["Host", "Faults"],
 )
-def test_a_table_has_every_public_member(page: str, prefix: str, names: set[str]) -> None:
-    text = (ROOT / "docs" / page).read_text(encoding="utf-8")
+def test_a_table_has_every_public_member(
+    page: str, heading: str, prefix: str, names: set[str]
+) -> None:
+    _, text = (ROOT / "docs" / page).read_text(encoding="utf-8").split(f"## {heading}")
     cells = " ".join(re.findall(r"^\| (`.*?) \|", text, re.MULTILINE))
     assert set(re.findall(rf"`{re.escape(prefix)}(\w+)", cells)) == names
 
