@@ -91,8 +91,11 @@ class StableSet(set[Any]):
     __hash__ = None
 
     def __iter__(self) -> Iterator[Any]:
-        if here.sandbox is not None and len(self) > 1:
-            here.sandbox.note_set_order()
+        sandbox = here.sandbox
+        if sandbox is not None and len(self) > 1:
+            sandbox.note_set_order()
+        if sandbox is not None and sandbox.expects_builtin_sets:
+            return _SizeCheckingIterator(self)
         for sort in _Ordering.faster:
             return iter(sort(set.__iter__(self)))
         return iter(in_order(set.__iter__(self), _Ordering.text))
@@ -142,6 +145,31 @@ class StableSet(set[Any]):
 
     def __rxor__(self, other: Set[Any]) -> Any:
         return _stable(set.__rxor__(self, other))  # type: ignore[attr-defined]
+
+
+class _SizeCheckingIterator:
+    """Iterates over `elements` in order, and raises as Python does if their number changes."""
+
+    __slots__ = ("_elements", "_rest", "_size")
+
+    def __init__(self, elements: StableSet) -> None:
+        self._elements: StableSet | None = elements
+        self._rest, self._size = iter(listed_in_order(elements)), len(elements)
+
+    def __iter__(self) -> Iterator[Any]:
+        return self
+
+    def __next__(self) -> Any:
+        if self._elements is not None and len(self._elements) != self._size:
+            raise RuntimeError("Set changed size during iteration")
+        try:
+            return next(self._rest)
+        except StopIteration:
+            self._elements = None
+            raise
+
+    def __reduce__(self) -> Any:
+        return self._rest.__reduce__()
 
 
 class StableFrozenSet(frozenset[Any]):

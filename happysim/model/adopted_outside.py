@@ -116,6 +116,7 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
         "such as tick= or timeouts= of happysim.sans_io.connect",
         "state": "open that database in the adopted object's constructor",
     }
+    expects_builtin_sets = True
 
     def __init__(
         self,

@@ -37,6 +37,8 @@ class VerdictNotes:
     facts: set[tuple[str, str]] = field(default_factory=set)
     # The paths of the globals, and of their parts, that some run has changed.
     changed: set[str] = field(default_factory=set)
+    # The real paths of the log files for which some run's records were discarded.
+    log_files: set[str] = field(default_factory=set)
 
 
 @dataclass

@@ -43,6 +43,8 @@ class Sandbox:
 
     # Whether the calls in `LOGGED` are made and logged as they are outside any sandbox.
     logs_clocks = False
+    # Whether the code was written for Python's own sets, which must not change during a loop.
+    expects_builtin_sets = False
 
     def answer(
         self, reach: InterceptedCall, real: Callable[..., Any], *args: Any, **kwargs: Any

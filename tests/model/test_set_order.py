@@ -45,3 +45,27 @@ def test_the_order_is_assumed_if_the_object_can_see_it(use, make, by):
     prop = always(lambda: World.of(make(use)))(lambda world: world["a"].impl.chosen != 9)
     briefs = {note.brief for note in check(prop, by=by, max_depth=5).notes}
     assert ("one order of sets" in briefs) is (use not in ("membership", "one element"))
+
+
+LOOPS = {
+    "discard": (lambda peers: [peers.discard(peer) for peer in peers], True),
+    "add": (lambda peers: [peers.add(peer + "'") for peer in peers], True),
+    "a copy": (lambda peers: [peers.discard(peer) for peer in list(peers)], False),
+    "left at once": (lambda peers: peers.discard(next(iter(peers), None)), False),
+}
+
+
+class Hub:
+    def __init__(self, loop, peers):
+        self.loop, self.peers = loop, set(peers)
+
+    def close(self):
+        LOOPS[self.loop][0](self.peers)
+
+
+@pytest.mark.parametrize("peers", ["a", "abc"])
+@pytest.mark.parametrize("loop", LOOPS)
+def test_a_set_that_changes_size_in_a_loop_raises_as_in_python(loop, peers):
+    server = connect(lambda name: Hub(loop, peers), timeouts=["close"])
+    verdict = check(always(lambda: World.of(server("a")))(lambda world: True), max_depth=3)
+    assert ("Set changed size" in getattr(verdict, "reason", "")) is LOOPS[loop][1]

@@ -9,6 +9,7 @@ from __future__ import annotations
 import copy
 import io
 import logging
+import os
 import sys
 import threading
 import warnings
@@ -20,6 +21,7 @@ from happysim.model.note import assumption
 from happysim.programs.frames import callers, logged_stack, package_of
 from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.shims.time_and_random import ProgramSandbox
+from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.output import detach_wrappers
 from happysim.sandbox.virtual_system import WALL_START
 
@@ -112,6 +114,9 @@ def _handle(sandbox: ProgramSandbox, real: Any, handler: Any, record: Any) -> An
     In a replay of earlier steps, only the handlers that the program can read get it.
     """
     if handler not in sandbox.listeners and sandbox.output.takes(handler, record):
+        if isinstance(handler, logging.FileHandler):
+            path = sandboxed(None, os.path.realpath, handler.baseFilename)
+            sandbox.loop.config.notes.log_files.add(path)
         return True
     if not sandbox.listeners or handler in sandbox.listeners:
         return real(handler, record)

@@ -17,6 +17,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
+from happysim.programs.frames import is_aside
 from happysim.programs.shims.files.overlay import NotEmulated, failure, parent_of, system
 from happysim.programs.shims.files.virtual_disk import IsReal, Node, OpenFile, VirtualDisk
 
@@ -86,6 +87,11 @@ def _open(
         disk.resolve(_entry(path), dir_fd, False)
         raise failure(errno.EISDIR)
     found = disk.reach(path, dir_fd, follows, bool(flags & _CHANGES))
+    if not flags & os.O_WRONLY and found in disk.loop.config.notes.log_files and not is_aside():
+        raise NotEmulated(
+            f"reads {found}, which lacks its log records because a check discards them",
+            "log to an io.StringIO, or use pytest's caplog",
+        )
     status, slash = disk.overlay.status(found), _trailing_slash(path)
     if status is None:
         if not flags & os.O_CREAT or slash:

@@ -52,13 +52,19 @@ class Preopened:
 
 
 class _File:
-    """The file object `real`, which was open before the run. `path` is empty if it has no name."""
+    """The file object `real`, which was open before the run. `path` is empty if it has no name.
+
+    `position` is None for a text file that is being iterated, which cannot tell it.
+    """
 
     def __init__(self, real: Any, raw: io.FileIO) -> None:
         if real.writable():
             real.flush()
         descriptor = raw.fileno()
-        self.real, self.raw, self.position = real, raw, real.tell()
+        self.real, self.raw = real, raw
+        self.position: int | None = None
+        with suppress(OSError):
+            self.position = real.tell()
         self.status, self.path = system.fstat(descriptor), ""
         for name in raw.name, f"/proc/self/fd/{descriptor}":
             with suppress(OSError, TypeError):
@@ -69,7 +75,7 @@ class _File:
     def of(cls, real: Any) -> _File | None:
         """Return a `_File` for the file object `real`, or None if it cannot be copied.
 
-        A terminal, a pipe, a closed file, and a text file that is being iterated cannot be.
+        A terminal, a pipe and a closed file cannot be.
         """
         with suppress(OSError, ValueError):
             buffer = getattr(real, "buffer", real)
@@ -102,6 +108,11 @@ class _File:
     def open(self, made: Any) -> None:
         """Open the run's own file, and turn the placeholder `made` into its file object."""
         real, sandbox = self.real, vars(here)["sandbox"]
+        if self.position is None:
+            sandbox.loop.reject(
+                f"uses {self.raw.name}, which was being iterated before it began",
+                "advance that file with readline() instead of next(), or open it in the program",
+            )
         buffering = -1 if type(getattr(real, "buffer", real)) is not io.FileIO else 0
         file: Any = open(self._descriptor(), self.raw.mode, buffering)  # noqa: PTH123, SIM115
         getattr(file, "raw", file).name = self.path or file.fileno()
