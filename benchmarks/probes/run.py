@@ -5,7 +5,6 @@ python benchmarks/probes/run.py [--plain] [NAME ...]
 `--plain` runs the probes without happysim, to confirm their expected results.
 """
 
-# ruff: noqa: T201
 import hashlib
 import importlib
 import json

@@ -14,7 +14,7 @@ import pytest
 from benchmarks import added_draws
 from happysim import Choice, World, always, check, program, shrink, simulated, step_always
 from happysim.model.draws import PACE, Pace, draws_in
-from happysim.trace.file.format import TraceError
+from happysim.trace.file.format import TraceError, dumps
 from happysim.trace.file.parser import loads
 from happysim.trace.file.record import trace_of
 from happysim.trace.replay import replay
