@@ -7,7 +7,7 @@ scenario or a command needs it: `programs` (unmodified asyncio and threaded code
 (history files), `conformance` (logs), `real` (real sockets) and `external` (other languages).
 
 Read first: `model/node.py`, `model/host.py`, `step/process.py`, `worlds/world.py`,
-`spec/property.py`, `search/check.py`, `kernel/reference.py`, `search/shrinking/shrink.py`,
+`spec/property.py`, `search/explore.py`, `kernel/reference.py`, `search/shrinking/shrink.py`,
 `sim/simulation.py` and `trace/replay.py`.
 
 `__init__.pyi` lists the public names. Each is imported when it is first used.

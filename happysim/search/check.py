@@ -31,7 +31,13 @@ from happysim.spec.witness import INCONCLUSIVE
 
 # The search of `preflight`. Its depth counts states: the initial one, and those after a timer or a
 # request and after the delivery of its message.
-_FIRST_DEPTH, _FIRST_STATES = 3, 1000
+_FIRST_DEPTH = 3
+_FIRST_STATES = 1000
+# The options of `explore` that this search obeys.
+_FIRST_LIMITS = frozenset({"seconds", "memory_mib", "within", "assuming"})
+
+# A scenario, and the properties that share one search of it.
+Group = tuple[Scenario, list[Property]]
 
 
 @checking()
@@ -67,25 +73,31 @@ def check(
         ProtocolError: If a node uses happysim incorrectly.
         PropertyError: If the property raises or returns an invalid value.
     """
-    named = {
+    # These keywords need the runner. Without them, one property is just one call of `explore`.
+    keywords = {
         "duration": duration,
         "seed": seed,
         "job": job,
         "workers": workers,
         "executor": executor,
     }
-    given = {name: value for name, value in named.items() if value is not None}
+    for_runner = {name: value for name, value in keywords.items() if value is not None}
     if isinstance(prop, Suite):
-        verdict = _worst_of(prop, options, given)
+        verdict = _check_suite(prop, options, for_runner)
     else:
-        prop = check_property(prop)
-        report = preflight(prop.scenario, [prop], options)
-        if report is None and given:
-            (report,) = _reports_of([(prop.scenario, [prop])], options, given, prop.module)
-        (report,) = with_inconclusive([report or explore(prop.scenario, prop, **options)])
-        verdict = _verdict_in(report, prop)
+        verdict = _check_one(check_property(prop), options, for_runner)
     warn_if_violation_dropped([verdict])
     return verdict
+
+
+def _check_one(prop: Property, options: dict[str, Any], for_runner: dict[str, Any]) -> Verdict:
+    report = preflight(prop.scenario, [prop], options)
+    if report is None and for_runner:
+        (report,) = _reports_of([(prop.scenario, [prop])], options, for_runner, prop.module)
+    if report is None:
+        report = explore(prop.scenario, prop, **options)
+    (report,) = with_inconclusive([report])
+    return _verdict_in(report, prop)
 
 
 def preflight(
@@ -96,7 +108,8 @@ def preflight(
     Return the report on `properties` if a handler raises in them, or if Ctrl-C or a limit in the
     `options` of `explore` stops them. Return None if the search should go ahead.
     """
-    if (declared := PREFLIGHT.of(scenario.function)) is None:
+    declared = PREFLIGHT.of(scenario.function)
+    if declared is None:
         return None
 
     def check_setup() -> None:
@@ -106,10 +119,7 @@ def preflight(
     if capabilities(scenario.bounds.by).is_simulated or getattr(declared, "has_own_run", False):
         check_setup()  # Its handlers may read a clock, and its first run is as quick.
         return None
-    limits = {
-        name: options[name]
-        for name in options.keys() & {"seconds", "memory_mib", "within", "assuming"}
-    }
+    limits = {name: value for name, value in options.items() if name in _FIRST_LIMITS}
     depth = min(_FIRST_DEPTH, options.get("max_depth") or _FIRST_DEPTH)
     try:
         # This comes first, because its watchdog ends a constructor that never returns.
@@ -120,7 +130,8 @@ def preflight(
         is_stopped = report.stopped == "interrupt" or not report.worlds
         if not is_stopped:
             check_setup()
-        if not (is_stopped or any(each.broken for each in report.verdicts.values())):
+        has_raised = any(verdict.broken for verdict in report.verdicts.values())
+        if not (is_stopped or has_raised):
             return None
         reason = "stopped in the first steps" if is_stopped else "a handler raised"
         unknown = {prop: Unknown(prop, reason=reason) for prop in properties}
@@ -129,70 +140,84 @@ def preflight(
     raise failure
 
 
-def _reports_of(groups: Any, options: Any, given: Any, home: str) -> list[Report]:
+def _reports_of(
+    groups: Sequence[Group], options: dict[str, Any], for_runner: dict[str, Any], module: str
+) -> list[Report]:
+    """Let the runner search `groups`, whose properties were declared in `module`."""
     from happysim.runner.python_check import reports_of  # noqa: PLC0415 - it calls `preflight`
 
-    return reports_of(groups, options, given, sys.modules.get(home))
+    return reports_of(groups, options, for_runner, sys.modules.get(module))
 
 
-def _worst_of(suite: Suite, options: dict[str, Any], given: dict[str, Any]) -> Verdict:
+def _check_suite(suite: Suite, options: dict[str, Any], for_runner: dict[str, Any]) -> Verdict:
+    """Return the first violation in `suite`, or else its weakest verdict."""
     groups = group_by_scenario([*suite], options.get("by"))
     for scenario, group in groups:
-        if early := preflight(scenario, group, options):
-            return _verdict_in(early, group[0])
-    reports = _reports_of(groups, options, given, suite.module)
+        if early_report := preflight(scenario, group, options):
+            return _verdict_in(early_report, group[0])
+    reports = _reports_of(groups, options, for_runner, suite.module)
     for report, (_, group) in zip(reports, groups, strict=False):
-        first = next((prop for prop in group if report[prop].broken), group[-1])
-        if (verdict := _verdict_in(report, first)).broken:
+        # If none is violated, the verdict of any member shows whether a handler has raised.
+        prop = next((prop for prop in group if report[prop].broken), group[-1])
+        verdict = _verdict_in(report, prop)
+        if verdict.broken:
             return verdict
         if report.stopped == "interrupt":
             return Unknown(group[0], reason=INTERRUPTED)
 
     searched = zip(with_inconclusive(reports), groups, strict=True)
     verdicts = [_verdict_in(report, prop) for report, (_, group) in searched for prop in group]
+    return replace(max(verdicts, key=_weakness), notes=_notes_of_suite(suite, reports, verdicts))
 
-    def weakness(verdict: Verdict) -> tuple[bool, bool, bool]:
-        is_unexpected = verdict.unknown and not verdict.of.scenario.bounds.unknown_passes
-        is_unexpected |= any(note.detail == INCONCLUSIVE for note in verdict.notes)
-        return is_unexpected, verdict.unknown, verdict.holds and not verdict.exhaustive
 
-    raised = sum((each.evidence for each in reports if each.evidence), Evidence()).warnings()
-    others = (n for e in verdicts for n in e.notes if not is_raised(n))
-    notes = (*raised, *dict.fromkeys(others))
+def _weakness(verdict: Verdict) -> tuple[bool, bool, bool]:
+    """Return a sort key by which a failing `Unknown` is weakest, and a proof strongest."""
+    is_unexpected = verdict.unknown and not verdict.of.scenario.bounds.unknown_passes
+    is_inconclusive = any(note.detail == INCONCLUSIVE for note in verdict.notes)
+    is_partial_pass = verdict.holds and not verdict.exhaustive
+    return is_unexpected or is_inconclusive, verdict.unknown, is_partial_pass
+
+
+def _notes_of_suite(
+    suite: Suite, reports: Sequence[Report], verdicts: Sequence[Verdict]
+) -> tuple[Note, ...]:
+    """Return the notes of all `verdicts`, each once, and those about `suite` as a whole."""
+    # The exceptions of all scenarios are counted together, in place of a note for each.
+    evidence = sum((report.evidence for report in reports if report.evidence), Evidence())
+    of_members = (note for verdict in verdicts for note in verdict.notes if not is_raised(note))
+    notes = [*evidence.warnings(), *dict.fromkeys(of_members)]
+    for name, needs in suite.left_out.items():
+        notes.append(Note(NoteKind.ASSUMPTION, f"the suite leaves out {name}, which needs {needs}"))
     text = f"this is the weakest verdict of the {len(verdicts)} members of the suite"
-    whole = Note(NoteKind.INFO, text, detail=Suite)
-    left_out = (
-        Note(NoteKind.ASSUMPTION, f"the suite leaves out {name}, which needs {needs}")
-        for name, needs in suite.left_out.items()
-    )
-    return replace(max(verdicts, key=weakness), notes=(*notes, *left_out, whole))
+    notes.append(Note(NoteKind.INFO, text, detail=Suite))
+    return tuple(notes)
 
 
 def _verdict_in(report: Report, prop: Property) -> Verdict:
-    verdict, raised = report[prop], exception_in(report)
+    """Return the verdict on `prop` with the notes of `report`, or else that on an exception."""
+    verdict = report[prop]
+    raised = exception_in(report)
     if raised is not None and not verdict.broken:
         return raised
-    notes = (*verdict.notes, *report.notes_on(prop))
+    notes = [*verdict.notes, *report.notes_on(prop)]
     if raised is not None and prop.sort is not Sort.NO_RAISE:
         text = f"{raised.of.name} is violated too: {raised.reason}"
-        notes += (Note(NoteKind.WARNING, text, detail=raised),)
+        notes.append(Note(NoteKind.WARNING, text, detail=raised))
     gaps = [note for note in notes if note.kind.is_gap or is_certain(note)]
     if isinstance(verdict, Holds) and gaps:
         verdict = replace(verdict, assumed=", ".join(filter(None, [verdict.assumed, *gaps])))
     if report.evidence and (text := str(report.evidence)):
-        notes += (info(f"evidence in {report.scenario}: {text}", detail=report.evidence),)
-    return replace(verdict, notes=notes)
+        notes.append(info(f"evidence in {report.scenario}: {text}", detail=report.evidence))
+    return replace(verdict, notes=tuple(notes))
 
 
-def group_by_scenario(
-    properties: Sequence[Property], by: Policy | None = None
-) -> list[tuple[Scenario, list[Property]]]:
+def group_by_scenario(properties: Sequence[Property], by: Policy | None = None) -> list[Group]:
     """Group `properties` by scenario, in order of first mention. Each group needs one search.
 
     Properties that the search strategy (`by`, or else the scenario's own) cannot check form a
     separate group. So does each monitor or liveness property, if the strategy searches states.
     """
-    groups: dict[Frozen, tuple[Scenario, list[Property]]] = {}
+    groups: dict[Frozen, Group] = {}
     for prop in properties:
         scenario = prop.scenario
         try:
@@ -203,7 +228,8 @@ def group_by_scenario(
         except FreezeError:
             arguments = (id(scenario),)  # It cannot be compared with other scenarios.
         key = (scenario.function, arguments, is_rejected(prop, by), _own_search_key(prop, by))
-        groups.setdefault(key, (scenario, []))[1].append(prop)
+        _, members = groups.setdefault(key, (scenario, []))
+        members.append(prop)
     return list(groups.values())
 
 
