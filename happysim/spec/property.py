@@ -301,27 +301,27 @@ class Property:
             of=self,
         ) from error
 
-    def meaning(self, answer: Any, world: NodesByName | None = None) -> str | None:
-        """For the engine: convert the function's `answer` in `world` to None or a message.
+    def meaning(self, said: Any, world: NodesByName | None = None) -> str | None:
+        """For the engine: convert what the function has `said` in `world` to None or a message.
 
         A message ends the search for this property. It reports a violation, or for `reachable`
         that the goal is reached.
         """
-        if answer is None and (self._may_return_none or self._asserts(world)):
-            answer = True
+        if said is None and (self._may_return_none or self._asserts(world)):
+            said = True
         is_reachable = self.sort is _REACHABLE
-        if answer is True:
+        if said is True:
             return self._violation("") if is_reachable else None
-        if answer is False:
+        if said is False:
             return None if is_reachable else self._violation("")
-        if isinstance(answer, str) and answer and not is_reachable:
-            return self._violation(answer)
-        hint = " (is a `return` missing?)" if answer is None else ""
+        if isinstance(said, str) and said and not is_reachable:
+            return self._violation(said)
+        hint = " (is a `return` missing?)" if said is None else ""
         wanted = "True, False or a message that says what is wrong"
         if is_reachable:
             wanted = "True or False"
         raise PropertyError(
-            f"property {self.name} returned {answer!r:.60}{hint}; return {wanted}", of=self
+            f"property {self.name} returned {said!r:.60}{hint}; return {wanted}", of=self
         )
 
     def _violation(self, message: str) -> str | None:
