@@ -6,6 +6,7 @@ Exit codes: 0 passed, 1 failed, 2 bad usage or bad input, 3 inconclusive.
 from __future__ import annotations
 
 import argparse
+import faulthandler
 import io
 import os
 import sys
@@ -60,6 +61,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     if "run" not in options:
         top.print_help(sys.stderr)
         return BAD_INPUT
+    if arguments is None and sys.__stderr__ is not None:
+        faulthandler.enable(sys.__stderr__, all_threads=False)  # Checked code may crash Python.
     document = options.document = Document(getattr(options, "documented", ""))
     is_json = getattr(options, "json", False)
     if not (is_json or getattr(options, "exports", False)):

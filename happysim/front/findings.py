@@ -164,7 +164,7 @@ class Findings:
                 return
 
     def _add_saved(self, path: Path, replayed: Replayed, prop: Property, group: Hashable) -> None:
-        if not replayed.broken:
+        if not replayed.broken or replayed.finds_other_failure:
             self.gone.append(path)
             return
         verdict = verdict_of(replayed)

@@ -80,6 +80,11 @@ class Clock:
     def is_read(self) -> bool:
         return self.precision != NEVER
 
+    @property
+    def is_polled(self) -> bool:
+        """Whether the program has read this clock many times in the current step."""
+        return bool(self.answers) and self._reads >= _SPIN_READS_AGAIN
+
     def parts(self) -> Any:
         """Return this clock's part of the state's fingerprint, or 0 until it has been read."""
         anchors = sorted(self._anchors.items())

@@ -23,6 +23,8 @@ from happysim.programs.library import library_of
 from happysim.programs.pending_event import Pending
 from happysim.programs.scheduler import UNSCHEDULED, Scheduler
 
+# In seconds. A timer rounds it up to the least delay.
+_ROUNDING_ERROR = 1e-6
 _SLEEP = asyncio.sleep.__code__
 # Up to this many timers with one deadline fire in every order.
 _PERMUTED_MAX = 4
@@ -72,7 +74,11 @@ class TimedLoop(asyncio.BaseEventLoop):
         now = self._now(ROUGHLY if is_rough else self.clock.precision)
         handle = _Timer(when, callback, args, self, context)
         if not self._join_deadline(handle):
-            self._set(handle, when - now, is_sleep=False)
+            delay = when - now
+            if abs(delay) < _ROUNDING_ERROR and self.clock.is_polled:
+                # It waits for a remainder that `now` is too large to hold. A real clock moves on.
+                delay = _ROUNDING_ERROR
+            self._set(handle, delay, is_sleep=False)
             if handle.key:
                 self._by_deadline[when], self._fresh_deadline = handle.key, when
         return handle

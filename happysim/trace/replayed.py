@@ -7,6 +7,7 @@ from functools import cached_property
 
 from happysim.model.choice import Choice
 from happysim.search.schedule import Run
+from happysim.spec.failure_kinds import kind_of_failure
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Property, Sort
 from happysim.spec.search_size import SearchSize
@@ -58,6 +59,16 @@ class Replayed:
     def as_recorded(self) -> bool:
         """Whether `run` is the recorded run, and not one that a search found."""
         return self.exact and self.searched.found is None
+
+    @property
+    def finds_other_failure(self) -> bool:
+        """Whether the saved steps pass, and a search has found a failure of another kind."""
+        if self.run.wrong is None or self.searched.found is None or not self.trace.reason:
+            return False
+        names = self.prop.scenario.tables.names
+        # A saved reason is only text, so the new one is compared as text too.
+        saved, found = self.trace.reason, "".join(self.run.wrong)
+        return kind_of_failure(self.prop, saved, names) != kind_of_failure(self.prop, found, names)
 
     @property
     def followed(self) -> int:

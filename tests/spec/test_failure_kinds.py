@@ -1,5 +1,7 @@
 """Two failures are of one kind if their messages differ only in numbers, names and values."""
 
+import json
+
 import pytest
 
 from happysim import Node, World, action, always, bfs, check
@@ -55,3 +57,45 @@ def test_a_search_goes_past_a_kind_that_is_skipped():
     with skipping(lambda prop, reason: reason == "early"):
         assert check(sane, by=bfs()).reason == "late"
     assert check(sane, by=bfs()).reason == "early"
+
+
+@always(lambda: World.of(Dial("ann")))
+def routed(world, user="kim", cause=""):
+    if cause:
+        return f"the table is {'stale' if cause == 'age' else 'empty'}"
+    return f"no route for sessions/{user} of user {user}"
+
+
+def test_a_word_that_the_property_inserts_is_a_value():
+    kim, lou = (routed.function(None, user) for user in ("kim", "lou"))
+    assert kind_of_failure(routed, kim, []) == kind_of_failure(routed, lou, [])
+
+
+@pytest.mark.parametrize(
+    ("one", "other"),
+    [
+        ("overflow", "underflow"),
+        ("the table is stale", "the table is empty"),
+        ("the table is far too old", "the table is not yet there"),
+    ],
+)
+def test_other_words_still_count(one, other):
+    assert kind_of_failure(routed, one, []) != kind_of_failure(routed, other, [])
+
+
+class Parser(Node):
+    is_early: bool = False
+
+    @action
+    def parse(self, host):
+        if self.is_early:
+            json.loads("")
+        json.loads("")
+
+
+def test_two_lines_that_make_a_library_raise_are_two_kinds():
+    def kind_of_exception(is_early):
+        verdict = check(always(lambda: World.of(Parser("p", is_early=is_early)))(lambda _: True))
+        return kind_of_failure(verdict.of, verdict.reason, [])
+
+    assert kind_of_exception(True) == kind_of_exception(True) != kind_of_exception(False)

@@ -130,6 +130,11 @@ def _replayed(
         replayed = replay(trace, Path.cwd(), Effort.FULL, shared)
     if not replayed.broken:
         check_options(trace, options)
+    if options.update and replayed.finds_other_failure and not replayed.prop.must_break:
+        raise TraceError(
+            f"its own failure is gone, but its replay finds another: {replayed.run.wrong}; the "
+            "trace stays as it is, so fix that failure first, or save it with `happysim check`"
+        )
     return replayed
 
 

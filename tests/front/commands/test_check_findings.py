@@ -78,6 +78,16 @@ def test_a_trace_that_passes_is_listed_as_gone(project):
     assert "no longer fail" in said.err
 
 
+def test_the_trace_of_a_fixed_bug_is_neither_taken_for_another_nor_replaced_by_it(project):
+    [saved] = night(project, verdict="a < 4 or 'a overflows'")[1]["findings"]
+    text = (project.root / saved["trace"]).read_text()
+    said, second = night(project, "--new-only", verdict="b < 2 or 'b is overdrawn'")
+    assert (said.code, second["gone"]) == (1, [saved["trace"]])
+    said = project.run("shrink", "--update", saved["trace"])
+    assert (said.code, (project.root / saved["trace"]).read_text()) == (2, text)
+    assert "b is overdrawn" in said.out + said.err
+
+
 def test_the_traces_of_other_scenarios_take_no_time(project, monkeypatch):
     night(project)
     monkeypatch.setattr("happysim.front.findings.replay", None)
