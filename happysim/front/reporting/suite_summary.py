@@ -12,8 +12,8 @@ from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.results import PropertyResult, ResultStatus, is_clean_sample
 from happysim.front.reporting.rows import Row
 from happysim.front.reporting.totals import Outcome
-from happysim.front.reporting.verdict_lines import name_width_of, named_lines
-from happysim.model.note import SampledBeyondBound
+from happysim.front.reporting.verdict_lines import name_width_of, named_lines, note_lines
+from happysim.model.note import Note, NoteKind, SampledBeyondBound
 from happysim.spec.partial_samples import partial_sample_of
 from happysim.spec.property import NO_RAISE, Sort
 from happysim.spec.report import Report
@@ -59,6 +59,8 @@ class _Suite:
     # The scenarios in which an exception has failed a member.
     raising: set[str] = field(default_factory=set)
     samples: list[Sample | None] = field(default_factory=list)
+    # Those of the members that have no line of their own.
+    hints: list[Note] = field(default_factory=list)
 
     def by_invariant(self, is_cut: bool) -> list[tuple[str, str, str]]:
         """Return the name, the results and the color of each invariant.
@@ -115,6 +117,9 @@ class SuiteSummary:
         details = (note.detail for note in result.verdict.notes)
         has_runs = result.verdict.unknown or any(isinstance(e, SampledBeyondBound) for e in details)
         suite.samples.append(row.sample if has_runs else None)
+        if result.status is ResultStatus.PASSED and not row.has_warning:
+            notes = report.notes_on(result.prop)
+            suite.hints += [note for note in notes if note.kind is NoteKind.HINT]
         suite.left_out.update(left_out_of(result.prop.scenario))
         scenario = result.prop.name.removeprefix(name).strip("[]") or str(report.scenario)
         suite.raising.update([scenario] if outcome == _RAISED else [])
@@ -146,6 +151,8 @@ class SuiteSummary:
                 lines += (
                     e for name, text in evidence for e in screen.wrapped(f"{name}: {text}", 4)
                 )
+            if not is_brief:
+                lines += note_lines(suite.hints, screen, is_verbose=False, indent=2)
             reporter.write(lines)
 
 
