@@ -202,12 +202,21 @@ def _explore_once(
     uses_tables = capabilities(bounds.by).uses_tables
     branches: dict[str, Arcs] = {}  # those that the handlers have taken, for coverage
     starts: list[World] = []
+    search_again = partial(search, properties=properties)
     with children_stopped(), watchdog, ExitStack() as stack:
         try:
             if bounds.coverage and uses_tables:
                 ownership = ownership_of(subject, subject.tables, properties)
                 stack.enter_context(tracing_handlers(subject.tables, ownership, branches))
-            report = _search(subject, properties, bounds, clocks)
+            with interruptible(math.inf), errors_traced(subject, bounds, search_again):
+                with external_nodes_used() as external_nodes:
+                    # The first attempt stops the clocks of connected objects. If one of them is
+                    # read, a second attempt follows.
+                    for attempt_bounds, attempt_progress in clocks:
+                        with clocks:
+                            report = search(subject, attempt_bounds, properties, attempt_progress)
+                            clocks.report = report
+                report = audited(report, external_nodes)
             starts = starts_of(report)
         except OutOfBudget:  # The watchdog has struck where the search could not catch it.
             if watchdog.ended is None:
@@ -231,23 +240,6 @@ def _explore_once(
     report = with_obstacle_notes(report, bounds.by)
     report = with_assumption(report, bounds)
     return with_ignored(report, bounds)
-
-
-def _search(
-    subject: Scenario, properties: Sequence[Property], bounds: Bounds, clocks: StoppedClocks
-) -> Report:
-    """Call `search`, and audit the external nodes that it has used.
-
-    The first attempt stops the `clocks` of connected objects. If one is read, a second follows.
-    """
-    search_again = partial(search, properties=properties)
-    with interruptible(math.inf), errors_traced(subject, bounds, search_again):
-        with external_nodes_used() as external_nodes:
-            for attempt_bounds, progress in clocks:
-                with clocks:
-                    report = search(subject, attempt_bounds, properties, progress)
-                    clocks.report = report
-        return audited(report, external_nodes)
 
 
 def _with_coverage(report: Report, subject: Scenario, branches: dict[str, Arcs] | None) -> Report:
