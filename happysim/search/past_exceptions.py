@@ -90,9 +90,21 @@ class FurtherSearches:
         """Make the searches, and return the first report with their findings."""
         # Under a call limit, each further hang would cost that long.
         may_go_on = _can_repeat(self._bounds.by) and self._scenario.call_seconds is None
-        if may_go_on and self._open():
+        if may_go_on and self._open() and self._is_worthwhile:
             self._make_searches()
         return self._report
+
+    @property
+    def _is_worthwhile(self) -> bool:
+        """Whether the searches may repay their cost.
+
+        With a real server they spend their share on the first runs. That is too much for only
+        `no_deadlock`, whose usual purpose is to run the assertions that have just failed.
+        """
+        programs = self._scenario.tables.programs
+        if programs is None or not programs.has_servers or self._share == 1:
+            return True
+        return not all(prop.is_of_deadlock for prop in self._open())
 
     def _make_searches(self) -> None:
         can = capabilities(self._bounds.by)
@@ -183,10 +195,10 @@ class FurtherSearches:
         """Return the bounds of a search that gets a `share` of the limits."""
         bounds, can = self._bounds, capabilities(self._bounds.by)
         states = bounds.max_worlds and _part(bounds.max_worlds, share, _STATES_MIN)
-        budget = bounds.budget and self._budget(share * bounds.budget.seconds)
+        budget = bounds.budget and _small_budget(share * bounds.budget.seconds)
         if not (states or budget or bounds.has_time_limit or can.is_sampling or can.is_simulated):
             if can.has_all_searches:
-                budget = self._budget(share * SECONDS)
+                budget = _small_budget(share * SECONDS)
             else:
                 states = _STATES_OF_PROGRAMS if self._scenario.tables.has_programs else _STATES
         seconds = bounds.seconds
@@ -195,15 +207,6 @@ class FurtherSearches:
             seconds = min(left, share * seconds) if bounds.has_time_limit else Turn(left)
         limits: dict[str, Any] = {"max_worlds": states, "seconds": seconds, "budget": budget}
         return replace(bounds, by=_smaller(bounds.by, share), coverage=False, **limits)
-
-    def _budget(self, seconds: float) -> FinalBudget:
-        """Return a budget of `seconds` of nominal CPU time for a further search."""
-        programs = self._scenario.tables.programs
-        if programs is not None and programs.has_servers:
-            # The work of a real server is not counted, so only the time can end such a search.
-            return FinalBudget(seconds, cpu_seconds=max(1.0, seconds))
-        cap = max(_CPU_SECONDS_MIN, CAP_FACTOR * SLOW_MODELS * seconds)
-        return FinalBudget(seconds, cpu_seconds=cap)
 
     def _join(self, first: Report, more: Report, verdicts: dict[Property, Verdict]) -> None:
         """Add to `first` the runs among `verdicts`, which are from the search of `more`."""
@@ -225,6 +228,13 @@ class FurtherSearches:
             seconds=first.seconds + more.seconds,
             **counts,
         )
+
+
+def _small_budget(seconds: float) -> FinalBudget:
+    """Return a budget of `seconds` of nominal CPU time, whose cap is smaller in proportion."""
+    return FinalBudget(
+        seconds, cpu_seconds=max(_CPU_SECONDS_MIN, CAP_FACTOR * SLOW_MODELS * seconds)
+    )
 
 
 def _has_run(verdict: Verdict) -> bool:

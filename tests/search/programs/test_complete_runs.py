@@ -37,6 +37,7 @@ from happysim.programs.states.fingerprinter import Fingerprinter
 from happysim.programs.states.live_steps import LiveSteps
 from happysim.sandbox import watchdog
 from happysim.search.checked_search import CheckedSearch
+from happysim.search.past_exceptions import FurtherSearches
 from happysim.search.programs import complete_runs
 from happysim.search.programs.complete_runs import CompleteRuns
 from happysim.search.programs.live_walk import LiveWalker
@@ -304,6 +305,24 @@ def counts_in_redis():
     store = connect()
     for _ in range(2):
         log.append((store.incr("count"), time.time()))
+
+
+def miscounts_in_redis():
+    assert connect().incr("count") == 1
+
+
+@needs_redis
+def test_with_a_server_only_an_invariant_is_searched_past_an_exception(monkeypatch):
+    def world():
+        clients = (program(name, miscounts_in_redis) for name in "ab")
+        return World.of(redis_server("cache"), *clients)
+
+    searched = []
+    monkeypatch.setattr(FurtherSearches, "_make_searches", lambda self: searched.append(True))
+    assert check(no_deadlock(world)).broken
+    assert not searched
+    assert check(always(world)(lambda _: True)).broken
+    assert searched
 
 
 @pytest.mark.slow
