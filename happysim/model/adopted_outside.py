@@ -204,7 +204,9 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
             self._outer.block(wait)
 
     def note_set_order(self) -> None:
-        self._assume(SET_ORDER_ASSUMED)
+        # A repeated call has been noted before, and a value has no host to search the stack for.
+        if self._asks_host:
+            self._assume(SET_ORDER_ASSUMED)
 
     @cached_property
     def _polling(self) -> Polling:
