@@ -23,7 +23,10 @@ class Checked(Protocol):
 
     name: str
     sort: Any
-    function: Any
+
+    @property
+    def function(self) -> Any:
+        """The user's function."""
 
     @property
     def is_of_liveness(self) -> bool:
