@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import re
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -90,7 +91,8 @@ program_ends = eventually(of_programs)(is_done)
 
 
 def fails(text):
-    return replay(loads(text), ROOT, Effort.FULL).broken
+    # The processes for other hash seeds would not see a patched `LEASE`.
+    return replay(replace(loads(text), hash_seeds=0), ROOT, Effort.FULL).broken
 
 
 def saved(prop, is_old, **options):
