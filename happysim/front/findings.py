@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from happysim.content.plain_text import count_of
-from happysim.errors import HappysimError
+from happysim.errors import HappysimError, ScheduleError
 from happysim.front.discovery.source_files import TRACE_FOLDER, trace_files
 from happysim.front.reporting.replay_text import verdict_of
 from happysim.front.reporting.reporter import Reporter, Shown
@@ -180,6 +180,9 @@ class Findings:
         """Add the findings of `series`, and save those without a trace. Shrink for `seconds`."""
         shown = [each for each in source.shown if isinstance(each.verdict, Broken) and each.trace]
         series.disregard(source.expected)
+        for each in shown:
+            assert isinstance(each.verdict, Broken)
+            series.add_shrunk(each.verdict)
         for finding in series.findings.values():
             entry = self._entry(finding, series, source)
             if finding.verdict is None or entry.is_known:
@@ -190,7 +193,11 @@ class Findings:
                 if is_same and kind_of_verdict(each.verdict) == finding.kind:
                     self._offer(entry, each, is_own=False)
             if entry.steps is None or len(finding.verdict.schedule) < entry.steps:
-                self._show(entry, finding, source, seconds)
+                try:
+                    self._show(entry, finding, source, seconds)
+                except ScheduleError as error:  # The other findings must still be listed.
+                    finding.verdict, step = None, str(error).partition("\n")[0]
+                    self.reporter.write([f"a run of {entry.name} did not replay ({step})"])
 
     def _entry(self, finding: Finding, series: Series, source: Source) -> Entry:
         """Return the entry of `finding`, to which it is added if it is new."""

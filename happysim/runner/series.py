@@ -15,6 +15,7 @@ from happysim.runner.seeded_jobs import (
     JobResult,
     decided_in,
     failures_in,
+    kind_of_verdict,
     open_in,
     with_job,
 )
@@ -120,6 +121,13 @@ class Series:
             self._disregarded.add(NO_RAISE)
         kept = (key for key in self.findings if key[1] not in self._disregarded)
         self.findings = {key: self.findings[key] for key in kept}
+
+    def add_shrunk(self, verdict: Broken) -> None:
+        """Add the shrunk counterexample `verdict`, if shrinking has led to another kind."""
+        failure = Failure(verdict.of, kind_of_verdict(verdict), verdict)
+        is_counted = verdict.of.name in self._counted
+        if is_counted and (JobOutcome.FOUND, verdict.of.name, failure.kind) not in self.findings:
+            self._add_failure(failure, 0)
 
     def take(self, job: Job, result: JobResult | JobError | Exception | str) -> bool:
         """Record how `job` has ended, which is `DIED` if it has no `result`.

@@ -8,6 +8,7 @@ from itertools import islice
 
 import pytest
 
+from happysim.errors import ScheduleError
 from happysim.runner import long_check, seeded_jobs
 
 MODEL = """
@@ -86,6 +87,16 @@ def test_the_trace_of_a_fixed_bug_is_neither_taken_for_another_nor_replaced_by_i
     said = project.run("shrink", "--update", saved["trace"])
     assert (said.code, (project.root / saved["trace"]).read_text()) == (2, text)
     assert "b is overdrawn" in said.out + said.err
+
+
+def test_a_run_that_does_not_replay_leaves_the_summary_whole(project, monkeypatch):
+    def fail(*given):
+        raise ScheduleError("step 3: not enabled here")
+
+    monkeypatch.setattr("happysim.front.findings.Findings._shrunk", fail)
+    said, result = night(project)
+    assert (said.code, len(result["findings"])) == (1, 2)
+    assert "did not replay (step 3" in said.err
 
 
 def test_the_traces_of_other_scenarios_take_no_time(project, monkeypatch):
