@@ -222,6 +222,9 @@ class Series:
             warnings.append(
                 Note(NoteKind.WARNING, text, "most jobs were cut", "", _MOSTLY_UNFINISHED)
             )
+        elif report.undecided and not (lost or report.runs or report.steps):
+            text = "the time ran out before the first run had ended; give the check more time"
+            warnings.append(Note(NoteKind.WARNING, text, "no run was made", "", _MOSTLY_UNFINISHED))
         return replace(report, verdicts=verdicts, warnings=tuple(warnings), jobs=totals)
 
 

@@ -106,7 +106,9 @@ class Follower(Server):
 
 
 @pytest.mark.slow
-def test_a_suite_gets_past_a_long_wait_of_threads_that_all_spin():
+def test_a_suite_gets_past_a_long_wait_of_threads_that_all_spin(monkeypatch):
+    # The confirmation with exact sleeps would take minutes of spinning.
+    monkeypatch.setattr("happysim.search.jobs.may_oversleep", lambda scenario: False)
     suite = suites.leader_election(
         lambda name, peers: program(name, Follower(), preemptions=1),
         leads="app.leads",
