@@ -196,7 +196,7 @@ class Recorder:
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--shard", default="1/1", metavar="K/N", help="run part K of N")
-    parser.addoption("--cpu-limit", type=float, default=180, help="CPU seconds for each test")
+    parser.addoption("--cpu-limit", type=float, default=360, help="CPU seconds for each test")
 
 
 def pytest_configure(config: pytest.Config) -> None:

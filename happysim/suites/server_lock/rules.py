@@ -56,8 +56,9 @@ class Rules:
 
     def stated(self, rule: Rule, scenario: Scenario) -> Any:
         """Return `rule` as a property over `scenario`, whose runs then count their handovers."""
-        if not SOMETIMES.is_on(scenario.function):
-            SOMETIMES.put(scenario.function, [Sometimes("handovers", self._has_held, 2)])
+        counted = SOMETIMES.of(scenario.function)
+        if not any(sometimes.name == "handovers" for sometimes in counted):
+            SOMETIMES.put(scenario.function, [Sometimes("handovers", self._has_held, 2), *counted])
         function = lambda world: rule.holds(world)  # noqa: E731, PLW0108 - methods take no attributes
         function.__name__, function.__doc__ = rule.name, rule.holds.__doc__
         return make_property(function, scenario, {}, rule.witness, self._past)

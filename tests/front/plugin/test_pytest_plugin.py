@@ -345,7 +345,7 @@ def test_a_trace_is_a_test_that_its_property_holds_now(
     [
         (("it is 2", "it is two"), ""),
         (("n < 2 or", "n < 4 or"), "tiny must be violated on this schedule, but is not"),
-        (("self.n += 1", "self.n += 2"), "line 8: replay diverged after `act a go`: a.n is now 2"),
+        (("self.n += 1", "self.n += 2"), "line 10: replay diverged after `act a go`: a.n is now 2"),
         (("    n: int = 0", "    m: int = 0\n    n: int = 0"), ""),
         (("    n: int = 0", "    n: float = 0.0"), "tiny is violated, but not as recorded"),
         (("def go", "def went"), "a no longer has the action go; it has went"),
