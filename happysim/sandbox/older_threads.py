@@ -1,7 +1,8 @@
 """Finds the threads that were running before a check, and the data that they share with it.
 
-No search schedules such a thread. It would act on the made-up states of runs, and they would wait
-for it in vain. So shared data that either side may change is an error before the first step.
+No search schedules such a thread. It would act on the made-up states of runs, and a run that
+waits for it would block forever. So shared data that either side may change is an error before the
+first step.
 """
 
 from __future__ import annotations
