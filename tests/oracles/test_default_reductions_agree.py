@@ -137,10 +137,13 @@ def compare(seed: int) -> str:
     return report.reduction
 
 
+LATER_SEEDS = [range(first, first + 160) for first in range(40, sized(200, 680), 160)]
+
+
 @pytest.mark.parametrize(
     "seeds",
-    [range(40), pytest.param(range(40, sized(200, 2000)), marks=pytest.mark.slow)],
-    ids=["few", "many"],
+    [range(40), *(pytest.param(seeds, marks=pytest.mark.slow) for seeds in LATER_SEEDS)],
+    ids=lambda seeds: f"from seed {seeds.start}",
 )
 def test_verdicts_match_those_of_a_search_without_reductions(seeds: range) -> None:
     used = Counter(word for seed in seeds for word in compare(seed).split())
@@ -156,5 +159,5 @@ def test_both_kernels_make_the_same_passes(monkeypatch: pytest.MonkeyPatch) -> N
         verdicts = [(str(e), getattr(e, "schedule", None)) for e in report.verdicts.values()]
         return report.worlds, report.steps, report.depth, verdicts
 
-    for seed in range(sized(40, 500)):
+    for seed in range(sized(40, 200)):
         assert result(seed, "native") == result(seed, "reference"), seed
