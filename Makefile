@@ -86,7 +86,7 @@ lock: $(NEEDS) ## Pin the development dependencies of pyproject.toml
 		--output-file $(LOCK) pyproject.toml
 
 # The scripts left out here have their own targets, or need inputs.
-NOT_BENCHMARKS := report_delay sampled night_variants verification mutation hazards shrunk_servers corpus%
+NOT_BENCHMARKS := core_faults report_delay sampled night_variants verification mutation hazards shrunk_servers corpus%
 BENCHMARKS := $(filter-out $(NOT_BENCHMARKS),$(sort $(basename $(notdir $(wildcard benchmarks/*.py)))))
 
 # The arguments of each script for `make bench`. With SIZE=full there are none, and it takes hours.
