@@ -273,7 +273,7 @@ class Host:
     def set_timer(self, name: str, data: Any, *, seconds: Delay) -> None: ...
 
     def set_timer(  # type: ignore[misc]
-        self, name: str, data: Any = ..., seconds: Any = ...
+        self, name: str, second: Any = ..., seconds: Any = ..., *, data: Any = ...
     ) -> None:
         """Set a one-shot timer, or reset it if it is already set. There are two forms::
 
@@ -294,15 +294,18 @@ class Host:
             ProtocolError: If the timer has no handler, or `seconds` is not a valid delay.
         """
         # The fast path, for a known timer with the default delay.
-        if data is ... and seconds is ... and name in self._site.timers and not self._closed:
+        has_only_name = second is ... and seconds is ... and data is ...
+        if has_only_name and name in self._site.timers and not self._closed:
             self._delays[name] = self._site.delays[name] = _DEFAULT_RANGE
             self._timers.add(name)
             return
         where = self._use("set_timer")
-        if seconds is ...:
-            # With two arguments, the second is the delay.
-            seconds = DEFAULT_DELAY if data is ... else data
-            data = ...
+        if data is not ...:
+            seconds = self._delay_beside_data(second, seconds)
+        elif seconds is ...:
+            seconds = DEFAULT_DELAY if second is ... else second
+        else:
+            data = second
         self._check_timer(name, where)
         timer = name if data is ... else self._timer_with(name, data, where)
         self._delays[timer] = self._site.delays[timer] = seconds_pair(seconds, where)
@@ -317,6 +320,15 @@ class Host:
             inspect.Parameter("data", inspect.Parameter.KEYWORD_ONLY, default=...),
         ]
     )
+
+    def _delay_beside_data(self, second: Any, seconds: Any) -> Any:
+        """Return the delay of a call of `set_timer` that has `data` as a keyword."""
+        if (second is ...) == (seconds is ...):
+            raise ProtocolError(
+                f"{self._use('set_timer')}: a timer with data needs a delay, and only one; call "
+                "set_timer(name, data, seconds=...)"
+            )
+        return seconds if second is ... else second
 
     def _timer_with(self, name: str, data: Any, where: str) -> str:
         """Return the timer called `name` that carries `data`."""

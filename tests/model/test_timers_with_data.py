@@ -217,3 +217,29 @@ def test_a_timer_travels_between_processes_with_its_data() -> None:
     timer = DataTimer("lease", (Name, "n1"))
     copy = pickle.loads(pickle.dumps(timer))
     assert (copy, copy.name, copy.data) == (timer, "lease", (Name, "n1"))
+
+
+def expiries_after(start, run) -> list[int]:
+    """Return the jobs that have expired in `run`, for a node whose `on_start` is `start`."""
+
+    class Starting(Scheduler):
+        def on_start(self, host: Host) -> None:
+            start(host)
+
+    return run(lambda: World.of(Starting("s")))
+
+
+def searched(scenario) -> list[int]:
+    return scenario().after(FIRST)["s"].expired
+
+
+def simulated(scenario) -> list[int]:
+    return Simulation(scenario()).run(3).world["s"].expired
+
+
+@pytest.mark.parametrize("run", [searched, simulated])
+def test_data_may_be_a_keyword_but_needs_a_delay(run) -> None:
+    assert expiries_after(lambda host: host.set_timer("lease", 2, data=Job(1)), run) == [1]
+    assert expiries_after(lambda host: host.set_timer("lease", data=Job(1), seconds=2), run) == [1]
+    with pytest.raises(ProtocolError, match="a timer with data needs a delay"):
+        expiries_after(lambda host: host.set_timer("lease", data=7), run)

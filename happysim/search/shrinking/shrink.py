@@ -86,7 +86,8 @@ def shrink(
             large state counts as several.
         prove_by: A search strategy, such as `smt()`, to try if that search was not exhaustive.
         effort_max: The most steps to replay. If that is not enough, the result is the best
-            schedule so far, and its `minimal` is false.
+            schedule so far, and its `minimal` is false. It does not limit the work on a shorter
+            run that `prove_worlds` finds, or that of `shrink_in_time`.
         seconds: A wall-clock limit. If it is reached, the result is the best schedule so far, and
             its `notes` say so.
         quick: End each costly pass soon after its last gain, as `happysim check` and pytest do.

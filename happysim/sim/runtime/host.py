@@ -303,16 +303,19 @@ class LiveHost(Host):
     # -- timers ----------------------------------------------------------------------------------
 
     def set_timer(  # type: ignore[override]
-        self, name: str, data: Any = ..., seconds: Any = ...
+        self, name: str, second: Any = ..., seconds: Any = ..., *, data: Any = ...
     ) -> None:
         """Set the timer `name` to fire once, after `seconds` on this node's clock."""
         if not self.is_open:
             self._use("set_timer")
         timer = name
-        if seconds is ...:
-            seconds = 1.0 if data is ... else data
-        elif data is not ...:
+        if data is not ...:
+            seconds = self._delay_beside_data(second, seconds)
             timer = self._timer_with(name, data, self._use("set_timer"))
+        elif seconds is ...:
+            seconds = 1.0 if second is ... else second
+        elif second is not ...:
+            timer = self._timer_with(name, second, self._use("set_timer"))
         try:
             given, low, span = self._last_plans[name]
         except (KeyError, TypeError):
