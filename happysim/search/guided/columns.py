@@ -1,9 +1,24 @@
 """Splits a local state into the processes and fields of its protocol, in any style of model.
 
 A *part* is one process of the protocol, and a *column* is one of its fields. A plain node is one
-part. The attributes of an adopted object are columns of their own, as are the keys of an external
-node's view and disk. A model in one node has a part for each index of its per-process lists and
-dicts, and one more for the other fields.
+part. Two types of field are split into *pieces*, each of which is a column:
+
+- An *opened* field holds an adopted object, or the view or disk of an external node. Its pieces are
+  the attributes or the keys.
+- A *table* is a list or dict with an entry for each process, in a model that is all in one node.
+  Each of its keys is a part, and the node's other fields are one more.
+
+`Columns.split` runs for every new local state, so it returns only a flat tuple of values.
+`Columns.layout` runs once for all states with the same pieces, and gives each column's position in
+that tuple. Both rely on this order: first every field, whole, and then the pieces of the split
+fields, field by field. History variables count as the first fields. For example::
+
+    fields      term=[1, 2], elections=9, role=["x", "y"]
+    values      [1, 2], 9, ["x", "y"], 1, 2, "x", "y"
+    positions   the node: elections 1;  process 0: term 3, role 5;  process 1: term 4, role 6
+
+All values are frozen: a list is `(list, *items)`, a record is `(its class, *fields)`, and a dict is
+`(dict, key, value, key, value, ...)`. See `content/freeze.py`.
 """
 
 from __future__ import annotations
@@ -18,7 +33,16 @@ from happysim.content.snapshots.attributes import attributes
 from happysim.content.unordered_dict import UnorderedDict
 from happysim.model.node import Node
 from happysim.search.guided.checker import Reads
-from happysim.search.guided.values import DICT, LIST, TUPLE, Numbers, Values, labels_of
+from happysim.search.guided.values import (
+    ATOM,
+    DICT,
+    LIST,
+    TUPLE,
+    Numbers,
+    Values,
+    items_of,
+    labels_of,
+)
 from happysim.step.local_step import NodeState
 
 # A list or a dict with more keys than this stays one column.
@@ -26,30 +50,52 @@ _KEYS_MAX = 16
 
 
 class Source(NamedTuple):
-    """A column: its `number`, the `sort` of its integers, and the `place` of its value.
+    """A column, and where its value is. The native kernel reads these fields in this order.
 
-    It `is_core` if it is durable, adopted or read by a property, or if nothing is durable.
+    Attributes:
+        number: Identifies the column. It is the same in all peers.
+        sort: Integers are compared only with those of the same sort; see `values.Shape`.
+        position: The index of its value in the values from `Columns.split`.
+        is_core: True if its field is durable, opened or read by a property, or if the node is
+            external or has no durable field.
     """
 
     number: int
     sort: int
-    place: int
+    position: int
     is_core: bool
 
 
-# The kind and the sorted columns of each part. Parts of one kind are peers.
+# For each part: the number of its kind, and its sorted columns. Parts of one kind are peers.
 Layout = list[tuple[int, list[Source]]]
 
 
+class _Part(NamedTuple):
+    """Identifies a part of a node: the process with this `key` in tables, or the node itself."""
+
+    kind: int
+    key: Hashable = None
+
+
 class _Table(NamedTuple):
-    """A field with an entry for each process. The entries are split if `labels` names theirs."""
+    """A field with an entry for each process. `keys` is a range for a list.
+
+    If there are `labels`, each entry is a record with those fields, and each of them is a piece.
+    """
 
     keys: Sequence[Any]
     labels: tuple[str, ...]
 
 
+class _Opened(NamedTuple):
+    """The pieces of an opened field. It has none if it cannot be split."""
+
+    names: tuple[Any, ...]
+    values: tuple[Frozen, ...]
+
+
 class Columns:
-    """Splits the local states of nodes. `kinds` has the classes that each node can have, by slot.
+    """Splits the local states of nodes. `classes` has the classes that each node can have, by slot.
 
     `first` is the initial state of the only node, if the model is in one node.
     """
@@ -58,97 +104,132 @@ class Columns:
 
     def __init__(
         self,
-        kinds: dict[int, list[type[Node]]],
+        classes: dict[int, list[type[Node]]],
         reads: Reads,
         values: Values,
         first: NodeState | None,
     ) -> None:
-        self._kinds, self._reads, self._values = kinds, reads, values
-        self._layouts, self._columns, self._parts = Numbers(), Numbers(), Numbers()
-        self._opened: dict[Frozen, tuple[tuple[Any, ...], ...]] = {}
+        self._classes = classes
+        self._reads = reads
+        self._values = values
+        # A layout's key is a node's class, with the index and the pieces' names of opened fields.
+        self._layout_numbers = Numbers()
+        self._column_numbers = Numbers()
+        # The key of a kind of part is the base class of some nodes, or the keys of some tables.
+        self._kind_numbers = Numbers()
+        self._opened: dict[Frozen, _Opened] = {}
         self._tables = {} if first is None else self._tables_in(first.past + first.fields)
-        # The heads of the frozen values that were found to hold no adopted object.
-        self._plain: set[Any] = set()
+        # The classes of frozen values that are known not to be adopted objects.
+        self._plain_classes: set[Any] = set()
 
-    def family(self, kind: type[Node]) -> int:
-        """Return a number that `kind` shares with the classes of its peers.
+    def family(self, node_class: type[Node]) -> int:
+        """Return the kind of part that `node_class` shares with the classes of its peers.
 
         Those have a common base that is the class of some node, or the base of an external node.
         """
-        if kind.happysim_external:
-            return self._parts[kind.__mro__[1]]
-        used = [each for kinds in self._kinds.values() for each in kinds]
-        return self._parts[next(each for each in reversed(kind.__mro__) if each in used)]
+        if node_class.happysim_external:
+            return self._kind_numbers[node_class.__mro__[1]]
+        in_use = [used for classes in self._classes.values() for used in classes]
+        oldest_base = next(base for base in reversed(node_class.__mro__) if base in in_use)
+        return self._kind_numbers[oldest_base]
 
-    def split(self, kind: type[Node], state: NodeState) -> tuple[int, tuple[Frozen, ...]]:
+    def split(self, node_class: type[Node], state: NodeState) -> tuple[int, tuple[Frozen, ...]]:
         """Return the number of the layout of `state`, and its values: the fields, then pieces."""
-        content = fields = state.past + state.fields
-        key: tuple[Any, ...] = (kind,)
-        tables, plain, is_external = self._tables, self._plain, kind.happysim_external
-        for index, value in enumerate(fields):
+        values = fields = state.past + state.fields
+        opened_names: tuple[tuple[int, tuple[Any, ...]], ...] = ()
+        tables, plain_classes = self._tables, self._plain_classes
+        is_external = node_class.happysim_external
+        for index, field in enumerate(fields):
             if index in tables:
-                content += _entries(value, tables[index])
-            elif type(value) is tuple and value and (is_external or value[0] not in plain):
-                if is_external or hasattr(value[0], "happysim_parts"):
-                    names, held = self._opened.get(value) or self._open(value)
-                    key, content = (*key, (index, names)), content + held
+                values += _table_pieces(field, tables[index])
+            elif type(field) is tuple and field and (is_external or field[0] not in plain_classes):
+                if is_external or hasattr(field[0], "happysim_parts"):
+                    opened = self._opened.get(field) or self._open(field)
+                    opened_names += ((index, opened.names),)
+                    values += opened.values
                 else:
-                    plain.add(value[0])
-        return self._layouts[key], content
+                    plain_classes.add(field[0])
+        return self._layout_numbers[node_class, opened_names], values
 
     def layout(self, number: int) -> Layout:
         """Return the layout with a `number` from `split`."""
-        kind, *pieces = self._layouts.by_number[number]
-        family, opened = self.family(kind), dict(pieces)
+        node_class, opened_names = self._layout_numbers.by_number[number]
+        opened = dict(opened_names)
+        node = _Part(self.family(node_class))
         pasts = [f"past {index}" for index in range(self._reads.pasts)]
-        names = (*pasts, *kind.happysim_fields)
-        durable = (False,) * len(pasts) + kind.happysim_durable
-        slots = [slot for slot, kinds in self._kinds.items() if kind in kinds]
-        core = {index for slot in slots for index in self._reads.fields[slot]}.union(opened)
-        parts: dict[tuple[int, Hashable], list[Source]] = {(family, None): []}
-        places = count(len(names))
+        names = (*pasts, *node_class.happysim_fields)
+        piece_positions = count(len(names))
+        parts: dict[_Part, list[Source]] = {node: []}
         for index, name in enumerate(names):
-            is_core = index in core or durable[index] or not any(durable) or kind.happysim_external
-            found = [((family, None), name, index)]
-            if table := self._tables.get(index):
-                paths = [f"{name}.{label}" for label in table.labels] or [name]
-                own = self._parts[table.keys]
-                found = [((own, key), path, next(places)) for key in table.keys for path in paths]
-            elif opened.get(index):
-                found = [((family, None), f"{name}.{each}", next(places)) for each in opened[index]]
-            if name not in kind.happysim_hidden:
-                for part, path, place in found:
-                    column, sort = self._columns[family, path], self._values.sort(path)
-                    parts.setdefault(part, []).append(Source(column, sort, place, bool(is_core)))
-        return [(part[0], sorted(columns)) for part, columns in parts.items()]
+            if index in self._tables:
+                pieces = self._table_columns(name, self._tables[index])
+            else:
+                pieces = [(node, f"{name}.{piece}") for piece in opened.get(index, ())]
+            # The pieces of a hidden field take up positions too, because `split` includes them.
+            columns = [(part, path, next(piece_positions)) for part, path in pieces]
+            if name in node_class.happysim_hidden:
+                continue
+            if not pieces:
+                columns = [(node, name, index)]
+            is_core = index in opened or self._is_core(node_class, index)
+            for part, path, position in columns:
+                column = self._column_numbers[node.kind, path]
+                source = Source(column, self._values.sort(path), position, is_core)
+                parts.setdefault(part, []).append(source)
+        return [(part.kind, sorted(sources)) for part, sources in parts.items()]
 
-    def _open(self, value: Any) -> tuple[tuple[Any, ...], ...]:
-        """Return the names and the values in an adopted object, or in an external node's dict."""
-        pairs = list(attributes(value, self.masks_readings) or ())
-        if value[0] is dict and len(value) <= 1 + 2 * _KEYS_MAX:
-            pairs = list(zip(value[1::2], value[2::2], strict=True))
-        made = self._opened[value] = tuple(zip(*pairs, strict=True)) or ((), ())
-        return made
+    def _table_columns(self, name: str, table: _Table) -> list[tuple[_Part, str]]:
+        """Return the part and path of each piece of a table, in the order of `_table_pieces`."""
+        kind = self._kind_numbers[table.keys]
+        paths = [f"{name}.{label}" for label in table.labels] or [name]
+        return [(_Part(kind, key), path) for key in table.keys for path in paths]
+
+    def _is_core(self, node_class: type[Node], index: int) -> bool:
+        """Return `Source.is_core` for the field at `index`, if that is not opened."""
+        is_durable = (False,) * self._reads.pasts + node_class.happysim_durable
+        if is_durable[index] or not any(is_durable) or node_class.happysim_external:
+            return True
+        slots = [slot for slot, classes in self._classes.items() if node_class in classes]
+        return any(index in self._reads.fields[slot] for slot in slots)
+
+    def _open(self, field: Any) -> _Opened:
+        """Split an adopted object or an external node's dict, and cache the result."""
+        pieces = list(attributes(field, self.masks_readings) or ())
+        if field[0] is dict and len(field) <= 1 + 2 * _KEYS_MAX:
+            pieces = list(items_of(field))
+        names, values = zip(*pieces, strict=True) if pieces else ((), ())
+        opened = self._opened[field] = _Opened(names, values)
+        return opened
 
     def _tables_in(self, fields: Sequence[Any]) -> dict[int, _Table]:
-        """Return those of the initial `fields` that have an entry for every process, by index.
+        """Return the tables among the initial `fields`, by index.
 
-        Such a list or dict has the same keys as another field, or else it holds records.
+        A list or dict counts as one if another field has the same keys, or if it holds records.
         """
-        found = {}
-        for index, value in enumerate(map(_unwrapped, fields)):
-            category = self._values.category(value)
-            if category in (DICT, LIST, TUPLE):
-                keys = value[-2:0:-2][::-1] if category == DICT else range(len(value) - 1)
-                if 2 <= len(keys) <= _KEYS_MAX:
-                    is_split = self._values.category(value[-1])
-                    found[index] = _Table(keys, labels_of(value[-1][0]) if is_split else ())
-        shared = Counter(each.keys for each in found.values())
-        return {
-            index: _Table(keys, () if shared[keys] > 1 else labels)
-            for index, (keys, labels) in found.items()
-            if shared[keys] > 1 or labels
-        }
+        candidates: dict[int, _Table] = {}
+        for index, field in enumerate(map(_unwrapped, fields)):
+            keys = self._keys_of(field)
+            if 2 <= len(keys) <= _KEYS_MAX:
+                last_entry = field[-1]
+                is_atom = self._values.category(last_entry) == ATOM
+                candidates[index] = _Table(keys, () if is_atom else labels_of(last_entry[0]))
+        fields_with_keys = Counter(table.keys for table in candidates.values())
+        tables = {}
+        for index, table in candidates.items():
+            if fields_with_keys[table.keys] > 1:
+                tables[index] = _Table(table.keys, labels=())
+            elif table.labels:
+                tables[index] = table
+        return tables
+
+    def _keys_of(self, field: Any) -> Sequence[Any]:
+        """Return the keys of a frozen dict or the indexes of a sequence. Others have none."""
+        category = self._values.category(field)
+        if category == DICT:
+            return tuple(key for key, _ in items_of(field))
+        if category in (LIST, TUPLE):
+            return range(len(field) - 1)
+        return ()
 
 
 def _unwrapped(value: Any) -> Any:
@@ -156,21 +237,30 @@ def _unwrapped(value: Any) -> Any:
     return value[1] if type(value) is tuple and value and value[0] is UnorderedDict else value
 
 
-def _entries(value: Any, table: _Table) -> tuple[Frozen, ...]:
-    """Return the entries of `value` at the keys of `table`, or their fields; None if missing."""
+def _table_pieces(field: Any, table: _Table) -> tuple[Frozen, ...]:
+    """Return the entry of `field` for each key of `table`, or each of the entry's own fields.
+
+    The field may have changed in any way since the initial state, but the number of pieces must
+    not. So a missing piece is None, and an entry at another key is left out.
+    """
     keys, labels = table
-    value = _unwrapped(value) if type(value) is tuple else ()
-    found: tuple[Any, ...]
+    field = _unwrapped(field) if type(field) is tuple else ()
+    entries: tuple[Any, ...]
     if type(keys) is range:
-        found = value[1:]
-        if len(found) != len(keys):
-            found = (*found, *[None] * len(keys))[: len(keys)]
-    elif value[1::2] == keys and len(value) % 2:
-        found = value[2::2]
+        entries = field[1:]
+        if len(entries) != len(keys):
+            padded = entries + (None,) * len(keys)
+            entries = padded[: len(keys)]
+    elif field[1::2] == keys and len(field) == 1 + 2 * len(keys):
+        # The usual case needs no lookup: a dict that still has the same keys in the same order.
+        entries = field[2::2]
     else:
-        found = tuple(map(dict(zip(value[-2:0:-2], value[::-2], strict=False)).get, keys))
+        entries = tuple(map(dict(items_of(field)).get, keys))
     if not labels:
-        return found
-    width, empty = len(labels) + 1, (None,) * len(labels)
-    rows = (each[1:] if type(each) is tuple and len(each) == width else empty for each in found)
-    return tuple([each for row in rows for each in row])
+        return entries
+    record_length = 1 + len(labels)
+    pieces: tuple[Frozen, ...] = ()
+    for entry in entries:
+        is_record = type(entry) is tuple and len(entry) == record_length
+        pieces += entry[1:] if is_record else (None,) * len(labels)
+    return pieces

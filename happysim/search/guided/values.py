@@ -142,7 +142,7 @@ class Values:
         if category == ATOM:
             return Name if self.atom(value).is_masked else value
         if category in (SET, DICT):
-            items = _pairs(value) if category == DICT else zip(value[1:])
+            items = items_of(value) if category == DICT else zip(value[1:])
             # Sorted, so that the order does not depend on node names.
             shapes = sorted(self._flatten_item(each, sort) for each in items)
             integers += (each for shape in shapes for each in shape.integers)
@@ -216,7 +216,7 @@ class Values:
             mine, theirs = set(one[1:]), set(other[1:])
             return (LESS if theirs - mine else 0) | (GREATER if mine - theirs else 0)
         if category == DICT:
-            left, right = dict(_pairs(one)), dict(_pairs(other))
+            left, right = dict(items_of(one)), dict(items_of(other))
             orders = (self._progress(left.get(key), right.get(key)) for key in left | right)
             return reduce(or_, orders, EQUAL)
         pairs = [(a, b) for a, b in zip(one[1:], other[1:], strict=False) if a != b]
@@ -255,7 +255,7 @@ def labels_of(kind: Any) -> tuple[str, ...]:
     return tuple(getattr(kind, "_fields", getattr(kind, "__dataclass_fields__", ())))
 
 
-def _pairs(value: Any) -> zip[tuple[Any, Any]]:
+def items_of(value: Any) -> zip[tuple[Any, Any]]:
     """Return the items of a frozen dict, without the factory of a `defaultdict`."""
     first = 2 - len(value) % 2
     return zip(value[first::2], value[first + 1 :: 2], strict=True)
