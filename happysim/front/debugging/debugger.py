@@ -5,12 +5,12 @@ from __future__ import annotations
 import pdb
 import sys
 import traceback
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, ExitStack, closing, contextmanager, nullcontext
 from importlib import import_module
 from itertools import takewhile
 from types import FrameType, TracebackType
-from typing import Any
+from typing import Any, NamedTuple
 
 from happysim.content.overriding import overriding
 from happysim.content.plain_text import plain
@@ -24,7 +24,10 @@ from happysim.search.schedule import Run
 from happysim.spec.assertions import explanation
 from happysim.spec.property import Property
 
-_Trace = Callable[[FrameType, str, Any], Any]
+# A function for `sys.settrace`. It returns the trace function for the rest of the frame, or None.
+_Trace = Callable[[FrameType, Any, Any], Any]
+# Frames with their line numbers, the outermost first.
+_Stack = list[tuple[FrameType, int]]
 
 
 class NoCodeInStep(HappysimError):
@@ -32,29 +35,27 @@ class NoCodeInStep(HappysimError):
 
 
 class _Tracer:
-    """Calls `event` for trace events in the user's frames, while a run is re-executed.
+    """An `Observer` of a repeated run that calls `on_event` for trace events in the user's frames.
 
-    It chains to the existing trace function, which preempts threads.
+    `step` and `part` say what is running.
     """
 
     def __init__(self, run: Run, prop: Property | None, tap: OutputTap) -> None:
-        self.run, self.tap, self.step, self.part = run, tap, 0, Part.HANDLER
-        tables: Any = run.worlds[0].tables
-        classes = [kind for each in run.worlds[0].node_classes.values() for kind in each]
-        functions = () if prop is None else (prop.function, prop.scenario.function)
-        self.ownership = Ownership.of(*functions, *classes)
-        if tables.programs:
-            for cache in tables.programs.caches.values():
-                self.ownership |= cache.config.ownership
+        self.run = run
+        self.tap = tap
+        self.step = 0
+        self.part = Part.HANDLER
+        self.ownership = _ownership_in(run, prop)
 
-    def event(self, frame: FrameType, event: str, argument: Any) -> None:
+    def on_event(self, frame: FrameType, event: str, argument: Any) -> None:
+        """Handle an event of `sys.settrace` in a `frame` of the user's code."""
         raise NotImplementedError
 
     @property
     def stops_at_breakpoints(self) -> bool:
         return False
 
-    def is_own(self, frame: FrameType) -> bool:
+    def is_user_frame(self, frame: FrameType) -> bool:
         return self.ownership.of_frame(frame) in (Owner.USER, Owner.PROTOCOL)
 
     def during(self, step: int, part: Part) -> AbstractContextManager[None]:
@@ -62,34 +63,64 @@ class _Tracer:
 
     @contextmanager
     def _tracing(self, step: int, part: Part) -> Iterator[None]:
-        self.step, self.part, before = step, part, sys.gettrace()
+        self.step, self.part = step, part
+        previous_trace = sys.gettrace()
         with self.tap.recording(step, self.stops_at_breakpoints):
-            sys.settrace(self._beside(None))
+            sys.settrace(self._trace_function(chained=None))
             try:
                 yield
             finally:
-                sys.settrace(before)
+                sys.settrace(previous_trace)
 
     def on_thread(self) -> None:
-        # The thread sets its own trace function after this call, so wait for the user's code.
-        def attach(frame: FrameType, event: str, argument: Any) -> None:
-            if event == "call" and self.is_own(frame):
+        """Trace the calling thread of a program, from its first call of the user's code on.
+
+        After this returns, the thread installs the trace function that preempts it, which would
+        replace ours. So a profile function, which is independent of it, waits to install ours.
+        """
+
+        def install_in_user_code(frame: FrameType, event: str, argument: Any) -> None:
+            if event == "call" and self.is_user_frame(frame):
                 sys.setprofile(None)
-                sys.settrace(self._beside(sys.gettrace()))
-                frame.f_trace = self._beside(frame.f_trace)
+                sys.settrace(self._trace_function(chained=sys.gettrace()))
+                # `settrace` affects only later calls, and this frame has begun already.
+                frame.f_trace = self._trace_function(chained=frame.f_trace)
 
-        sys.setprofile(attach)
+        sys.setprofile(install_in_user_code)
 
-    def _beside(self, other: Any) -> _Trace:
+    def _trace_function(self, chained: _Trace | None) -> _Trace:
+        """Return a trace function that passes each event to `chained`, and then to `on_event`.
+
+        Python has one trace function for a thread and one for each frame, and the scheduler needs
+        both to preempt a program's threads. So ours must call the one that it replaces.
+        """
+
         def trace(frame: FrameType, event: str, argument: Any) -> _Trace | None:
-            inner: _Trace | None = other and other(frame, event, argument)
-            if not self.is_own(frame):
-                return inner
+            chained_for_frame: _Trace | None = None
+            if chained is not None:
+                chained_for_frame = chained(frame, event, argument)
+            if not self.is_user_frame(frame):
+                return chained_for_frame
             if self.tap.is_recording:
-                self.event(frame, event, argument)
-            return self._beside(inner) if event == "call" else trace
+                self.on_event(frame, event, argument)
+            if event == "call":
+                return self._trace_function(chained=chained_for_frame)
+            return trace
 
         return trace
+
+
+def _ownership_in(run: Run, prop: Property | None) -> Ownership:
+    """Return which code counts as the user's in `run`: that of `prop`, its nodes and programs."""
+    world = run.worlds[0]
+    node_classes = [kind for classes in world.node_classes.values() for kind in classes]
+    functions = () if prop is None else (prop.function, prop.scenario.function)
+    ownership = Ownership.of(*functions, *node_classes)
+    programs: Any = world.tables.programs
+    if programs:
+        for cache in programs.caches.values():
+            ownership |= cache.config.ownership
+    return ownership
 
 
 class _Debugger(pdb.Pdb):
@@ -99,13 +130,13 @@ class _Debugger(pdb.Pdb):
     # What to print before the next stop.
     heading = ""
 
-    def __init__(self, is_own: Callable[[FrameType], bool]) -> None:
+    def __init__(self, is_user_frame: Callable[[FrameType], bool]) -> None:
         super().__init__(nosigint=True)
-        self._is_own = is_own
+        self._is_user_frame = is_user_frame
         self.reset()
 
     def stop_here(self, frame: FrameType) -> bool:
-        return not self._continues and self._is_own(frame) and super().stop_here(frame)
+        return not self._continues and self._is_user_frame(frame) and super().stop_here(frame)
 
     def set_continue(self) -> None:
         self.set_step()  # Forgets the frame of an earlier `next`.
@@ -127,36 +158,61 @@ class _Debugger(pdb.Pdb):
 
 
 class _Stop(_Tracer):
-    """Opens pdb at the first line of the user's code in the step numbered `first`."""
+    """Opens pdb at the first line of the user's code in the step numbered `target`.
 
-    def __init__(self, run: Run, prop: Property, tap: OutputTap, first: int) -> None:
+    From then on pdb gets every event, so the user can go on into later steps.
+    """
+
+    def __init__(self, run: Run, prop: Property, tap: OutputTap, target: int) -> None:
         super().__init__(run, prop, tap)
-        self.first, self._headed = first, -1
-        self.debugger = _Debugger(self.is_own)
-        # A step of a program may only make a task ready, which then runs in a later step.
-        self._is_of_program = False
+        self.target = target
+        self.debugger = _Debugger(self.is_user_frame)
+        self._step_of_heading: int | None = None
+        # False until the target step has begun.
+        self._target_runs_program = False
 
     def during(self, step: int, part: Part) -> AbstractContextManager[None]:
-        self._is_of_program |= step == self.first and part is Part.PROGRAM
+        if step == self.target and part is Part.PROGRAM:
+            self._target_runs_program = True
         return super().during(step, part)
 
     @property
     def stops_at_breakpoints(self) -> bool:
-        return self.step >= self.first
+        return self.step >= self.target
 
-    def event(self, frame: FrameType, event: str, argument: Any) -> None:
-        debugger = self.debugger
-        if not debugger.has_stopped:
-            is_handler = self.step == self.first and self.part is Part.HANDLER
-            if not (is_handler or (self._is_of_program and self.part is Part.PROGRAM)):
+    def on_event(self, frame: FrameType, event: str, argument: Any) -> None:
+        if not self.debugger.has_stopped:
+            if not self._has_reached_target():
                 return
-            debugger.botframe = [each for each, _ in traceback.walk_stack(frame)][-1]
-        if self._headed != self.step:
-            what = self.run.schedule[self.step - 1] if self.step else "the initial state"
-            self._headed, debugger.heading = self.step, plain(f"step {self.step}: {what}")
-            if not debugger.has_stopped and self.step != self.first:
-                debugger.heading = f"step {self.first} runs none of your code\n{debugger.heading}"
-        debugger.trace_dispatch(frame, event, argument)
+            # pdb shows the stack down to `botframe`. It would guess that from the first call event.
+            self.debugger.botframe = _outermost(frame)
+        if self._step_of_heading != self.step:
+            self._step_of_heading = self.step
+            self.debugger.heading = self._heading()
+        self.debugger.trace_dispatch(frame, event, argument)
+
+    def _has_reached_target(self) -> bool:
+        """Return whether the first stop belongs in the code that is running."""
+        if self.part is Part.PROGRAM:
+            # The target step may only make a task ready, which then runs in a later step.
+            return self._target_runs_program
+        return self.part is Part.HANDLER and self.step == self.target
+
+    def _heading(self) -> str:
+        heading = plain(f"step {self.step}: {_step_text(self.run, self.step)}")
+        if not self.debugger.has_stopped and self.step != self.target:
+            return f"step {self.target} runs none of your code\n{heading}"
+        return heading
+
+
+def _outermost(frame: FrameType) -> FrameType:
+    while frame.f_back is not None:
+        frame = frame.f_back
+    return frame
+
+
+def _step_text(run: Run, step: int) -> str:
+    return str(run.schedule[step - 1]) if step else "the initial state"
 
 
 def debug_step(run: Run, prop: Property, tap: OutputTap, step: int) -> None:
@@ -170,9 +226,9 @@ def debug_step(run: Run, prop: Property, tap: OutputTap, step: int) -> None:
         repetition.repeat()
     tap.take()
     if not stop.debugger.has_stopped:
-        what = run.schedule[step - 1] if step else "the initial state"
+        text = _step_text(run, step)
         raise NoCodeInStep(
-            f"--pdb {step}: none of your code runs in step {step} ({what}); choose a step that "
+            f"--pdb {step}: none of your code runs in step {step} ({text}); choose a step that "
             "calls a handler or resumes a script or program"
         )
 
@@ -188,22 +244,37 @@ class _LastFrames(_Tracer):
         self.error = None
         return super().during(step, part)
 
-    def event(self, frame: FrameType, event: str, argument: Any) -> None:
+    def on_event(self, frame: FrameType, event: str, argument: Any) -> None:
         if self.part is Part.PROPERTY and _explains_an_assertion(frame):
             return
-        if event == "exception":
-            if self.part is not Part.PROGRAM:  # A program's instance records its own exception.
-                self.error = argument[1]
+        is_program = self.part is Part.PROGRAM
+        # A program's instance records its own exception.
+        if event == "exception" and not is_program:
+            _, self.error, _ = argument
         # A handler or property returns last. In a program, the innermost coroutine is what waits.
-        elif event == ("line" if self.part is Part.PROGRAM else "return"):
-            outer = (each for each, _ in traceback.walk_stack(frame.f_back))
+        elif event == ("line" if is_program else "return"):
+            callers = (caller for caller, _ in traceback.walk_stack(frame.f_back))
             self.frame = frame
-            self.callers = tuple(takewhile(self.is_own, outer))
+            self.callers = tuple(takewhile(self.is_user_frame, callers))
+
+    def stack(self) -> _Stack:
+        """Return the recorded stack, which is empty if none of the user's code has run."""
+        if self.frame is None:
+            return []
+        return [(frame, frame.f_lineno) for frame in (*reversed(self.callers), self.frame)]
 
 
 def _explains_an_assertion(frame: FrameType) -> bool:
     """Return whether `frame` runs only because we re-evaluate a failed assertion to explain it."""
-    return any(each.f_globals is vars(explanation) for each, _ in traceback.walk_stack(frame))
+    stack = traceback.walk_stack(frame)
+    return any(caller.f_globals is vars(explanation) for caller, _ in stack)
+
+
+class Failure(NamedTuple):
+    """How a run ended: its final exception, if any, and the `traceback` of `post_mortem`."""
+
+    error: BaseException | None
+    traceback: TracebackType | None
 
 
 @contextmanager
@@ -213,51 +284,76 @@ def post_mortem(run: Run, prop: Property | None) -> Iterator[TracebackType | Non
     If the run ends with an exception, that is its traceback. Otherwise it is the code that has run
     last: the property's predicate, or else a handler or program.
     """
-    with repeated_failure(run, prop) as (_, found):
-        yield found
+    with repeated_failure(run, prop) as failure:
+        yield failure.traceback
 
 
 @contextmanager
-def repeated_failure(
-    run: Run, prop: Property | None
-) -> Iterator[tuple[BaseException | None, TracebackType | None]]:
-    """Repeat `run`, and yield its final exception or None, and a traceback as `post_mortem`."""
-    with ExitStack() as ends:
+def repeated_failure(run: Run, prop: Property | None) -> Iterator[Failure]:
+    """Repeat `run` without output, and yield its `Failure`.
+
+    Its programs and scripts stay alive until the block ends, so that their frames can be inspected.
+    """
+    with ExitStack() as cleanup:
         with OutputTap() as tap:
-            last = _LastFrames(run, prop, tap)
-            repetition = Repetition(run, prop, last)
-            ends.callback(muted()(repetition.close))
+            last_frames = _LastFrames(run, prop, tap)
+            repetition = Repetition(run, prop, last_frames)
+            # Closing runs the user's `finally` blocks, which may print.
+            close_silently = muted()(repetition.close)
+            cleanup.callback(close_silently)
             repetition.repeat()
         programs = repetition.programs
-        latest = programs and programs.latest
-        error = (programs and programs.error) or last.error
-        has_raised = error is not None and len(run.worlds) == len(run.schedule)
-        raised_in = traceback.walk_tb(error.__traceback__) if error and has_raised else ()
-        frames = [each for each in raised_in if last.is_own(each[0])]
-        if not frames and last.frame is not None:
-            frames = [(each, each.f_lineno) for each in (*reversed(last.callers), last.frame)]
-        if is_deadlock(run.wrong or "") and latest is not None:
-            shown_frame = import_module("happysim.programs.states.captions.task_text").shown_frame
-            # The last line that ran may be in a task that has ended since.
-            waiting = [*filter(None, map(shown_frame, latest.loop.tasks))]
-            if waiting and not any(frame in waiting for frame, _ in frames):
-                frames = [(waiting[0], waiting[0].f_lineno)]
+        last_program = programs.latest if programs else None
+        error = _final_error(repetition, last_frames)
+        stack = _raising_stack(error, last_frames.is_user_frame) or last_frames.stack()
+        if last_program is not None and is_deadlock(run.wrong or ""):
+            stack = _deadlocked_stack(last_program.loop.tasks, stack)
         # A program's globals have their values only while it is entered.
-        with latest or nullcontext(), overriding(here, "sandbox", None):
-            yield error if has_raised else None, _traceback(frames)
+        with last_program or nullcontext(), overriding(here, "sandbox", None):
+            yield Failure(error, _traceback(stack))
+
+
+def _final_error(repetition: Repetition, last_frames: _LastFrames) -> BaseException | None:
+    """Return the exception that the last step of the repeated run has raised, if any."""
+    run, programs = repetition.run, repetition.programs
+    # A step that raises leads to no world. In any other run, the exceptions were caught.
+    if len(run.worlds) != len(run.schedule):
+        return None
+    program_error: BaseException | None = programs.error if programs else None
+    return program_error or last_frames.error
+
+
+def _raising_stack(error: BaseException | None, keeps: Callable[[FrameType], bool]) -> _Stack:
+    """Return those frames in the traceback of `error` that `keeps` accepts."""
+    if error is None:
+        return []
+    return [(frame, line) for frame, line in traceback.walk_tb(error.__traceback__) if keeps(frame)]
+
+
+def _deadlocked_stack(tasks: Iterable[Any], last_stack: _Stack) -> _Stack:
+    """Return `last_stack` if one of `tasks` waits in it, or else the frame of the first that waits.
+
+    The last line that ran may be in a task that has ended since.
+    """
+    shown_frame = import_module("happysim.programs.states.captions.task_text").shown_frame
+    waiting = [frame for frame in map(shown_frame, tasks) if frame is not None]
+    if not waiting or any(frame in waiting for frame, _ in last_stack):
+        return last_stack
+    return [(waiting[0], waiting[0].f_lineno)]
 
 
 def own_traceback(error: BaseException) -> TracebackType | None:
-    """Return the user's frames in the traceback of `error`, or of its cause."""
-    for each in filter(None, (error.__cause__, error)):
-        frames = traceback.walk_tb(each.__traceback__)
-        if own := [pair for pair in frames if Ownership().of_frame(pair[0]) is Owner.USER]:
-            return _traceback(own)
-    return None
+    """Return the user's frames in the traceback of the cause of `error`, or else in its own."""
+
+    def is_user_frame(frame: FrameType) -> bool:
+        return Ownership().of_frame(frame) is Owner.USER
+
+    stack = _raising_stack(error.__cause__, is_user_frame) or _raising_stack(error, is_user_frame)
+    return _traceback(stack)
 
 
-def _traceback(outer_first: list[tuple[FrameType, int]]) -> TracebackType | None:
-    found = None
-    for frame, line in reversed(outer_first):
-        found = TracebackType(found, frame, frame.f_lasti, line)
-    return found
+def _traceback(stack: _Stack) -> TracebackType | None:
+    inner = None
+    for frame, line in reversed(stack):
+        inner = TracebackType(inner, frame, frame.f_lasti, line)
+    return inner
