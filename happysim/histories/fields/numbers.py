@@ -15,12 +15,14 @@ from itertools import chain
 from happysim.histories.recording import FileError, Records
 
 _PLAIN = re.compile(r"[+-]?\d+")
+_PLAIN_WITH_UNIT = re.compile(r"[+-]?\d{1,6}\s*[^\W\d_]{1,12}")
 _NUMBER = re.compile(r"([+-]?)(\d[\d.,' \u00a0\u202f\u2009]*|[.,]\d+)(?:[eE]([+-]?\d+))?")
 _WITH_UNIT = re.compile(rf"{_NUMBER.pattern}\s*[^\W\d_]{{0,12}}")
 _SPACES = re.compile(r"(?<=\d)['\u00a0\u202f\u2009 ](?=\d{3}(?!\d))")
 _GROUPED = re.compile(r"\d{1,3}(?:([.,])\d{3})(?:\1\d{3})*")
+_TIMES = ("invoked", "returned", "duration", "time")
 # The groups of fields whose numbers are compared with each other.
-_COMPARED = (("invoked", "returned", "duration", "time"), ("value", "result"))
+_COMPARED = (_TIMES, ("value", "result"))
 # The value `1,2` of a compare-and-set is two numbers.
 _SWAP = re.compile(r"cas|compare|put.?if", re.IGNORECASE)
 _LENGTH_MAX = 400  # anything longer is not a plausible number
@@ -55,9 +57,13 @@ class Numbers:
             grouped = [each for column in columns for each in made._grouped(records, column)]
             if made.decimal or not grouped:
                 continue
-            texts = map(plain_letters, chain(*columns))
+            texts = [plain_letters(text) for text in chain(*columns)]
+            marks = {_mark(text) for _, text in grouped}
             has_plain = any(_PLAIN.fullmatch(text) and len(text) < 7 for text in texts)
-            if has_plain or len({_mark(text) for _, text in grouped}) > 1:
+            # Only a comma is in doubt here, because programs often print `1.200s` beside `900ms`.
+            if names is _TIMES and "," in marks:
+                has_plain = has_plain or any(map(_PLAIN_WITH_UNIT.fullmatch, texts))
+            if has_plain or len(marks) > 1:
                 unclear += grouped
         if unclear and not made.decimal:
             line, text = unclear[0]
@@ -93,7 +99,7 @@ class Numbers:
         match = _WITH_UNIT.fullmatch(text)
         if match is None or not re.search("[.,]", text):
             return False
-        digits = _SPACES.sub("", match[2])
+        digits = _SPACES.sub("", match[2].rstrip())  # The match includes a space before a unit.
         marks = re.sub("[^.,]", "", digits)
         if _GROUPED.fullmatch(digits) and match[3] is None and digits[0] != "0":
             if len(marks) == 1:

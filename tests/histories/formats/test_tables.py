@@ -95,6 +95,20 @@ def test_dates_and_long_numbers_are_times(tmp_path: Path, kind: str) -> None:
     assert verdict(tmp_path, stale.format(*TIMES[kind])) == "not"
 
 
+@pytest.mark.parametrize("space", ["", " ", "\u00a0"])
+@pytest.mark.parametrize(
+    "times",
+    [
+        "0.5_ms 900_ms 1,200_ms 1,300_ms 1,400_ms 1,500_ms",
+        "0,5_ms 900_ms 1.200_ms 1.300_ms 1.400_ms 1.500_ms",
+        "100_ms 900_ms 1.200_s 1.300_s 1.400_s 1.500_s",
+    ],
+)
+def test_a_space_before_a_unit_decides_no_decimal_mark(tmp_path: Path, times, space) -> None:
+    stale = "op;value;start;end;result\nwrite;1;{};{};\nwrite;2;{};{};\nread;;{};{};1\n"
+    assert verdict(tmp_path, stale.format(*times.split()).replace("_", space)) == "not"
+
+
 REFUSED = {
     "decimal commas between commas": (
         f"{TOP}\nann,write,1,0,1,0,25,\n",
@@ -108,6 +122,13 @@ REFUSED = {
         .replace("0.5;0.58", "900;950"),
         "line 4: '1.200' may be 1200 or 1.200",
     ),
+    **{
+        f"two readings of {long} beside {short}": (
+            f"op;value;start;end\nwrite;1;{short};{long}\n",
+            f"line 2: '{long}' may be 1200",
+        )
+        for long, short in [("1,200 ms", "900 ms"), ("1,200ms", "900ms"), ("1,200 s", "900 ms")]
+    },
     "two decimal marks": (
         table(";").replace("0.61", "0,61"),
         "has a different decimal mark than the numbers before it",
