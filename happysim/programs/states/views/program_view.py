@@ -216,7 +216,8 @@ def _copy(instance: Instance, value: Any, ancestors: tuple[int, ...]) -> Any:
         return _proxy(instance, value)
     inside = (*ancestors, address)
     if kind in (list, tuple, set, frozenset, deque, bytearray):
-        return kind([_copy(instance, each, inside) for each in value])
+        items = [_copy(instance, item, inside) for item in value]
+        return deque(items, value.maxlen) if kind is deque else kind(items)
     is_object = hasattr(value, "__dict__") and not issubclass(kind, dict | enum.Enum)
     if is_object or inspect.isroutine(value):
         return _proxy(instance, value)

@@ -17,7 +17,7 @@ from typing import Any
 from happysim.sandbox.cpython import names_in
 
 _SCALARS = frozenset({type(None), bool, int, float, complex, str, bytes})
-_CONTAINERS = (list, tuple, set, frozenset, deque)
+_CONTAINERS = (list, tuple, set, frozenset)
 
 
 class Uncacheable(Exception):
@@ -80,6 +80,8 @@ def plain_copy(value: Any) -> Any:
         return value
     if kind in _CONTAINERS:
         return kind([plain_copy(each) for each in value])
+    if kind is deque:
+        return deque([plain_copy(item) for item in value], value.maxlen)
     if kind is dict:
         return {plain_copy(key): plain_copy(each) for key, each in value.items()}
     raise Uncacheable

@@ -2,7 +2,7 @@
 
 import asyncio
 import re
-from collections import defaultdict
+from collections import defaultdict, deque
 
 import pytest
 
@@ -62,6 +62,13 @@ def test_functions_that_refer_to_other_values_are_not_confused(monkeypatch):
     wanted = [0]
     for wanted[0] in 0, 1:
         assert shown.read(lambda: log[wanted[0]]) == wanted[0] + 1
+
+
+def test_a_cached_deque_keeps_its_maxlen():
+    shown = after_beats(2)
+    for _ in range(2):
+        (recent,) = shown.read(lambda: [deque(log, maxlen=2)])
+        assert (list(recent), recent.maxlen) == ([1, 2], 2)
 
 
 def test_a_cached_result_is_a_fresh_copy():
