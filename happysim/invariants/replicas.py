@@ -100,16 +100,14 @@ def _updates_of(updates: object, scenario: ScenarioLike) -> Updates | None:
 
 
 def _difference(one: tuple[str, Any], other: tuple[str, Any]) -> str:
-    (first, mine), (second, theirs), place = one, other, ""
+    """Describe how the values of two named replicas differ: at one key if possible, else whole."""
+    (first, mine), (second, theirs) = one, other
     if isinstance(mine, Mapping) and isinstance(theirs, Mapping):
-        missing = object()
-        keys = sorted({*mine, *theirs}, key=shown)
-        key = next(k for k in keys if not same(mine.get(k, missing), theirs.get(k, missing)))
-        place = f" at {shown(key)}"
-        texts = [shown(each[key]) if key in each else "nothing" for each in (mine, theirs)]
-    else:
-        texts = [shown(mine), shown(theirs)]
-    return f"{first} ends with {texts[0]}{place}, but {second} with {texts[1]}"
+        for key in sorted({*mine, *theirs}, key=shown):
+            if key not in mine or key not in theirs or not same(mine[key], theirs[key]):
+                texts = [shown(side[key]) if key in side else "nothing" for side in (mine, theirs)]
+                return f"{first} ends with {texts[0]} at {shown(key)}, but {second} with {texts[1]}"
+    return f"{first} ends with {shown(mine)}, but {second} with {shown(theirs)}"
 
 
 def monotonic(

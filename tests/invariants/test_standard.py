@@ -1,6 +1,7 @@
 """Each standard invariant: what it catches, its explanation, its vacuity and its errors."""
 
 import re
+from collections import OrderedDict
 
 import pytest
 
@@ -133,6 +134,13 @@ def test_verdict_and_explanation(invariant, a, b, reason):
     assert (verdict.reason if verdict.broken else "") == reason
     assert not any("vacuous" in note for note in verdict.notes)
     assert verdict.holds == (not reason)
+
+
+def test_ordered_dicts_that_differ_only_in_order_are_shown_whole():
+    a, b = OrderedDict(k=1, l=2), OrderedDict(l=2, k=1)
+    verdict = check(replica(one_after_the_other, a=(a,), b=(b,)))
+    assert verdict.broken
+    assert re.fullmatch("a ends with .*'k'.*'l'.*, but b with .*'l'.*'k'.*", verdict.reason)
 
 
 @pytest.mark.slow_except("guided")
