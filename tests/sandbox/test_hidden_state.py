@@ -19,6 +19,7 @@ from happysim import (
     DeterminismError,
     Host,
     Node,
+    Script,
     World,
     action,
     always,
@@ -33,6 +34,7 @@ from happysim import (
     swarm,
     uniform,
 )
+from happysim.clients import choose
 from happysim.spec.policy import Policy
 
 
@@ -341,3 +343,11 @@ def test_the_context_of_decimal_is_hidden_state() -> None:
 
     with decimal.localcontext(), pytest.raises(DeterminismError, match="context of `decimal`"):
         check(always(World.of(Till("t")))(lambda world: True))
+
+
+def test_a_world_without_nodes_has_no_hidden_state() -> None:
+    def chooses() -> Iterator[Any]:
+        yield choose([1, 2])
+
+    prop = always(lambda: World.of(Script("c", chooses)))(lambda world: True)
+    assert check(prop).holds

@@ -89,7 +89,7 @@ def check_hidden_state(scenario: Scenario, tables: Tables) -> None:
     if changed:
         _CHANGES[scenario.function] = hidden.kinds, changed
     kinds, changed = _CHANGES.get(scenario.function, ((), ""))
-    if kinds == hidden.kinds:
+    if changed and kinds == hidden.kinds:
         raise DeterminismError(
             f"{changed}: state outside a node's fields is not saved or restored by the search, so "
             "verdicts could be wrong. Declare a field, or for an adopted object set an attribute "
