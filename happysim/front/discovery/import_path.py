@@ -1,7 +1,8 @@
 """Puts the folders of pytest's setting `pythonpath` on the import path, without importing pytest.
 
 As in pytest, the settings are those of the first file that has any for pytest, in the nearest
-folder at or above the files to check.
+folder at or above the files to check. If there is no such file, those of the current folder
+apply.
 """
 
 from __future__ import annotations
@@ -37,19 +38,22 @@ def add_pythonpath(targets: Sequence[str]) -> None:
     paths = [Path(each.partition("::")[0]).resolve() for each in targets]
     named = [each for each in paths if each.suffix != ".trace" and os.path.exists(each)]  # noqa: PTH110 - it never raises
     on_one_drive = len({each.anchor for each in named}) == 1
-    folders = pythonpath_at(Path(os.path.commonpath(named))) if on_one_drive else []
-    folders = folders or pythonpath_at(Path.cwd())
+    if on_one_drive:
+        folders = pythonpath_at(Path(os.path.commonpath(named)), Path.cwd())
+    else:
+        folders = pythonpath_at(Path.cwd())
     if folders:
         sys.path[:0] = map(str, folders)
         import_module("happysim.trace.file.safe_import").allow_folders(folders)
 
 
-def pythonpath_at(start: Path) -> list[Path]:
-    """Return the folders that pytest would add for the file or folder `start`.
+def pythonpath_at(*starts: Path) -> list[Path]:
+    """Return the folders that pytest would add for the first of `starts` that has its settings.
 
-    Raises `SettingsError`.
+    Each start is a file or a folder. Raises `SettingsError`.
     """
-    paths = (folder / name for folder in (start, *start.parents) for name in SETTINGS_FILES)
+    folders = dict.fromkeys(folder for start in starts for folder in (start, *start.parents))
+    paths = (folder / name for folder in folders for name in SETTINGS_FILES)
     texts = {path: text for path in paths if (text := _text_of(path)) is not None}
     if not any(_SETTING in text for text in texts.values()):
         return []  # The parsers are slow to import.

@@ -59,6 +59,16 @@ def test_the_file_to_check_decides_which_project_is_meant(acme: Project) -> None
     assert "test_small" in acme.run("list", "acme/tests/test_it.py::test_small").out
 
 
+def test_the_current_folder_counts_only_for_a_file_without_settings(
+    acme: Project, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    acme.write("other/test_other.py", "from counters import *\n" + SMALL)
+    monkeypatch.chdir("acme")
+    assert "test_small" in acme.run("list", "../other/test_other.py").out
+    acme.write("other/pytest.ini", "[pytest]")
+    assert "No module named 'counters'" in acme.run("list", "../other/test_other.py").err
+
+
 def test_a_trace_can_name_a_module_in_such_a_folder(
     acme: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
