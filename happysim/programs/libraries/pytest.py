@@ -31,9 +31,11 @@ def _patch_attribute(
 def _patch_item(sandbox: ProgramSandbox, real: Any, patcher: Any, *rest: Any, **kwargs: Any) -> Any:
     """Call `MonkeyPatch.setitem`, `delitem` or `undo`, and track a change to `sys.modules`."""
     _copy_undo_lists(sandbox, patcher)
+    arguments = dict(zip(("dic", "name"), rest, strict=False)) | kwargs
     # A program may have a view of `sys.modules`, with the same bound methods.
-    if len(rest) > 1 and getattr(rest[0], "__len__", None) == sys.modules.__len__:
-        sandbox.patches.follow(sys.modules, rest[1])
+    is_modules = getattr(arguments.get("dic"), "__len__", None) == sys.modules.__len__
+    if is_modules and "name" in arguments:
+        sandbox.patches.follow(sys.modules, arguments["name"])
     return real(patcher, *rest, **kwargs)
 
 

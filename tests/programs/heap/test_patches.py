@@ -3,6 +3,7 @@
 import asyncio
 import calendar
 import random
+import sys
 import textwrap
 from unittest.mock import patch
 
@@ -108,3 +109,24 @@ def test_an_existing_fake_is_reset_in_each_run(path, way) -> None:
     with patch(path, **how, autospec=way == "autospec"):
         assert_holds(verdict_on(program("main", takes_turns, None)))
         assert "[2, 1]" in str(verdict_on(program("main", takes_turns, [2, 1])))
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        lambda patcher: patcher.setitem(sys.modules, name="patched", value=calendar),
+        lambda patcher: patcher.setitem(dic=sys.modules, name="patched", value=calendar),
+        lambda patcher: patcher.delitem(sys.modules, name="patched"),
+    ],
+    ids=["name", "all", "delitem"],
+)
+def test_a_patch_of_sys_modules_by_keywords_stays_in_its_run(change, monkeypatch) -> None:
+    async def main():
+        assert sys.modules.get("patched") is textwrap
+        change(pytest.MonkeyPatch())
+        await asyncio.sleep(1)
+        assert sys.modules.get("patched") is not textwrap
+
+    monkeypatch.setitem(sys.modules, "patched", textwrap)
+    assert_holds(verdict_on(program("main", main)))
+    assert sys.modules.get("patched") is textwrap
