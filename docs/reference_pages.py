@@ -157,7 +157,10 @@ def entry(module: ModuleType, name: str) -> str:
     if inspect.isclass(value):
         # The methods of a protocol's node are its handlers, which users do not call.
         is_protocol = issubclass(value, happysim.Node) and value is not happysim.Node
-        return f".. autoclass:: {name}" + ("" if is_protocol else "\n   :members:")
+        options = "" if is_protocol else "\n   :members:"
+        if value is happysim.World:  # Its base classes have the methods that read a state.
+            options += "\n   :inherited-members:"
+        return f".. autoclass:: {name}{options}"
     if inspect.isroutine(value):
         return f".. autofunction:: {name}"
     if type(value).__module__.startswith("happysim."):

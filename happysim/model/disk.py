@@ -48,6 +48,15 @@ class BadRecord(NamedTuple):
     what: str
 
 
+class Sync(NamedTuple):
+    """A handler's fields at a `host.sync()`, and how many effects of each kind it had by then."""
+
+    fields: tuple[Frozen, ...]
+    sends: int
+    records: int
+    forged: int
+
+
 class Image(NamedTuple):
     """The contents of a disk: the durable fields in order of declaration, and the bad records."""
 

@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from typing import Any, TypeVar
 
 from happysim.model.host import Host
+from happysim.model.picks import distinct_options
 
 _T = TypeVar("_T")
 SYSTEM_RANDOM = random.SystemRandom()
@@ -28,7 +29,7 @@ class RealHost(Host):
         where = self._use("choose")
         if type(options) is range and options:
             return SYSTEM_RANDOM.choice(options)  # type: ignore[return-value]
-        return SYSTEM_RANDOM.choice(self._distinct(options, where)[0])
+        return SYSTEM_RANDOM.choice(distinct_options(options, where)[0])
 
 
 class Receivers(dict[str, Any]):

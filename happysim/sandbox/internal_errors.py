@@ -25,7 +25,8 @@ def _paths(*names: str) -> tuple[str, ...]:
 
 # The engine's own bookkeeping. Other modules work on the user's data, like a container or a proxy.
 _BOOKKEEPING = _paths(
-    "invariants", "search", "sim", "step", "worlds", "model/host.py", "model/site.py"
+    *("invariants", "search", "sim", "step", "worlds", "model/site.py", "model/host.py"),
+    *("model/host_arguments.py", "model/host_hooks.py", "model/picks.py", "model/readings.py"),
 )
 # This code asserts on behalf of a program, or raises its exceptions again.
 _OF_PROGRAMS = _paths("front", "programs")

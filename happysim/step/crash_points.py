@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from happysim.model.crash_point import CrashPoint, HandlerRun, Stop, all_omissions
-from happysim.step.local_step import FAILING, NodeState, Outcome, Sync
+from happysim.model.disk import Sync
+from happysim.step.local_step import FAILING, NodeState, Outcome
 from happysim.step.node_disk import NodeDisk
 
 

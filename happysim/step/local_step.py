@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from happysim.content.freeze import Frozen
 from happysim.model.choice import DISK_BUDGETS
-from happysim.model.disk import BadRecord, DiskFault, Image
+from happysim.model.disk import BadRecord, DiskFault, Image, Sync
 from happysim.model.network import CausalClock, Stamp
 from happysim.model.raised import Place, Raised, error_stack
 from happysim.model.script import Operation, Response
@@ -95,15 +95,6 @@ class ScriptState(NamedTuple):
     answers: tuple[Frozen, ...] = ()
     waiting: bool = False
     clock: CausalClock | None = None
-
-
-class Sync(NamedTuple):
-    """A handler's fields at a `host.sync()`, and how many effects of each kind it had by then."""
-
-    fields: tuple[Frozen, ...]
-    sends: int
-    records: int
-    forged: int
 
 
 class Progress(NamedTuple):

@@ -1,20 +1,40 @@
-"""Explains how the outcomes of two identical runs of a nondeterministic handler differ."""
+"""Runs a handler a second time to detect nondeterminism, and explains how two runs differ."""
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from happysim.content.snapshots.snapshot import differences
+from happysim.errors import DeterminismError
 from happysim.model.node import Node
+from happysim.model.program_node import is_program
+from happysim.sandbox.determinism import run_shifted
+from happysim.step.handler_result import HandlerResult
 from happysim.step.local_step import (
     ADVICE,
     DISABLED,
     Outcome,
 )
+from happysim.step.node_setup import NodeSetup
 
 _ADOPTED_ADVICE = (
     "a handler and its adopted objects may depend only on their own state and the message, not on "
     "a global, a class attribute, id() or the hash() of a string; keep such a value in an "
     "attribute of the object, or draw it with `random`"
 )
+
+
+def check_deterministic(
+    process: NodeSetup, name: str, outcome: Outcome, run_again: Callable[[], HandlerResult]
+) -> None:
+    """Raise `DeterminismError` unless `run_again` gives the handler `name` the same `outcome`."""
+    if is_program(process.kind):  # A program's steps are cached, and have their own audit.
+        return
+    # Under `run_shifted`, `id` and the hashes of strings give other results.
+    again = run_shifted(run_again).outcome
+    if again != outcome:
+        where = process._where(name)
+        raise DeterminismError(describe_difference(where, process.kind, outcome, again))
 
 
 def describe_difference(handler: str, kind: type[Node], first: Outcome, second: Outcome) -> str:

@@ -2,10 +2,30 @@
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Callable
+from typing import Any, TypeVar
 
 from happysim.content.freeze import freeze
+from happysim.model.raised import AFTER_RAISE
 from happysim.step.local_step import UP, NodeState, Outcome, raised_by
+from happysim.step.node_setup import NodeSetup
+
+_T = TypeVar("_T")
+
+
+def step_programs(process: NodeSetup, state: NodeState, name: str) -> list[Outcome]:
+    """Return the next steps of the programs of `process`. The handler `name` stands for them."""
+    process._calls[name] = 1
+    return run_programs(process, name, outcomes_of_programs, process, state, process._where(name))
+
+
+def run_programs(process: NodeSetup, name: str, step: Callable[..., _T], *arguments: Any) -> _T:
+    """Call `step`, a step of searched programs, in the sandbox of the handler `name`."""
+    token = AFTER_RAISE.set(process.after_raise)
+    try:
+        return process._sandbox_of(name).run(step, *arguments)
+    finally:
+        AFTER_RAISE.reset(token)
 
 
 def outcomes_of_programs(process: Any, state: NodeState, where: str) -> list[Outcome]:

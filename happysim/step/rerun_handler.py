@@ -34,14 +34,11 @@ def repeat_handler(
     """
     if isinstance(event.what, Version):
         with observed():
-            state, event = process.upgraded(state, event.what.number), event._replace(what=None)
+            state, event = process._after_upgrade(state, event)
     process = process.at(state)
-    if event.kind == "deliver":
-        name = process._messages.get(event.what[0])  # type: ignore[index]
-    else:
-        if isinstance(event.what, DiskFault):
-            state = process.disk.restarted(state, event.what)
-        name = process._handler_of(event, state)
+    if isinstance(event.what, DiskFault):
+        state = process.disk.restarted(state, event.what)
+    name = process._handler_of(event, state)
     if name is not None and (picks := _picks(process, state, event, name, choosing)) is not None:
         with observed():
             process._run_once(state, event, name, picks)

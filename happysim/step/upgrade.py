@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from itertools import compress
+from typing import Self
 
 from happysim.content.freeze import (
     Frozen,
@@ -14,7 +16,66 @@ from happysim.errors import (
 )
 from happysim.model.node import Node
 from happysim.sandbox.rejecting_sandbox import RejectingSandbox
+from happysim.step.local_step import DOWN, Event, NodeState, Version
 from happysim.step.node_fields import freeze_fields
+from happysim.step.node_setup import NodeSetup
+
+
+class NodeUpgrades(NodeSetup):
+    """The part of `NodeProcess` for a node that may restart as another class."""
+
+    upgrades: tuple[Self, ...]
+
+    def __post_init__(self: Self) -> None:
+        super().__post_init__()
+        # A process for each class that the node may restart as; see `Faults.upgrades`.
+        self.upgrades = tuple(
+            self._process_for(kind) for name, kind in self.faults.upgrades if name == self.name
+        )
+
+    def _process_for(self, new_kind: type[Node]) -> Self:
+        """Return the process of this node after an upgrade to the class `new_kind`."""
+        return replace(
+            self,
+            kind=new_kind,
+            made_with=upgrade_defaults(self.name, self.kind, self.made_with, new_kind),
+            site=self.site.copy(),
+            faults=replace(self.faults, upgrades=()),
+        )
+
+    def at(self, state: NodeState) -> Self:
+        """Return the process for the node's class in `state`: itself, unless it was upgraded."""
+        return self.upgrades[state.version - 1] if self.upgrades and state.version else self
+
+    def upgraded(self, state: NodeState, number: int) -> NodeState:
+        """Return the crashed `state` converted to upgrade `number`, copying durable fields by name.
+
+        Raises `ProtocolError` if the new class's `migrate` returns a name that is not one of its
+        durable fields.
+        """
+        old = self.at(state)
+        new = self.upgrades[number - 1]
+        fields = migrated_fields(
+            old.kind, state.fields, new.kind, new.made_with, new._sandbox_of("migrate")
+        )
+        return new.disk.tracked(NodeState(DOWN, fields, version=number, full=state.full))
+
+    def _upgrades(self, state: NodeState) -> list[Event]:
+        return [
+            Event("restart", Version(number, upgrade.kind.__name__))
+            for number, upgrade in enumerate(self.upgrades, 1)
+            if number > state.version
+        ]
+
+    def _needs_newer_class(self, state: NodeState, event: Event) -> bool:
+        """Return whether the node was upgraded before `state`, or is by `event`."""
+        return state.version > 0 or isinstance(event.what, Version)
+
+    def _after_upgrade(self, state: NodeState, event: Event) -> tuple[NodeState, Event]:
+        """Return `state` and `event` as the newer class sees them: an upgrade is a restart."""
+        if isinstance(event.what, Version):
+            return self.upgraded(state, event.what.number), event._replace(what=None)
+        return state, event
 
 
 def upgrade_defaults(

@@ -29,7 +29,7 @@ class LocalWorld(World):
             raise MessagesRead
         return super().mark(key)
 
-    def _read_all(self) -> None:
+    def _log_read_of_all_but_history(self) -> None:
         raise MessagesRead
 
     def watched(self, log: Log) -> World:

@@ -14,6 +14,7 @@ from happysim.model.message_class import message_class
 from happysim.model.program_node import is_program
 from happysim.model.timer import DataTimer, name_of
 from happysim.sandbox.annotations import signature
+from happysim.step.guards import action_arguments
 from happysim.step.local_step import is_response, response_parts
 from happysim.step.process import NodeProcess
 from happysim.step.script_process import ScriptProcess
@@ -146,7 +147,7 @@ class Step:
                 slot = self.world.tables.slot_of[self.node]
                 events = self.world.tables.events(slot, self.world.state_number(slot))
                 bound = next((each.what for each in events if each.what == what), what)
-            method, values = self.name, process._arguments(bound, state)
+            method, values = self.name, action_arguments(process, bound, state)
         elif type(timer := self._timer) is DataTimer:
             method, values = process.kind.happysim_handlers.timers[timer.name], [thaw(timer.data)]
         else:

@@ -19,7 +19,7 @@ from happysim.model.program_node import is_searched_program
 from happysim.model.raised import Misused
 from happysim.step.local_step import Event, NodeState, ScriptState
 from happysim.step.process import NodeProcess, Process
-from happysim.worlds.tables.rows import FREE, NOWHERE, Effect, Envelope, Move
+from happysim.worlds.tables.rows import FREE, NOWHERE, Effect, Envelope, Move, is_ignored
 from happysim.worlds.tables.tables import Tables
 
 if TYPE_CHECKING:
@@ -290,6 +290,21 @@ def event_of(
         return event._replace(readings=readings)
     what = None if choice.kind is Kind.INVOKE else choice.what or None
     return Event(choice.kind.value, what, readings=readings, drawing=choice.drawing)
+
+
+def is_ignored_delivery(world: World, choice: Choice | str) -> bool:
+    """Return whether `choice` would only consume a message that its receiver ignores."""
+    found = find(world, choice)
+    if found is None:
+        return False
+    _, _, move = found
+    return is_ignored(move)
+
+
+def repeated_steps(schedule: Sequence[Choice | str]) -> set[int]:
+    """Return the number, from 1, of each step of `schedule` that comes again later in it."""
+    last_number = {str(choice): number for number, choice in enumerate(schedule, 1)}
+    return set(range(1, len(schedule) + 1)) - set(last_number.values())
 
 
 def readings_of(choice: Choice) -> tuple[int | str, ...]:

@@ -10,7 +10,7 @@ from typing import Any, Protocol
 
 from happysim.errors import SearchRestart
 from happysim.model.program_node import members_of
-from happysim.step.local_step import NodeState
+from happysim.step.local_step import NodeState, ScriptState
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.past import Past, index_of, not_kept
 from happysim.worlds.tables.past_updater import PastUpdater
@@ -66,6 +66,15 @@ class WorldParts:
     def _cell(self, slot: int) -> Cell:
         cell: Cell = self.tables.cells[slot].values[self.cells[slot]]
         return cell
+
+    def _local_state(self, slot: int) -> NodeState | ScriptState:
+        state: NodeState | ScriptState = self.tables.states[slot].values[self._cell(slot).state]
+        return state
+
+    @property
+    def _keeps_history(self) -> bool:
+        """False in a search in which no property reads the history. Its number is then -1."""
+        return self.history_number >= 0
 
     def read(self, key: tuple[Any, ...]) -> Any:
         """For the engine: return the frozen value of the part of the world that `key` names.
@@ -153,12 +162,18 @@ class WorldParts:
             self._log.append(("state", slot))
         return self._cell(slot).state
 
-    def _read_all(self) -> None:
+    def _log_read_of_all(self) -> None:
+        """Log a read of the whole world. Raises `HistoryNotKept` if it has no history."""
+        self._read(("history",))
+        self._log_read_of_all_but_history()
+
+    def _log_read_of_all_but_history(self) -> None:
         """Log a read of the whole world, except its history."""
         if self._log is not None:
             self._log.append(("all",))
 
     def _read(self, key: tuple[Any, ...]) -> Any:
+        """Return `read(key)`, and log that part as read."""
         value = self.read(key)
         if self._log is not None:
             self._log.append(key)

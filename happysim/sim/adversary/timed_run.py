@@ -11,7 +11,7 @@ from math import inf
 from typing import Any
 
 from happysim.model.choice import Choice, Kind
-from happysim.model.host import seconds_pair
+from happysim.model.host_arguments import check_timer, seconds_pair
 from happysim.model.script import Choose, Operation, Request, Sleep
 from happysim.model.timer import name_of
 from happysim.sim.controls import Controls
@@ -90,7 +90,7 @@ class _Host(LiveHost):
 
     def _plan(self, name: str, seconds: Any) -> tuple[int, int]:
         if name not in self._last_plans:
-            self._check_timer(name, self._use("set_timer"))
+            check_timer(self._site, name, self._use("set_timer"))
         low, span = self.run.delay_of(name, *seconds_pair(seconds, self._where))
         self._last_plans[name] = seconds, low, span
         return low, span

@@ -21,6 +21,7 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.declared import Window, is_of_stream
 from happysim.model.draws import TOKEN_BITS, Draw
 from happysim.model.link import Link
+from happysim.model.picks import distinct_options
 from happysim.model.script import Choose, Operation, Request, Sleep
 from happysim.sim.fault_text import pairs_of
 from happysim.sim.faults.network import Partition
@@ -105,7 +106,7 @@ class GuidedHost(LiveHost):
 
     def choose(self, options: Iterable[_T]) -> _T:
         """Return the recorded option, or else draw one at random."""
-        kept, frozen = self._distinct(options, self._use("choose"))
+        kept, frozen = distinct_options(options, self._use("choose"))
         if not self.picks:
             self._picks_left = self.timers.guide.picks(self._site.name, self._event_queue.now)
         texts = [describe(each) for each in frozen]

@@ -14,6 +14,7 @@ from happysim.errors import HappysimError
 from happysim.model.choice import Choice, Kind
 from happysim.model.draws import Draw, draws_in
 from happysim.model.host import FULL, OF_OBJECT
+from happysim.model.picks import distinct_options
 from happysim.model.timer import name_of
 from happysim.sim.fault_text import Span
 from happysim.sim.runtime.event_queue import EventQueue, seconds_text
@@ -144,7 +145,7 @@ class ScriptedHost(LiveHost):
 
     def choose(self, options: Iterable[_T]) -> _T:
         """Return the next recorded option. Raises `Impossible` if it is not in `options`."""
-        kept, frozen = self._distinct(options, self._use("choose"))
+        kept, frozen = distinct_options(options, self._use("choose"))
         if len(kept) == 1:
             return kept[0]
         texts = [describe(each) for each in frozen]

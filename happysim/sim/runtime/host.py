@@ -9,15 +9,18 @@ from happysim.content.describe import describe
 from happysim.content.prng import Random
 from happysim.errors import DiskFull
 from happysim.model.draws import Draw
-from happysim.model.host import (
-    FULL,
-    OF_OBJECT,
-    Host,
+from happysim.model.host import Host
+from happysim.model.host_arguments import (
     check_immutable,
+    check_timer,
+    delay_beside_data,
     process_of,
     seconds_pair,
+    timer_with_data,
 )
 from happysim.model.message import freeze_message
+from happysim.model.picks import distinct_options
+from happysim.model.readings import FULL, NO_READINGS, OF_OBJECT
 from happysim.model.script import Operation, Response
 from happysim.model.timer import named
 from happysim.sim.runtime.disk import LiveDisk
@@ -94,7 +97,7 @@ class LiveHost(Host):
         self.timers, self._draw = timers, timers.draw
         self._sender: str | None = None
         self._operation: Operation | None = None
-        self.is_open, self._readings = False, ()
+        self.is_open, self._readings = False, NO_READINGS
         # Nanoseconds that this handler has waited for its disk, which delay its later sends.
         self.spent = 0
         # The nanoseconds that every handler takes, and whether handlers can take time at all.
@@ -310,12 +313,12 @@ class LiveHost(Host):
             self._use("set_timer")
         timer = name
         if data is not ...:
-            seconds = self._delay_beside_data(second, seconds)
-            timer = self._timer_with(name, data, self._use("set_timer"))
+            seconds = delay_beside_data(second, seconds, self._use("set_timer"))
+            timer = timer_with_data(self._site, name, data, self._use("set_timer"))
         elif seconds is ...:
             seconds = 1.0 if second is ... else second
         elif second is not ...:
-            timer = self._timer_with(name, second, self._use("set_timer"))
+            timer = timer_with_data(self._site, name, second, self._use("set_timer"))
         try:
             given, low, span = self._last_plans[name]
         except (KeyError, TypeError):
@@ -343,7 +346,7 @@ class LiveHost(Host):
         try:
             low, span = self._plans[name, seconds]
         except (KeyError, TypeError):
-            self._check_timer(name, self._use("set_timer"))
+            check_timer(self._site, name, self._use("set_timer"))
             low, high = map(ns_of, seconds_pair(seconds, self._use("set_timer")))
             low, high = self.delay_of(name, low, high)
             at, longest = self.first_set.get(name, (0, 0))
@@ -364,7 +367,7 @@ class LiveHost(Host):
         if not self.is_open:
             self._use("cancel_timer")
         if data is not ...:
-            name = self._timer_with(name, data, self._use("cancel_timer"))
+            name = timer_with_data(self._site, name, data, self._use("cancel_timer"))
         self._effect(TIMER, self._cancel, name, data is ...)
 
     def _cancel(self, name: str, with_any_data: bool) -> None:
@@ -411,7 +414,7 @@ class LiveHost(Host):
             self.picks.append(str(picked))
             self.was_used = True
             return picked  # type: ignore[no-any-return]
-        kept, frozen = self._distinct(options, where)
+        kept, frozen = distinct_options(options, where)
         if len(kept) == 1:
             return kept[0]
         at = self._random.below(len(kept))

@@ -115,7 +115,7 @@ class Divergence:
             for name in tables.names:
                 world.in_flight_to(name)
         else:
-            world._read_all()
+            world._log_read_of_all_but_history()
             if world.partition or world.cut_links or (has_crashed and repairs(world)):
                 return False
         messages = [tables.envelopes.values[each] for each in tables.in_flight(world.cells)]

@@ -21,6 +21,7 @@ from happysim.model.host import Host, picks_text
 from happysim.step.handler_result import other_picks
 from happysim.step.local_step import DOWN, UP, Event, NodeState, Outcome, raised_by
 from happysim.step.process import NodeProcess, Process
+from happysim.step.program_steps import run_programs
 from happysim.worlds.tables.fault_budgets import FaultBudgets
 from happysim.worlds.tables.rows import FREE, IGNORED, PAID, Cell, Effect, FaultState, Numbering
 from happysim.worlds.tables.tables import Tables
@@ -104,7 +105,7 @@ class JointProcess(NodeProcess):
             host.others = {}
             given = host, state.fields[-1], event.kind, thaw(event.what), paid
             try:
-                joint_state = self._run_programs("", self.kind.happysim_step, *given)
+                joint_state = run_programs(self, "", self.kind.happysim_step, *given)
                 after = self.local_state_at(joint_state)[0]
                 outcome = Outcome(after, tuple(host._sends), host._events)
             except HappysimError:

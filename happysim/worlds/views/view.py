@@ -5,7 +5,7 @@ from __future__ import annotations
 import operator
 from collections.abc import Callable
 from functools import cache
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from happysim.content.codec import native_part
 from happysim.content.describe import describe
@@ -17,9 +17,7 @@ from happysim.step.process import NodeProcess
 from happysim.worlds.tables.lookup_caches import FieldsByCell
 from happysim.worlds.views.view_class import NodeView as NodeView  # noqa: PLC0414 - its public home
 from happysim.worlds.views.view_class import view_class
-
-if TYPE_CHECKING:
-    from happysim.worlds.world import World
+from happysim.worlds.world_parts import WorldParts
 
 
 class Message:
@@ -57,7 +55,7 @@ class _StateView(NodeView):
 
     __slots__ = ()
     # The world, the slot and the frozen fields, in one tuple because attributes are slow here.
-    _happysim_at: tuple[World, int, tuple[Frozen, ...]]
+    _happysim_at: tuple[WorldParts, int, tuple[Frozen, ...]]
 
     @property
     def name(self) -> str:
@@ -109,7 +107,7 @@ def _state_of(view: _StateView) -> NodeState:
 _new, _set = object.__new__, object.__setattr__
 
 
-def views_of(world: World, slots: tuple[int, ...]) -> tuple[NodeView, ...]:
+def views_of(world: WorldParts, slots: tuple[int, ...]) -> tuple[NodeView, ...]:
     """Return read-only views of the nodes with the indexes `slots`. A world caches one per node."""
     views, tables = world._views, world.tables
     if views is None:
@@ -123,7 +121,7 @@ def views_of(world: World, slots: tuple[int, ...]) -> tuple[NodeView, ...]:
     return _make(world, slots, views, classes, tables.fields_by_cell)
 
 
-def _upgradable_view(world: World, slot: int) -> NodeView:
+def _upgradable_view(world: WorldParts, slot: int) -> NodeView:
     """Return a view of the class that the node runs now.
 
     Reads by `isinstance` are not logged, so the state that decides the class is logged here.
@@ -139,7 +137,7 @@ def _upgradable_view(world: World, slot: int) -> NodeView:
 
 
 def _make_views(
-    world: World,
+    world: WorldParts,
     slots: tuple[int, ...],
     views: dict[int, NodeView],
     classes: tuple[Any, ...],

@@ -1,0 +1,108 @@
+"""Interprets and checks the arguments of `Host` methods. `where` names the call in errors."""
+
+from __future__ import annotations
+
+from inspect import Parameter, Signature
+from math import inf
+from typing import Any
+
+from happysim.content.freeze import freeze
+from happysim.errors import ProtocolError
+from happysim.model.script import Operation
+from happysim.model.site import Site
+from happysim.model.timer import DEFAULT_DELAY, DataTimer
+
+# The default of an argument for which None is a valid value.
+OMITTED: Any = ...
+DEFAULT_RANGE: tuple[float, float] = DEFAULT_DELAY, DEFAULT_DELAY
+_NUMBERS = (int, float)
+
+# `inspect` has no overloads: this is the first form, with `data` as a keyword for the second.
+SET_TIMER_SIGNATURE = Signature(
+    [
+        Parameter("self", Parameter.POSITIONAL_OR_KEYWORD),
+        Parameter("name", Parameter.POSITIONAL_OR_KEYWORD),
+        Parameter("seconds", Parameter.POSITIONAL_OR_KEYWORD, default=1.0),
+        Parameter("data", Parameter.KEYWORD_ONLY, default=OMITTED),
+    ]
+)
+
+
+def timer_and_delay(
+    site: Site, name: str, second: Any, seconds: Any, data: Any, where: str
+) -> tuple[str, Any]:
+    """Return the timer that a call of `set_timer` names, and its delay as it was given.
+
+    `second` is its second positional argument: the data if `seconds` is given, else the delay.
+    """
+    if data is not OMITTED:
+        seconds = delay_beside_data(second, seconds, where)
+    elif seconds is OMITTED:
+        seconds = DEFAULT_DELAY if second is OMITTED else second
+    else:
+        data = second
+    check_timer(site, name, where)
+    if data is OMITTED:
+        return name, seconds
+    return timer_with_data(site, name, data, where), seconds
+
+
+def delay_beside_data(second: Any, seconds: Any, where: str) -> Any:
+    """Return the delay of a call of `set_timer` that has `data` as a keyword."""
+    if (second is OMITTED) == (seconds is OMITTED):
+        raise ProtocolError(
+            f"{where}: a timer with data needs a delay, and only one; call "
+            "set_timer(name, data, seconds=...)"
+        )
+    return seconds if second is OMITTED else second
+
+
+def timer_with_data(site: Site, name: str, data: Any, where: str) -> str:
+    """Return the timer called `name` that carries `data`."""
+    timer = DataTimer(name, freeze(data, f"{where}: the data"))
+    if timer in site.timers:
+        raise ProtocolError(f"{where}: there is a timer {str(timer)!r} without data; rename it")
+    return timer
+
+
+def check_timer(site: Site, name: str, where: str) -> None:
+    """Raise `ProtocolError` if the node at `site` has no handler for the timer `name`."""
+    if name not in site.timers:
+        known = ", ".join(map(repr, site.timers)) or "none"
+        raise ProtocolError(
+            f"{where}: no handler for the timer {name!r} (timers here: {known}); add one with "
+            f"@on.timer({name!r})"
+        )
+
+
+def seconds_pair(seconds: Any, where: str) -> tuple[float, float]:
+    """Return the delay or range `seconds` as a range. Raises `ProtocolError` if it is invalid."""
+    delay = seconds if isinstance(seconds, tuple) else (seconds, seconds)
+    numbers = len(delay) == 2 and isinstance(delay[0], _NUMBERS) and isinstance(delay[1], _NUMBERS)
+    if not numbers or not 0 <= delay[0] <= delay[1] < inf:
+        hint = "; to pass data, write set_timer(name, data, seconds=...)"
+        raise ProtocolError(
+            f"{where}: seconds={seconds!r} is not a delay; give a number, or a pair of numbers "
+            f"with 0 <= low <= high{hint if where.endswith('_timer') else ''}"
+        )
+    return delay
+
+
+def check_immutable(value: object, what: str) -> None:
+    """Raise `ProtocolError` if `value` is mutable. `what` names it in the message."""
+    try:
+        hash(value)
+    except TypeError:
+        raise ProtocolError(
+            f"{what} is a mutable {type(value).__name__}; "
+            "use a tuple for a list, a frozenset for a set, a tuple of pairs for a dict"
+        ) from None
+
+
+def process_of(operation: Operation) -> str:
+    """Return the name of the script or program that gets the response to `operation`.
+
+    For a call by a program's task, such as `shop~2`, that is the program: `shop`.
+    """
+    client = operation.client
+    return client.partition("~")[0] if "~" in client else client

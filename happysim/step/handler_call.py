@@ -1,0 +1,130 @@
+"""Makes the host for one call of a handler, and calls that handler in its sandbox."""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Iterable
+from functools import partial
+from typing import Any
+
+from happysim.content.freeze import thaw
+from happysim.errors import DiskFull, HappysimError, NothingToChoose, ProtocolError
+from happysim.model.host import Host
+from happysim.model.node import Node
+from happysim.model.raised import Raised
+from happysim.model.readings import Readings
+from happysim.model.timer import DataTimer
+from happysim.step.announcements import MomentLog
+from happysim.step.guards import action_arguments
+from happysim.step.handler_result import Picks, reject_result
+from happysim.step.local_step import Event, NodeState, raised_by
+from happysim.step.node_setup import NodeSetup
+
+
+class Stopped(enum.Enum):
+    """An error of its host that has ended a handler, and that is not a bug."""
+
+    DISK_FULL = enum.auto()
+    NOTHING_TO_CHOOSE = enum.auto()
+
+
+# Why a handler has not returned.
+Failure = Raised | Stopped
+
+
+def new_host(
+    process: NodeSetup,
+    node: Node,
+    state: NodeState,
+    event: Event,
+    name: str,
+    picks: Picks,
+    log: MomentLog | None = None,
+) -> Host:
+    """Return a host for the handler `name` of `node`, which is thawed from `state`, for `event`.
+
+    Its first calls of `choose` take the options `picks`. It notes its effects in `log`, if given.
+    """
+    where = (process._sandboxes.get(name) or process._sandbox_of(name)).where
+    host = (Host if log is None else log.hosts_of(node))(
+        process.site,
+        where,
+        state.timers,
+        picks,
+        event.source or None,
+        event.operation,
+        event.drawing,
+    )
+    if event.readings:
+        host._readings = Readings(event.readings)
+    host._bad_records = state.bad_records
+    host._disk_is_full = state.full
+    host._on_sync = partial(process._freeze, node, process.name, where, state.fields)
+    return host
+
+
+def call_handler(
+    process: NodeSetup, name: str, node: Node, host: Host, state: NodeState, event: Event
+) -> Failure | None:
+    """Call the handler `name` of `node` for `event`, and close its `host`, from `new_host`.
+
+    Return None if the handler has returned. A misuse of happysim is raised, not returned.
+    """
+    sandbox = process._sandboxes[name]
+    handler = getattr(node, name)
+    if process.call_seconds is not None:
+        handler = process.limited(handler)
+    is_delivery = event.kind == "deliver"
+    arguments = () if is_delivery else _arguments(process, host, state, event)
+
+    result = None
+    failure: Failure | None = None
+    try:
+        if is_delivery:
+            # Each run gets its own copy, because a value with freeze hooks may be mutable.
+            result = sandbox.run(handler, host, event.source, thaw(event.what))
+        else:
+            result = sandbox.run(handler, host, *arguments)
+    except DiskFull:
+        failure = Stopped.DISK_FULL
+    except HappysimError as error:
+        if event.kind == "act" and isinstance(error, NothingToChoose):
+            return Stopped.NOTHING_TO_CHOOSE
+        raise
+    except (Exception, SystemExit) as error:
+        failure = raised_by(sandbox.where, error, getattr(process.kind, name))
+
+    host._closed = True
+    if host._no_clock is not None:  # The handler has caught this error.
+        raise host._no_clock
+    if result is not None:
+        reject_result(result, sandbox.where)
+    return failure
+
+
+def _arguments(process: NodeSetup, host: Host, state: NodeState, event: Event) -> Iterable[Any]:
+    """Return the arguments after `host` for the handler of an `event` other than a delivery.
+
+    They are an action's `over=` values or a timer's data. A timer that fires is also unset.
+    """
+    what: Any = event.what
+    if event.kind == "act":
+        return action_arguments(process, what, state)
+    if event.kind == "fire":
+        host._timers.discard(str(what))
+        if what not in process.site.timers:
+            return (thaw(data_timer(what, state.timers).data),)
+    return ()
+
+
+def data_timer(text: Any, timers: Iterable[str]) -> DataTimer:
+    """Return the `DataTimer` among the pending `timers` whose name and data read as `text`."""
+    return next(timer for timer in timers if timer == text and isinstance(timer, DataTimer))
+
+
+def unknown_message(kind: type[Node], name: str, message: type) -> ProtocolError:
+    """Return the error for a `message` that the node's class `kind` does not handle."""
+    return ProtocolError(
+        f"{name} runs {kind.__name__}, which does not handle {message.__name__}; add a handler, or "
+        "drop such messages with Faults(ignores_unknown=True)"
+    )

@@ -1,0 +1,123 @@
+"""`NodeSetup`: what all steps of one node share, and the tools to run that node's code."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable
+from dataclasses import dataclass
+from typing import TypeVar
+
+from happysim.content.freeze import Frozen, thaw_attributes
+from happysim.model.adopted import assumed_of
+from happysim.model.choice import Faults
+from happysim.model.node import Node
+from happysim.model.program_node import is_program
+from happysim.model.raised import AfterRaise
+from happysim.model.site import Site
+from happysim.sandbox.early_bindings import rebind_from
+from happysim.sandbox.intercept import watch
+from happysim.sandbox.rejecting_sandbox import RejectingSandbox
+from happysim.step.call_limit import limited
+from happysim.step.node_disk import NodeDisk
+from happysim.step.node_fields import freeze_fields
+
+_T = TypeVar("_T")
+# A handler's first runs are all checked for determinism, then one in `CHECKED_EVERY`.
+_CHECKED_FIRST = 8
+CHECKED_EVERY = 61
+
+
+@dataclass
+class NodeSetup:
+    """The settings of one node's `NodeProcess`, with its sandboxes and its counts of calls.
+
+    Attributes:
+        name: The node's name.
+        kind: The node's class.
+        made_with: The initial values of its fields.
+        site: What its host knows about the world, such as its peers.
+        faults: The scenario's fault budgets.
+        after_raise: Whether an exception in a handler ends the run, or only crashes the node.
+        call_seconds: The time limit for one call of a handler, if any.
+    """
+
+    name: str
+    kind: type[Node]
+    made_with: tuple[Frozen, ...]
+    site: Site
+    faults: Faults
+    after_raise: AfterRaise = AfterRaise.END
+    call_seconds: float | None = None
+
+    def __post_init__(self) -> None:
+        # Intercept clocks, randomness and I/O, even if the class has imported such a function.
+        watch()
+        rebind_from(self.kind)
+        # How often each handler or guard has run, and the actions that have been taken.
+        self._calls: dict[Hashable, int] = {}
+        self._actions_taken: set[str] = set()
+        # Whether every run is checked for determinism, because a difference has been seen.
+        self.is_suspect = False
+        self._sandboxes: dict[str, RejectingSandbox] = {}
+        handlers = self.kind.happysim_handlers
+        self.site.timers = handlers.timers
+        # The name of the handler for each class of messages.
+        self._message_handlers = handlers.receives
+        self.disk = NodeDisk(self.kind, self.made_with, self.site, self.faults)
+        # A program crashes at its own awaits, not at the syncs of the node that runs it.
+        self._has_crash_points = (
+            self.faults.crashes > 0 and self._may_crash and not is_program(self.kind)
+        )
+
+    @property
+    def _may_crash(self) -> bool:
+        return not self.faults.crashable or self.name in self.faults.crashable
+
+    @property
+    def assumed(self) -> set[str]:
+        """The texts of the assumptions made so far for this node's `adopt`ed objects.
+
+        An example is the randomness that they draw, which no search varies.
+        """
+        return {*assumed_of(self.made_with), *self.site.assumed}
+
+    def _should_rerun(self, call: Hashable) -> bool:
+        """Count a run of the handler or guard `call`. Return whether to rerun and compare it."""
+        count = self._calls.get(call, 0)
+        self._calls[call] = count + 1
+        return count < _CHECKED_FIRST or count % CHECKED_EVERY == 0 or self.is_suspect
+
+    def limited(self, handler: Callable[..., _T]) -> Callable[..., _T]:
+        """Return `handler` under the limit `call_seconds`, if there is one and it applies."""
+        # The step of a program is mostly our own code, which must not be interrupted.
+        if self.call_seconds is None or is_program(self.kind):
+            return handler
+        return limited(handler, self.call_seconds)
+
+    def has_run(self, handler: str) -> bool:
+        """Return whether `handler` ever ran. An action that was disabled has not."""
+        is_action = handler in self.kind.happysim_handlers.actions
+        return handler in (self._actions_taken if is_action else self._calls)
+
+    def _where(self, name: str) -> str:
+        """Return the description of the handler `name` for error messages."""
+        return self._sandbox_of(name).where
+
+    def _sandbox_of(self, name: str) -> RejectingSandbox:
+        """Return the sandbox in which the handler `name` runs."""
+        sandbox = self._sandboxes.get(name)
+        if sandbox is None:
+            where = self.kind.happysim_where(name, self.name)
+            sandbox = self._sandboxes[name] = RejectingSandbox(where, self.site.allows)
+        return sandbox
+
+    # `FieldCache` and `HandlerReads` replace these two, to see which fields a handler reads.
+
+    def _thaw(self, fields: tuple[Frozen, ...]) -> Node:
+        """Return a fresh node that has the frozen `fields`."""
+        node = object.__new__(self.kind)
+        values = node.__dict__
+        values["name"] = self.name
+        thaw_attributes(values, self.kind.happysim_fields, fields)
+        return node
+
+    _freeze = staticmethod(freeze_fields)
