@@ -116,6 +116,7 @@ class Findings:
     entries: dict[Hashable, Entry] = field(default_factory=dict)
     gone: list[Path] = field(default_factory=list)
     _known: dict[Hashable, _SavedTrace] = field(default_factory=dict)
+    _overflowed: set[str] = field(default_factory=set)
 
     @property
     def has_new(self) -> bool:
@@ -198,6 +199,11 @@ class Findings:
                 except ScheduleError as error:  # The other findings must still be listed.
                     finding.verdict, step = None, str(error).partition("\n")[0]
                     self.reporter.write([f"a run of {entry.name} did not replay ({step})"])
+        for name in sorted(series.overflowed - self._overflowed):
+            self._overflowed.add(name)
+            self.reporter.write(
+                [f"{name} has more kinds of failure than are listed; fix some to see the others"]
+            )
 
     def _entry(self, finding: Finding, series: Series, source: Source) -> Entry:
         """Return the entry of `finding`, to which it is added if it is new."""

@@ -72,6 +72,7 @@ class Series:
         is_dropped: Whether the front end has no more use for it.
         error: The exception that has ended the series.
         findings: By outcome, name of the property and kind.
+        overflowed: The names of the properties that have had more than `KINDS_MAX` kinds.
     """
 
     search: Search
@@ -81,6 +82,7 @@ class Series:
     error: Exception | None = None
     totals: JobTotals = field(default_factory=JobTotals)
     findings: dict[tuple[JobOutcome, str, str], Finding] = field(default_factory=dict)
+    overflowed: set[str] = field(default_factory=set)
     _states: list[int] = field(default_factory=list)
     _disregarded: set[str] = field(default_factory=set)
     _has_runs: bool = True
@@ -188,6 +190,7 @@ class Series:
             return False
         if key not in self.findings:
             if sum(name == prop.name for _, name, _ in self.findings) >= KINDS_MAX:
+                self.overflowed.add(prop.name)
                 return False
             self.findings[key] = Finding(JobOutcome.FOUND, verdict.reason, job, prop, kind)
         finding = self.findings[key]

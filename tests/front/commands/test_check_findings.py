@@ -9,7 +9,7 @@ from itertools import islice
 import pytest
 
 from happysim.errors import ScheduleError
-from happysim.runner import long_check, seeded_jobs
+from happysim.runner import long_check, seeded_jobs, series
 
 MODEL = """
 import os
@@ -188,3 +188,10 @@ def test_a_wrong_option_is_rejected_before_the_night(project, options, error):
     said = project.run("check", "dials.py", *options)
     assert said.code == 2
     assert error in said.err
+
+
+def test_it_says_so_if_a_property_has_more_kinds_than_are_listed(project, monkeypatch):
+    monkeypatch.setattr(series, "KINDS_MAX", 1)
+    said, document = night(project)
+    assert len(document["findings"]) == 1
+    assert said.err.count("sane has more kinds of failure than are listed") == 1
