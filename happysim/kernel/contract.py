@@ -366,6 +366,10 @@ class Exploration:
     # With symmetry reduction: the number of states that the visited ones represent.
     in_full: int | None = None
     path: Callable[[int], list[Numbers]] = field(default=lambda index: [], repr=False)
+    # Whether `worlds` counts sets of states. Then `depth` is not a number of steps.
+    counts_sets: bool = False
+    # For the progress line: the random runs so far, or 0 if the caller does not count them.
+    runs: int = field(default=0, compare=False)
 
     @property
     def expanded(self) -> int:

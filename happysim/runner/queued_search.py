@@ -8,6 +8,7 @@ from happysim.runner.worker_searches import Search
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
+from happysim.spec.suite import invariant_of
 from happysim.spec.verdict import Verdict
 
 
@@ -45,6 +46,13 @@ class QueuedSearch:
     def properties(self) -> list[Property]:
         """The properties of its search."""
         return self.search.properties
+
+    @property
+    def title(self) -> str:
+        """Its name in a progress line. A liveness search is not the only one of its scenario."""
+        if len(self.properties) == 1 and self.properties[0].sort.is_of_runs:
+            return f"{invariant_of(self.properties[0].name)} in {self.scenario}"
+        return str(self.scenario)
 
     @property
     def is_pending(self) -> bool:

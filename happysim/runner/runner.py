@@ -113,7 +113,7 @@ class Runner:
             return
         queued.is_preflighted, search = True, queued.search
         try:
-            with self.observer.display(str(queued.scenario)):
+            with self.observer.display(queued.title):
                 report = preflight(search.scenario_copy(), search.properties, search.options)
         except KeyboardInterrupt:
             self._interrupt()
@@ -217,7 +217,7 @@ class Runner:
     def _turn_of(self, queued: QueuedSearch) -> Report:
         """Let `queued` take its next turn, and return the report."""
         observer, scenario = self.observer, queued.search.scenario_copy()
-        with observer.display(str(scenario)) as display:
+        with observer.display(queued.title) as display:
             known = observer.known_violations(queued)
             unknown = [prop for prop in queued.properties if prop not in known]
             if known and not unknown:
@@ -254,12 +254,19 @@ class Runner:
         ]
 
         def tick() -> None:
-            display.update(lambda lasted: f"on a worker, {lasted:.0f} s")
+            done = self._searches_done()
+            display.update(lambda lasted: f"on a worker, {done}, {lasted:.0f} s")
             self._look_at_jobs(display)
 
         self._ahead.tick = tick
         self._ahead.deadline = inf if self.long is None else self.long.deadline
         return self._ahead.report(later, lambda e: TurnJob.of(e.search, self._limits_of(e)))
+
+    def _searches_done(self) -> str:
+        """Say how many searches of the queue have ended, here or on a worker."""
+        wanted = [each for each in self._queue if not each.is_skipped]
+        done = sum(not each.is_pending or self._ahead.has_ended(each) for each in wanted)
+        return f"{done} of {len(wanted)} searches done"
 
     # -- ends --------------------------------------------------------------------------------------
 

@@ -92,9 +92,15 @@ def _handler_text(report: Report) -> str:
 
 def _cap_text(budget: Budget) -> str:
     percent = 100 * budget.work // budget.limit
+    if budget.is_by_wall_clock:
+        cap = f"{budget.cap_wall_seconds:g} wall-clock seconds"
+        cause = "the machine and its load"
+    else:
+        cap = f"{budget.cap_seconds:g} CPU seconds"
+        cause = "the machine"
     return (
-        f"the cap of {budget.cap_seconds:g} CPU seconds for each budget cut this search after "
-        f"{percent}% of a budget's work, so its size depends on the machine"
+        f"the cap of {cap} for each budget cut this search after {percent}% of a budget's work, "
+        f"so its size depends on {cause}"
     )
 
 

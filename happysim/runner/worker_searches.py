@@ -147,6 +147,11 @@ class SearchesAhead:
         """Return the report that a worker has made of `search`, if any."""
         return self._reports.pop(search, None)
 
+    def has_ended(self, search: Hashable) -> bool:
+        """Return whether a worker has made a report of `search` that needs no further turn."""
+        report = self._reports.get(search)
+        return report is not None and report.stopped != "turn"
+
     def _plan(self, searches: list[Any], job_of: Callable[[Any], _Job]) -> None:
         from happysim.cluster.job_pool import JobPool  # noqa: PLC0415 - a small check has no need
 

@@ -148,6 +148,7 @@ class CheckedSearch:
             self.tables.allows,
             ignored_of_links(self.tables, self.properties),
             held_fixed=self.tables.held_fixed,
+            counts_sets=exploration.counts_sets,
         )
 
     def starts_outside(self, exploration: Exploration) -> int:

@@ -107,6 +107,7 @@ class Budget:
         outlook: The last one that the engine has given.
         overrun: Why the search has last gone on, or has yielded.
         is_capped: Whether the cap on time has stopped the search, and not its work.
+        is_by_wall_clock: Whether the wall-clock time has used more of that cap than the CPU time.
         has_yielded: Whether it has stopped only because of `must_yield`.
         faults: The names of the faults in the runs whose steps are not cached in the tables.
     """
@@ -120,6 +121,7 @@ class Budget:
     outlook: Outlook = field(default=Outlook.UNCLEAR, init=False)
     overrun: Overrun | None = field(default=None, init=False)
     is_capped: bool = field(default=False, init=False)
+    is_by_wall_clock: bool = field(default=False, init=False)
     has_yielded: bool = field(default=False, init=False)
     faults: set[str] = field(default_factory=set, init=False)
 
@@ -137,6 +139,11 @@ class Budget:
         self._began = time.process_time(), time.perf_counter()
         self._time_used, self._next_reading, self._next_outlook = 0.0, 0, 1
         self.work, self.outlook, self._is_stopped = 0, Outlook.UNCLEAR, False
+
+    @property
+    def cap_wall_seconds(self) -> float:
+        """The wall-clock time that uses up a budget, however little CPU time it had."""
+        return self.cap_seconds / _WALL_CLOCK_SHARE
 
     @property
     def used(self) -> float:
@@ -182,6 +189,7 @@ class Budget:
             self._next_reading = work + _WORK_PER_READING
             cpu, wall = time.process_time() - self._began[0], time.perf_counter() - self._began[1]
             self._time_used = max(cpu, _WALL_CLOCK_SHARE * wall) / self.cap_seconds
+            self.is_by_wall_clock = _WALL_CLOCK_SHARE * wall > cpu
             if self.on_pause is not None:
                 self.on_pause()
 

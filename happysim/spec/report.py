@@ -143,6 +143,7 @@ class Report:
         evidence: What happened in the runs of a suite's scenario or of programs, or None.
         jobs: What the jobs of a long check have added, or None.
         levels: The length up to which a breadth-first search has tried all runs, or 0.
+        counts_sets: True if `worlds` counts sets of states. Then `depth` is not a number of steps.
     """
 
     scenario: Scenario
@@ -170,6 +171,7 @@ class Report:
     evidence: Evidence | None = None
     jobs: JobTotals | None = None
     levels: int = field(default=0, compare=False, repr=False)
+    counts_sets: bool = field(default=False, compare=False, repr=False)
 
     def __post_init__(self) -> None:
         notes = as_notes(self.warnings, NoteKind.WARNING)

@@ -381,7 +381,7 @@ def test_a_liveness_property_is_searched_beside_the_others(project: Project) -> 
         said = project.run("check", "p.py", *by)
         assert re.search(r"small +Holds \(exhaustive\)", said.out)
         assert said.code == 1
-        assert "liveness violated; the run can stop here" in said.out
+        assert "the goal is never reached; the run can stop here, because no message" in said.flat
 
 
 def test_the_version_is_printed(project: Project) -> None:

@@ -328,7 +328,8 @@ def test_a_verdict_says_if_the_cap_has_cut_it(checked, monkeypatch):
     monkeypatch.setattr(budgets, "_CAP_SECONDS_MIN", 0)
     text, (result,) = checked(f"prop = {STYLES['nodes']}", "--budget", "3000")
     assert (result["status"], result["details"]["budget"]["capped"]) == ("passed", True)
-    assert "warning: the cap of 0.6 CPU seconds for each budget cut this search" in text
+    caps = "0.6 CPU", "1.2 wall-clock"  # The second, if the machine is busy.
+    assert any(f"warning: the cap of {cap} seconds for each budget cut" in text for cap in caps)
 
 
 def test_random_draws_of_a_finite_program_pass_as_sampled(checked):

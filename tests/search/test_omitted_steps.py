@@ -212,6 +212,32 @@ def test_a_verdict_names_a_crash_that_would_suppress_the_only_send_of_a_start() 
         assert "first on_start of asker were not explored" in str(verdict)
 
 
+class SyncingStarter(Asker):
+    has_started: bool = durable(False)
+
+    def on_start(self, host: Host) -> None:
+        self.has_started = True
+        host.sync()
+        self.ask(host)
+
+
+def test_a_liveness_property_keeps_its_warning_on_a_start_beside_an_invariant() -> None:
+    faults = Faults(crashes=1, crashable=("asker",), unsynced_loss=True)
+    world = World.of(SyncingStarter("asker"), Server("server", False), faults=faults)
+
+    @always(world)
+    def safe(world: World) -> bool:
+        return world["asker"].has_started
+
+    @eventually(safe.scenario)
+    def live(world: World) -> bool:
+        return has_heard(world) or not world["asker"].is_up
+
+    report = explore(safe.scenario, safe, live, by=bfs())
+    assert "first on_start of asker were not explored" in " ".join(report.notes_on(live))
+    assert "first on_start" not in " ".join(report.notes_on(safe))
+
+
 # -- patient timers -------------------------------------------------------------------------------
 
 

@@ -6,6 +6,7 @@ import time
 import pytest
 
 from happysim import World, always, must_break, reachable
+from happysim.runner.samples import _cap_text
 from happysim.spec import budget as budgets
 from happysim.spec.budget import SECOND, Awaited, Budget, Decision, FinalBudget, Outlook, Overrun
 
@@ -72,16 +73,19 @@ def test_slow_models_get_twice_the_work():
     assert budget.limit == 6 * SECOND
 
 
-@pytest.mark.parametrize(("clock", "enough"), [("process_time", 60), ("perf_counter", 120)])
-def test_the_cap_ends_a_search_whose_work_is_slow(monkeypatch, clock, enough):
+@pytest.mark.parametrize(
+    ("clock", "enough", "name"), [("process_time", 60, "CPU"), ("perf_counter", 120, "wall-clock")]
+)
+def test_the_cap_ends_a_search_whose_work_is_slow(monkeypatch, clock, enough, name):
     now = {"process_time": 0.0, "perf_counter": 0.0}
-    for name in ("process_time", "perf_counter"):
-        monkeypatch.setattr(time, name, lambda name=name: now[name])
+    for function in ("process_time", "perf_counter"):
+        monkeypatch.setattr(time, function, lambda function=function: now[function])
     budget, arguments = Budget(), (lambda: [invariant], lambda: Outlook.UNCLEAR)
     now[clock] = enough - 1
     assert budget.decide(SECOND, *arguments) is Decision.GO_ON
     now[clock] = enough
     assert (budget.decide(2 * SECOND, *arguments), budget.is_capped) == (Decision.STOP, True)
+    assert _cap_text(budget).startswith(f"the cap of {enough} {name} seconds")
 
 
 def test_a_final_budget_ends_after_its_cpu_time_but_gives_a_handler_the_usual_cap(monkeypatch):

@@ -12,11 +12,13 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
+from functools import partial
 from typing import TYPE_CHECKING, Self
 
 from happysim.content.overriding import overriding
 from happysim.content.plain_text import plain
 from happysim.front.reporting.progress_text import fitted, text_of_uncaught, texts_of_counts
+from happysim.front.reporting.state_count import StateCount
 from happysim.kernel.contract import Exploration
 from happysim.model.uncaught import UNCAUGHT, Uncaught
 from happysim.sandbox.debugger import PROMPT
@@ -80,6 +82,7 @@ class ProgressLog:
         self._describe: Callable[[float], Sequence[str]] = lambda seconds: [
             f"running, {seconds:.0f} s"
         ]
+        self._runs = 0
         self._is_paused = self._has_named = False
         self._exits = ExitStack()
 
@@ -98,10 +101,16 @@ class ProgressLog:
             self.history.uncaught[self.title] = uncaught
 
     def __call__(self, counts: Exploration) -> None:
-        """Show the `counts` of a running search: states, speed, depth and memory."""
+        """Show the `counts` of a running search: states, runs, speed, depth and memory."""
+        # The counts of a simulation or of a user's strategy need not be an `Exploration`.
+        if isinstance(counts, Exploration):
+            states = StateCount.of(counts)
+            # A search of states that takes turns with runs does not count them.
+            self._runs = counts.runs or self._runs
+        else:
+            states = StateCount(counts.worlds)
         # Holding `counts` would keep the states of a search that has ended.
-        states, steps, depth = counts.worlds, counts.steps, counts.depth
-        self._describe = lambda seconds: texts_of_counts(states, steps, depth, seconds)
+        self._describe = partial(texts_of_counts, states, counts.steps, counts.depth, self._runs)
         self._refresh()
 
     def update(self, describe: Callable[[float], str]) -> None:

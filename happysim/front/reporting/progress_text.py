@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from happysim.content.plain_text import plain
+from happysim.content.plain_text import count_of, plain
 from happysim.content.styled_text import cells, clip
+from happysim.front.reporting.state_count import StateCount
 from happysim.kernel.memory import used_mib
 from happysim.model.uncaught import Fate, Uncaught
 
@@ -14,13 +15,19 @@ _TITLE_COLUMNS, _TITLE_COLUMNS_MIN = 32, 12
 _DOTS = "..."
 
 
-def texts_of_counts(states: int, steps: int, depth: int, seconds: float) -> list[str]:
+def texts_of_counts(
+    states: StateCount, steps: int, depth: int, runs: int, seconds: float
+) -> list[str]:
     """Describe a search after `seconds`, in texts with fewer and fewer details."""
-    speed, memory = f"{steps / max(seconds, 1e-9):,.0f} transitions/s", f"{used_mib():,.0f} MiB"
+    size = f"{states}, {count_of(runs, 'run')}" if runs else str(states)
+    speed = f"{steps / max(seconds, 1e-9):,.0f} transitions/s"
+    details = f"{used_mib():,.0f} MiB"
+    if not states.sets:
+        details = f"depth {depth}, {details}"
     return [
-        f"{states:,} states, {speed}, depth {depth}, {memory}, {seconds:.0f} s",
-        f"{states:,} states, depth {depth}, {memory}, {seconds:.0f} s",
-        f"{states:,} states, {seconds:.0f} s",
+        f"{size}, {speed}, {details}, {seconds:.0f} s",
+        f"{size}, {details}, {seconds:.0f} s",
+        f"{size}, {seconds:.0f} s",
     ]
 
 

@@ -46,6 +46,12 @@ class PropertyResult:
     is_rejected: bool = False
     is_marked: bool = False
 
+    @property
+    def has_only_raised(self) -> bool:
+        """True if the property was not violated, and has failed because a handler raised."""
+        is_of_exception = self.verdict.of.sort is Sort.NO_RAISE and self.verdict.broken
+        return is_of_exception and self.prop.sort is not Sort.NO_RAISE
+
 
 def is_clean_sample(result: PropertyResult, report: Report) -> bool:
     """Return whether `result` passes on a whole sample: its runs, or a budget that we have set."""

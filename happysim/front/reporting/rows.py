@@ -13,6 +13,7 @@ from happysim.front.reporting.results import (
     is_clean_sample,
     is_vacuous_sample,
 )
+from happysim.front.reporting.state_count import StateCount
 from happysim.front.reporting.state_growth import proved_bound_in
 from happysim.front.reporting.totals import Outcome
 from happysim.model.note import Note, NoteKind, as_notes, hint, info
@@ -26,6 +27,8 @@ from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 
 # Longer bounds are named below the verdict.
 _BOUNDS_MAX = 36
+# The result of a suite's member, whose summary counts an exception as a violation of `NO_RAISE`.
+HANDLER_RAISED = "no violation found, but a handler raised"
 
 
 @dataclass(frozen=True)
@@ -173,6 +176,8 @@ def _headline(result: PropertyResult, report: Report) -> str:
         said = f"Unknown ({Outcome.SAMPLED.value})"
     if result.prop.must_break and verdict.of.sort is Sort.NO_RAISE:
         return "should be broken, but another failure comes first"
+    if result.prop.is_in_suite and result.has_only_raised:
+        return HANDLER_RAISED
     if result.prop.must_break:
         return f"caught: {said}" if passes else f"should be broken, but: {said}"
     return f"rejected by strict mode: {said}" if result.is_rejected else said
@@ -198,8 +203,10 @@ def _counts(report: Report) -> tuple[str, ...]:
         return f"{runs}, {count_of(report.steps, 'step')}, {seconds}", f"{runs}, {seconds}", runs
     if not report.worlds:
         return (seconds,)
-    states = count_of(report.worlds, "state")
-    full = f"{states}, {count_of(report.steps, 'transition')}, depth {report.depth}"
+    states = str(StateCount.of(report))
+    full = f"{states}, {count_of(report.steps, 'transition')}"
+    if not report.counts_sets:
+        full += f", depth {report.depth}"
     if report.runs:
         full += f", {runs}"
     return f"{full}, {seconds}", f"{states}, {seconds}", states

@@ -10,12 +10,13 @@ from happysim.content.plain_text import count_of
 from happysim.front.reporting.evidence_text import Sample, merged
 from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.results import PropertyResult, ResultStatus, is_clean_sample
-from happysim.front.reporting.rows import Row
+from happysim.front.reporting.rows import HANDLER_RAISED, Row
+from happysim.front.reporting.state_count import StateCount
 from happysim.front.reporting.totals import Outcome
 from happysim.front.reporting.verdict_lines import name_width_of, named_lines, note_lines
 from happysim.model.note import Note, NoteKind, SampledBeyondBound
 from happysim.spec.partial_samples import partial_sample_of
-from happysim.spec.property import NO_RAISE, Sort
+from happysim.spec.property import NO_RAISE
 from happysim.spec.report import Report
 from happysim.spec.suite import invariant_of, left_out_of
 from happysim.spec.verdict import Holds
@@ -23,11 +24,9 @@ from happysim.spec.verdict import Holds
 _SAMPLED, _STOPPED = Outcome.SAMPLED.value, "stopped"
 # What a member's result can be, from the worst to the best, with its color.
 _FAILED, _UNDECIDED, _HOLDS = "Broken", "Unknown", "Holds"
-# The member has failed only because of an exception, which counts as a violation of `NO_RAISE`.
-_RAISED = "no violation found, but a handler raised"
 _COLORS = {
     _FAILED: "red",
-    _RAISED: "yellow",
+    HANDLER_RAISED: "yellow",
     _UNDECIDED: "yellow",
     _HOLDS: "green",
     _SAMPLED: "green",
@@ -37,17 +36,19 @@ _COLORS = {
 class _Explored(NamedTuple):
     """How a scenario was explored, and how far.
 
-    `visited` counts the states, or the steps if there were random `runs`.
+    A scenario that is described by its random `runs` has their `steps`, and no `states`.
     """
 
     how: str
-    visited: int = 0
+    states: StateCount = StateCount()
     runs: int = 0
+    steps: int = 0
     bounds: str = ""
 
     def __str__(self) -> str:
-        states = f"{self.visited:,} states" if self.visited else ""
-        counts = f"{self.runs:,} runs, {self.visited:,} steps" if self.runs else states
+        states = str(self.states) if self.states else ""
+        runs = f"{self.runs:,} runs, {self.steps:,} steps" if self.runs else ""
+        counts = ", ".join(filter(None, (states, runs)))
         return " within ".join([counts, self.bounds]).strip() if self.bounds else counts
 
 
@@ -65,17 +66,22 @@ class _Suite:
     def by_invariant(self, is_cut: bool) -> list[tuple[str, str, str]]:
         """Return the name, the results and the color of each invariant.
 
-        If `is_cut`, those that are neither violated nor undecided share a row.
+        If `is_cut`, those that are neither violated nor undecided share a row, if there are
+        several.
         """
-        rows, others = [], []
+        rows, others = [], {}
         raised = {NO_RAISE: Counter({_FAILED: len(self.raising)})} if self.raising else {}
         for invariant, counts in (raised | self.outcomes).items():
             if is_cut and not (counts[_FAILED] or counts[_UNDECIDED]):
-                others.append(counts)
+                others[invariant] = counts
             else:
                 rows.append((invariant, *_counted(counts)))
-        if any(each[_RAISED] for each in others):
-            rows.append((f"{len(others)} more", *_counted(Counter({_RAISED: len(self.raising)}))))
+        if len(others) == 1:
+            invariant, counts = others.popitem()
+            rows.append((invariant, *_counted(counts)))
+        elif any(counts[HANDLER_RAISED] for counts in others.values()):
+            raising = Counter({HANDLER_RAISED: len(self.raising)})
+            rows.append((f"{len(others)} more", *_counted(raising)))
         elif others:
             rows.append((f"{len(others)} more", "no violation; -v lists them", "green"))
         for needs in dict.fromkeys(self.left_out.values()):
@@ -90,9 +96,11 @@ class _Suite:
         for how in sorted({each.how for each in self.scenarios.values()}):
             alike = [each for each in self.scenarios.values() if each.how == how]
             bounds = "their bounds" if any(each.bounds for each in alike) else ""
-            visited, runs = sum(e.visited for e in alike), sum(e.runs for e in alike)
+            states = sum((each.states for each in alike), StateCount())
+            runs = sum(each.runs for each in alike)
+            steps = sum(each.steps for each in alike)
             scenarios = count_of(len(alike), "scenario")
-            rows.append((how, scenarios, _Explored(how, visited, runs, bounds)))
+            rows.append((how, scenarios, _Explored(how, states, runs, steps, bounds)))
         return rows
 
 
@@ -122,7 +130,7 @@ class SuiteSummary:
             suite.hints += [note for note in notes if note.kind is NoteKind.HINT]
         suite.left_out.update(left_out_of(result.prop.scenario))
         scenario = result.prop.name.removeprefix(name).strip("[]") or str(report.scenario)
-        suite.raising.update([scenario] if outcome == _RAISED else [])
+        suite.raising.update([scenario] if outcome == HANDLER_RAISED else [])
         if suite.scenarios.get(scenario, _Explored(_STOPPED)).how == _STOPPED:
             suite.scenarios[scenario] = _explored(result, report)
 
@@ -165,8 +173,7 @@ def _counted(counts: Counter[str]) -> tuple[str, str]:
 
 def _outcome(result: PropertyResult, report: Report) -> str:
     if result.status is ResultStatus.FAILED:
-        is_of_another = result.verdict.of.sort is not result.prop.sort
-        return _RAISED if is_of_another and result.verdict.of.sort is Sort.NO_RAISE else _FAILED
+        return HANDLER_RAISED if result.has_only_raised else _FAILED
     if is_clean_sample(result, report):
         return _SAMPLED
     is_decided = result.status is ResultStatus.PASSED and not result.verdict.unknown
@@ -178,10 +185,11 @@ def _explored(result: PropertyResult, report: Report) -> _Explored:
     if isinstance(verdict, Holds) and verdict.schedule is None:
         if verdict.proved:
             return _Explored("proved by z3", bounds=verdict.bounds)
-        return _Explored("exhaustive", report.worlds, bounds=verdict.bounds)
+        return _Explored("exhaustive", StateCount.of(report), bounds=verdict.bounds)
     if partial_sample_of(verdict) is not None and (report.runs or report.is_simulated):
-        return _Explored(_STOPPED, report.steps, report.runs)
+        return _Explored(_STOPPED, runs=report.runs, steps=report.steps)
     if report.is_simulated or (report.runs and is_clean_sample(result, report)):
         how = "simulated" if report.is_simulated else "sampled"
-        return _Explored(how, report.steps, report.runs)
-    return _Explored("sampled" if is_clean_sample(result, report) else _STOPPED, report.worlds)
+        return _Explored(how, runs=report.runs, steps=report.steps)
+    how = "sampled" if is_clean_sample(result, report) else _STOPPED
+    return _Explored(how, StateCount.of(report))

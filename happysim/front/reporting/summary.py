@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
-from happysim.content.plain_text import count_of
 from happysim.front.reporting.evidence_text import exception_lines
 from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.results import PropertyResult
 from happysim.front.reporting.rows import Row
 from happysim.front.reporting.screen import Screen
+from happysim.front.reporting.state_count import StateCount
 from happysim.front.reporting.suite_summary import SuiteSummary
 from happysim.front.reporting.totals import Outcome, totals
 from happysim.front.reporting.verdict_lines import ignored_lines, unfinished_lines
@@ -78,7 +78,7 @@ class Summary:
             outcomes, reports = [row.outcome for row in rows], self.reports[home]
             colors = {each.color for each in outcomes}
             color = next(each for each in ("red", "yellow", "green") if each in colors)
-            states = count_of(sum(each.worlds for each in reports), "state")
+            states = sum(map(StateCount.of, reports), StateCount())
             size = f"{states}, {sum(each.seconds for each in reports):.1f} s"
             bounded = f"{self.bounded[home]} within a bound" if self.bounded[home] else ""
             yield f"{screen.styled(home, 'bold')}  {screen.styled(size, 'dim')}"

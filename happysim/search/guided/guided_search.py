@@ -336,4 +336,4 @@ class GuidedSearch:
 def explored_by(tally: Tally, limits: Limits) -> Exploration:
     """Convert the `tally` of guided runs to the counts that a `progress` callback receives."""
     worlds = min(tally.steps, limits.steps)
-    return Exploration(worlds, max(0, worlds - tally.runs), tally.depth + 1)
+    return Exploration(worlds, max(0, worlds - tally.runs), tally.depth + 1, runs=tally.runs)

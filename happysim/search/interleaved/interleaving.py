@@ -256,7 +256,8 @@ class Interleaving:
         """Report the exhaustive search's counts now and then, while runs are made instead of it."""
         self.ticks += 1
         if self.search.progress is not None and self.ticks % _RUNS_PER_TICK == 0:
-            self.search.progress(self.explored)
+            runs = sum(sampler.runs for sampler in self.samplers)
+            self.search.progress(replace(self.explored, runs=runs))
 
     # -- the samplers ----------------------------------------------------------------------------
 

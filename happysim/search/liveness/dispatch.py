@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
+from happysim.model.note import Note, NoteKind, as_notes
 from happysim.sandbox.watchdog import interruptible
 from happysim.search.checked_search import Progress
 from happysim.search.liveness.graph import ASKED, HOT
@@ -127,7 +128,20 @@ def merged(properties: Sequence[Property], jobs: Sequence[Job], reports: list[Re
         complete=all(report.complete for report in reports),
         stopped=max(stops, key=STOPPED.__contains__, default=None),
         warnings=tuple(dict.fromkeys(each for report in reports for each in report.warnings)),
+        held_fixed=(*reports[0].held_fixed, *_unexplored_later(jobs, reports)),
     )
+
+
+def _unexplored_later(jobs: Sequence[Job], reports: Sequence[Report]) -> Iterator[Note]:
+    """Yield the notes on what a later job has not explored, each about that job's property.
+
+    A liveness search needs steps that make no difference to the safety properties of the first.
+    """
+    for job, report in zip(jobs[1:], reports[1:], strict=False):
+        (prop,) = job.properties
+        for note in as_notes(report.held_fixed, NoteKind.ASSUMPTION):
+            if note.kind is NoteKind.UNEXPLORED and note not in reports[0].held_fixed:
+                yield Note(note.kind, note.text, note.brief, prop.name, note.detail)
 
 
 @dataclass(frozen=True)

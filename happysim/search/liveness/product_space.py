@@ -131,6 +131,16 @@ class ProductSpace:
             return "it does not stay true"
         return "hot" if self.is_monitor else "liveness violated"
 
+    def never_met_text(self, message: str | None, since: int | None = None) -> str:
+        """Say that a run misses the goal for ever, from step `since` on if that is given.
+
+        `message` is the property's own, if it gives one.
+        """
+        text = message or self.unmet_text
+        if not (message or self.stays or self.is_monitor):
+            text += ": the goal is never reached"
+        return f"{text}, from step {since} on" if since else text
+
     def unbounded(self) -> ProductSpace:
         """Return a copy of this space, with the same labels, that only `assuming` constrains."""
         other, assumption = copy(self), combined(None, self._assuming)

@@ -233,7 +233,11 @@ class TemporalSearch(CheckedSearch):
                 return []
             remedy = advice(prop.scenario, "; use leads_to to check that it recurs")
             lack = "true from the start"
-            return [vacuous(f"{prop.name} is {lack}{remedy}", lack, prop.name)]
+            if space.ends_when_good:
+                unchecked = "no later state was checked"
+            else:
+                unchecked = "only the recovery from faults was checked, and no run without a fault"
+            return [vacuous(f"{prop.name} is {lack}, so {unchecked}{remedy}", lack, prop.name)]
         if marks == ASKED | HOT:
             return []
         lack = "its goal was never false" if marks & ASKED else "it never had anything to wait for"

@@ -280,12 +280,17 @@ class Walk:
 
     def _reason(self, cycle: int) -> str:
         last, space = len(self.taken), self.space
-        unmet_reason = space.unmet_reason(self.states[self._last_bad]) or space.unmet_text
-        parts = [f"{unmet_reason}, from step {self.since} on" if self.since else unmet_reason]
+        message = space.unmet_reason(self.states[self._last_bad])
+        parts = [space.never_met_text(message, self.since)]
         if space.stays and cycle:
-            parts = [f"{unmet_reason}: false after step {self._last_bad}, in every round"]
+            unmet = message or space.unmet_text
+            parts = [f"{unmet}: false after step {self._last_bad}, in every round"]
         steps = f"steps {last - cycle + 1} to {last}" if cycle > 1 else f"step {last}"
-        parts.append(f"{steps} can repeat for ever" if cycle else "the run can stop here")
+        if cycle:
+            parts.append(f"{steps} can repeat for ever")
+        else:
+            cause = "no message, timer or action is left that has to happen"
+            parts.append(f"the run can stop here, because {cause}")
         if space.identity(self.states[-1]) != space.identity(self.states[last - cycle]):
             parts[-1] += ", modulo the view" if space.view else ", while messages pile up"
             if space.view or space.is_monitor:

@@ -171,7 +171,7 @@ class ProgramRounds:
         elif worlds >= _SECOND_WORLDS and not is_last:
             self._sample(worlds)
             self.sampler = self.sampler or MixedRuns(self._side_search(), self.seed)
-            self._advance(_MIXED_WORK * worlds)
+            self._advance(_MIXED_WORK * worlds, report)
         return report
 
     def _may_be_shorter(self, report: Report, worlds: int) -> bool:
@@ -198,17 +198,20 @@ class ProgramRounds:
                 verdicts[prop] = self.found[prop]
             elif is_done and prop not in self.found:
                 verdicts[prop] = Unknown(prop, reason=_DECIDED)
-        sampler = self.sampler
         return replace(
             report,
             verdicts=verdicts,
             stopped="done" if is_done else report.stopped,
             seconds=time.perf_counter() - self.began,
             handler_calls=self.tables.misses - self.misses,
-            runs=sum(each.runs for each in (sampler, self.timed) if each),
-            warnings=(*report.warnings, *getattr(sampler, "warnings", ())),
+            runs=self._runs,
+            warnings=(*report.warnings, *getattr(self.sampler, "warnings", ())),
             held_fixed=self.tables.held_fixed,
         )
+
+    @property
+    def _runs(self) -> int:
+        return sum(each.runs for each in (self.sampler, self.timed) if each)
 
     def _left(self) -> Bounds:
         """Return the bounds, with the time that is left."""
@@ -385,10 +388,10 @@ class ProgramRounds:
         self._advance(runs.work + 1, report)
         runs.patience_min = 0
 
-    def _advance(self, work: int, report: Report | None = None) -> None:
+    def _advance(self, work: int, report: Report) -> None:
         """Make random runs until all so far have cost `work`, in the units of `Sampler.advance`.
 
-        Meanwhile, show the counts of `report` as progress.
+        Meanwhile, show their number and the counts of `report` as progress.
         """
         assert self.sampler is not None
         if not self._should_continue:
@@ -401,8 +404,9 @@ class ProgramRounds:
                 self.account.ask()
             if not self._should_continue:
                 return
-            if self.progress is not None and report is not None:
-                self.progress(Exploration(report.worlds, report.steps, report.depth))
+            if self.progress is not None:
+                counts = Exploration(report.worlds, report.steps, report.depth, runs=self._runs)
+                self.progress(counts)
 
     @cached_property
     def _samples(self) -> Samples:

@@ -176,6 +176,7 @@ def _make_runs(
     def count() -> None:
         found.worlds, found.steps, found.depth = walks.worlds, walks.steps, walks.depth
         found.stopped = found.stopped or walks.stopped
+        found.runs = runs
 
     try:
         for number in range(policy.runs):

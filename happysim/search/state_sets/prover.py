@@ -299,6 +299,7 @@ class Prover(CheckedSearch):
             waiting=counts.waiting,
             outside=self._is_outside,
             stopped=stopped,
+            counts_sets=True,
         )
 
     @property

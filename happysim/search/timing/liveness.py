@@ -200,8 +200,9 @@ class TimedStalls(Stalls):
         rest = last and self.dead.run(last.start, Trial(), 0)
         if not rest or rest.ending is not Ending.STOPPED or not all(e.idle for e in rest.taken):
             return None
-        unmet = rest.observer.unmet or self.space.unmet_text
-        return Lasso(last.schedule, self._explained(last, unmet, "the run can stop here"), 0)
+        unmet = self.space.never_met_text(rest.observer.unmet)
+        end = "the run can stop here, because no later step changes anything"
+        return Lasso(last.schedule, self._explained(last, unmet, end), 0)
 
     def _explained(self, prefix: Any, *parts: str) -> str:
         slow = ["each message takes its maximum latency"] if prefix.is_slow else []

@@ -54,8 +54,20 @@ def test_the_summary_does_not_blame_an_invariant_for_an_exception(project):
     summary = " ".join(checked(project).partition("dials.py::mine")[2].split())
     assert "no_handler_raises Broken in 2 scenarios" in summary
     assert "low Broken in 1 scenario " in summary
-    assert "1 more no violation found, but a handler raised in 2 scenarios" in summary
-    assert "safe" not in summary
+    assert "safe no violation found, but a handler raised in 2 scenarios" in summary
+
+
+def test_a_listed_member_agrees_with_the_summary(project):
+    project.write("dials.py", MODEL)
+    said = project.run("check", "dials.py::mine.safe", "-v")
+    assert said.code == 1
+    assert "mine.safe[one] no violation found, but a handler raised" in said.flat
+
+
+def test_several_invariants_without_a_violation_share_a_row(project):
+    project.write("dials.py", MODEL.replace("low=below(3)", "low=below(3), wide=below(8)"))
+    summary = project.run("check", "dials.py").flat.rpartition("dials.py::mine")[2]
+    assert "2 more no violation found, but a handler raised in 2 scenarios" in summary
 
 
 def test_the_report_has_the_frames_of_the_users_code(project):
