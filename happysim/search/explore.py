@@ -1,76 +1,39 @@
 """`explore`: one search of one scenario, from properties to verdicts.
 
-`explore` merges its options with the scenario's own into `Bounds`, and validates them.
-`_explore_once` calls `search` of `jobs.py`, which runs the strategy, under a watchdog for the
-limits on time and memory. It then adds what the user should know about the report: coverage, why
-the search has stopped, vacuous passes and ignored options.
+1. Gather the limits into `Bounds`.
+2. Run the search strategy, under a watchdog for time and memory.
+3. Complete its report with notes, such as that a pass may be vacuous.
+4. If a handler has raised, search for the violations that its exception may have hidden.
 
-An exception in a handler ends a search. `explore` then makes smaller searches for the violations
-that it may have hidden.
+The details of each stage are in `stages/`.
 """
 
 from __future__ import annotations
 
-import math
-import sys
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
-from dataclasses import replace
-from functools import partial
-from typing import Any, TypeVar
+from collections.abc import Callable, Sequence
+from typing import Any
 
-from happysim.model.external_control import children_stopped
-from happysim.model.program_control import STALE_CLOCK
-from happysim.sandbox.intercept import patched
-from happysim.sandbox.loaded_sources import record_sources
-from happysim.sandbox.signals import ctrl_c_passed_on
-from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible
-from happysim.search.checked_search import FilteredProgress, Progress
-from happysim.search.coverage import coverage_of, handlers_run, tracing_handlers
-from happysim.search.external_nodes import audited, errors_traced, external_nodes_used
-from happysim.search.jobs import search
-from happysim.search.option_checks import check_bounds, check_policy, reject_unsupported
-from happysim.search.option_notes import with_assumption, with_ignored
-from happysim.search.past_exceptions import (
-    FurtherSearches,
-    ends_early,
-    exception_in,
-    without_proofs,
+from happysim.search.checked_search import Progress
+from happysim.search.past_exceptions import ends_early, exception_in, without_proofs
+from happysim.search.stages.bounds import validated_bounds, with_history_variables
+from happysim.search.stages.follow_ups import (
+    continued_with_guided_runs,
+    sampled_beyond_bound,
+    searched_past_exceptions,
 )
-from happysim.search.state_sets.obstacles import with_obstacle_notes
-from happysim.search.stop_cause import with_stop_cause
-from happysim.search.stopped_clocks import StoppedClocks
-from happysim.search.strategies.portfolio import Portfolio, after_memory
-from happysim.search.timing.early_timers import with_timer_note
-from happysim.search.vacuity.notes import starts_of, with_vacuity_notes
+from happysim.search.stages.notes import annotated_report, with_notes_on_options
+from happysim.search.stages.user_call import checking, warn_if_violation_dropped
+from happysim.search.stages.watched import EndedSearch, search_under_watchdog
 from happysim.spec.budget import Budget
-from happysim.spec.constraint import combined, parts_of
-from happysim.spec.coverage.branches import Arcs
-from happysim.spec.declarations.call_sites import caller_of, warn_if_dropped
-from happysim.spec.determinism.hidden_state import ownership_of
 from happysim.spec.exception_rule import ExceptionRule
-from happysim.spec.policy import Policy, announcer_of, capabilities
-from happysim.spec.property import Property, PropertyError, check_property
+from happysim.spec.policy import Policy
+from happysim.spec.property import Property, check_property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario, scenario_of
-from happysim.spec.suite import with_own_seed
-from happysim.spec.verdict import Verdict
 from happysim.worlds.world import World
 
-_T = TypeVar("_T")
-# Scenarios whose search ran out of memory. Their cached steps would leave none for the next one.
-_FILLED_MEMORY: list[Scenario] = []
 
-
-@contextmanager
-def checking() -> Iterator[None]:
-    """Set up a call that checks user code, and that returns its results so far after Ctrl-C."""
-    record_sources()
-    with ctrl_c_passed_on(), patched():
-        yield
-
-
-@checking()
+@checking()  # It intercepts clocks and I/O for the sandbox, and handles Ctrl-C.
 def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     scenario: Scenario | World | Callable[..., Any],
     *properties: Property,
@@ -130,186 +93,56 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     """
     for prop in properties:
         check_property(prop)
-    # The states must hold the history variables that any of the properties reads.
-    pasts = (past for prop in properties for past in prop.scenario.pasts)
-    subject = scenario_of(scenario).keeping(pasts)
-    declared = subject.bounds
-    policy = _given_or(by, declared.by or Portfolio())
-    check_policy(policy)
-    constraint = combined(
-        _given_or(within, declared.within), _given_or(assuming, declared.assuming)
-    )
-    _, assumption = parts_of(constraint)
-    bounds = Bounds(
-        max_depth=_given_or(max_depth, declared.max_depth),
-        max_worlds=_given_or(max_worlds, declared.max_worlds),
-        seconds=_given_or(seconds, declared.seconds),
-        memory_mib=_given_or(memory_mib, declared.memory_mib),
-        within=constraint,
-        by=with_own_seed(policy, subject),
+    scenario = with_history_variables(scenario_of(scenario), properties)
+
+    # 1. Gather the limits. The scenario's own fill in for those that are None.
+    given = Bounds(
+        by=by,
+        max_depth=max_depth,
+        max_worlds=max_worlds,
+        seconds=seconds,
+        memory_mib=memory_mib,
+        within=within,
+        assuming=assuming,
         history=history,
         symmetry=symmetry,
         coverage=coverage,
         samples=samples,
         budget=budget,
-        assuming=assumption,
     )
-    check_bounds(bounds)
-    seconds_max = capabilities(policy).seconds_max
-    if seconds_max is not None:  # The watchdog enforces the strategy's own limit too.
-        bounds = replace(bounds, seconds=min(seconds_max, bounds.seconds or math.inf))
-    reject_unsupported(properties, policy)
+    bounds = validated_bounds(given, scenario, properties)
 
-    rule = ExceptionRule(ends_search=past_exceptions and ends_early(bounds))
-    with rule.in_force():
-        report = _explore_once(subject, properties, bounds, progress, beyond_bound)
-    if rule.has_ignored:  # It has skipped a step that raises, so it has not seen all states.
+    # 2 and 3. Search, and complete the report. It may end at an exception if stage 4 follows.
+    exceptions = ExceptionRule(ends_search=past_exceptions and ends_early(bounds))
+    with exceptions.in_force():
+        search = search_under_watchdog(scenario, properties, bounds, progress)
+        report = _complete_report(search, beyond_bound)
+        del search  # It holds states, whose memory stage 4 may need.
+
+    # 4. No state follows a step that raises, so the search has not seen everything.
+    if exceptions.has_ignored:  # It has skipped such a step without reporting it.
         report = without_proofs(report)
-    if past_exceptions and (rule.has_ignored or exception_in(report) is not None):
-        report = _searched_past_exceptions(report, properties, bounds, progress)
+    has_raised = exceptions.has_ignored or exception_in(report) is not None
+    if has_raised and past_exceptions:
+        report = searched_past_exceptions(report, properties, bounds, progress, _search_again)
+
     warn_if_violation_dropped(report.verdicts.values())
     return report
 
 
-def _given_or(given: _T | None, declared: _T) -> _T:
-    return declared if given is None else given
-
-
-def _searched_past_exceptions(
-    report: Report, properties: Sequence[Property], bounds: Bounds, progress: Progress | None
-) -> Report:
-    """Return `report`, which an exception has ended, with the results of the further searches."""
-    if announcer_of(progress):
-        # Their violations count only once they are confirmed, so none is announced early.
-        progress = FilteredProgress(progress, lambda _: True)
-    search_again = partial(_explore_once, progress=progress, beyond_bound=False)
-    return FurtherSearches(report, properties, bounds, search_again).joined_report()
-
-
-def _explore_once(
-    subject: Scenario,
-    properties: Sequence[Property],
-    bounds: Bounds,
-    progress: Progress | None,
-    beyond_bound: bool,
-) -> Report:
-    """Make one search under a watchdog. The arguments are those of `explore`, after validation."""
-    renew = partial(_renew, subject, *(prop.scenario for prop in properties))
-    renew()
-    clocks = StoppedClocks(bounds, progress, renew)
-    cap_seconds = bounds.budget.cap_seconds if bounds.budget else None
-    watchdog = Watchdog(bounds.seconds, bounds.memory_mib, cap_seconds)
-    uses_tables = capabilities(bounds.by).uses_tables
-    branches: dict[str, Arcs] = {}  # those that the handlers have taken, for coverage
-    starts: list[World] = []
-    search_again = partial(search, properties=properties)
-    with children_stopped(), watchdog, ExitStack() as stack:
-        try:
-            if bounds.coverage and uses_tables:
-                ownership = ownership_of(subject, subject.tables, properties)
-                stack.enter_context(tracing_handlers(subject.tables, ownership, branches))
-            with interruptible(math.inf), errors_traced(subject, bounds, search_again):
-                with external_nodes_used() as external_nodes:
-                    # The first attempt stops the clocks of connected objects. If one of them is
-                    # read, a second attempt follows.
-                    for attempt_bounds, attempt_progress in clocks:
-                        with clocks:
-                            report = search(subject, attempt_bounds, properties, attempt_progress)
-                            clocks.report = report
-                report = audited(report, external_nodes)
-            starts = starts_of(report)
-        except OutOfBudget:  # The watchdog has struck where the search could not catch it.
-            if watchdog.ended is None:
-                raise
-            report = Report.empty(subject, properties, "interrupt")
-            report = replace(report, seconds=watchdog.lasted)
-
-    if uses_tables and report.worlds:
-        report = _with_coverage(report, subject, branches if bounds.coverage else None)
-    report = with_stop_cause(report, watchdog)
-    report = with_vacuity_notes(report, properties, bounds, starts)
-    clocks.finish()
-    # `subject.worlds` would build the scenario if the search has not got that far.
-    report = _with_clocks_checked(report, vars(subject).get("worlds"))
-    if report.stopped == "memory":
-        _FILLED_MEMORY.append(subject)
-        _release(starts)
-    report = _continued_after_memory(report, subject, bounds, progress)
+def _complete_report(search: EndedSearch, beyond_bound: bool) -> Report:
+    """Return the report of `search` with its notes, and with the results of any runs after it."""
+    report = annotated_report(search)
+    if report.stopped == "memory":  # Single runs need little memory, so they can use the time left.
+        report = continued_with_guided_runs(report, search, explore)
     if beyond_bound:
-        report = _sampled_beyond_bound(report, properties, bounds, watchdog.lasted)
-    report = with_obstacle_notes(report, bounds.by)
-    report = with_assumption(report, bounds)
-    return with_ignored(report, bounds)
+        report = sampled_beyond_bound(report, search)
+    return with_notes_on_options(report, search.bounds)
 
 
-def _with_coverage(report: Report, subject: Scenario, branches: dict[str, Arcs] | None) -> Report:
-    """Add to `report` which handlers have run, and the coverage if `branches` were traced."""
-    coverage = None if branches is None else coverage_of(subject.tables, branches)
-    # Workers have tables of their own.
-    run_by_workers = {name: True for name, has_run in report.handlers.items() if has_run}
-    handlers = handlers_run(subject.tables) | run_by_workers
-    return replace(report, handlers=handlers, coverage=coverage)
-
-
-def _continued_after_memory(
-    report: Report, subject: Scenario, bounds: Bounds, progress: Progress | None
+def _search_again(
+    scenario: Scenario, properties: Sequence[Property], bounds: Bounds, progress: Progress | None
 ) -> Report:
-    """Go on with guided runs if the default strategy has filled the memory with time to spare."""
-    explore_again = partial(
-        explore,
-        subject,
-        max_worlds=bounds.max_worlds,
-        memory_mib=bounds.memory_mib,
-        within=bounds.within,
-        history=bounds.history,
-        progress=progress,
-        past_exceptions=False,
-    )
-    return after_memory(report, bounds, explore_again)
-
-
-def _sampled_beyond_bound(
-    report: Report, properties: Sequence[Property], bounds: Bounds, seconds_used: float
-) -> Report:
-    """Return `report` with the results of a sample beyond `within`, if there is such a bound."""
-    if not bounds.has_size_bound:
-        return report
-    from happysim.search import beyond_bound  # noqa: PLC0415 - for a quick start
-
-    return beyond_bound.with_sample_beyond_bound(report, properties, bounds, seconds_used)
-
-
-def _with_clocks_checked(report: Report, worlds: dict[str, World] | None) -> Report:
-    """Add a note to each verdict whose run the declared delays of its timers rule out.
-
-    Raises `PropertyError` if a missed goal may be due to a time that was read before the search.
-    """
-    for prop, verdict in report.verdicts.items():
-        # The other properties raise this error as soon as they fail.
-        is_missed_goal = verdict.broken and prop.sort.is_of_goal
-        if is_missed_goal and STALE_CLOCK in (*verdict.notes, *report.notes_on(prop)):
-            raise PropertyError(f"{prop.name} seems violated, but {STALE_CLOCK}", of=prop)
-    verdicts = {prop: with_timer_note(verdict, worlds) for prop, verdict in report.verdicts.items()}
-    return replace(report, verdicts=verdicts)
-
-
-def _release(starts: list[World]) -> None:
-    """Close the paused programs of `starts` and empty the list, so that their memory is freed."""
-    if starts and (programs := starts[0].tables.programs):
-        programs.close()
-    starts.clear()
-
-
-def _renew(*scenarios: Scenario) -> None:
-    """Discard the cached steps of `scenarios`, and of those whose search ran out of memory."""
-    for scenario in (*scenarios, *_FILLED_MEMORY):
-        scenario.renew()
-    _FILLED_MEMORY.clear()
-
-
-def warn_if_violation_dropped(verdicts: Iterable[Verdict]) -> None:
-    """Warn if the user's code discards a violated verdict, as if it expected an exception."""
-    violated = [verdict.of for verdict in verdicts if verdict.broken and not verdict.of.must_break]
-    if violated:
-        text = f"{violated[0].name} is violated, but the verdict is dropped; assert that it `holds`"
-        warn_if_dropped(caller_of(sys._getframe(1)), text)
+    """Repeat stages 2 and 3, for one of the searches of stage 4."""
+    search = search_under_watchdog(scenario, properties, bounds, progress)
+    return _complete_report(search, beyond_bound=False)

@@ -1,0 +1,64 @@
+"""Adds to the bare report of a search what the user should know about it."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from happysim.model.program_control import STALE_CLOCK
+from happysim.search.coverage import coverage_of, handlers_run
+from happysim.search.option_notes import with_assumption, with_ignored
+from happysim.search.stages.watched import EndedSearch
+from happysim.search.state_sets.obstacles import with_obstacle_notes
+from happysim.search.stop_cause import with_stop_cause
+from happysim.search.timing.early_timers import with_timer_note
+from happysim.search.vacuity.notes import with_vacuity_notes
+from happysim.spec.coverage.branches import Arcs
+from happysim.spec.policy import capabilities
+from happysim.spec.property import PropertyError
+from happysim.spec.report import Report
+from happysim.spec.scenario import Bounds, Scenario
+from happysim.worlds.world import World
+
+
+def annotated_report(search: EndedSearch) -> Report:
+    """Return the report of `search` with its coverage, the cause of its end, and vacuous passes."""
+    report, scenario, bounds = search.report, search.scenario, search.bounds
+    if capabilities(bounds.by).uses_tables and report.worlds:
+        report = _with_coverage(report, scenario, search.branches if bounds.coverage else None)
+    report = with_stop_cause(report, search.watchdog)
+    report = with_vacuity_notes(report, search.properties, bounds, search.starts)
+    # The order matters here. The notes above read the steps that the search has cached. Those below
+    # follow counterexamples, for which the clocks must run, and that may discard those steps.
+    search.clocks.finish()
+    # `scenario.worlds` would build the scenario if the search has not got that far.
+    return _with_clocks_checked(report, vars(scenario).get("worlds"))
+
+
+def with_notes_on_options(report: Report, bounds: Bounds) -> Report:
+    """Add to `report` what has hindered its strategy, what it assumes, and the ignored options."""
+    report = with_obstacle_notes(report, bounds.by)
+    report = with_assumption(report, bounds)
+    return with_ignored(report, bounds)
+
+
+def _with_coverage(report: Report, scenario: Scenario, branches: dict[str, Arcs] | None) -> Report:
+    """Add to `report` which handlers have run, and the coverage if `branches` were traced."""
+    coverage = None if branches is None else coverage_of(scenario.tables, branches)
+    # Workers have tables of their own.
+    run_by_workers = {name: True for name, has_run in report.handlers.items() if has_run}
+    handlers = handlers_run(scenario.tables) | run_by_workers
+    return replace(report, handlers=handlers, coverage=coverage)
+
+
+def _with_clocks_checked(report: Report, worlds: dict[str, World] | None) -> Report:
+    """Add a note to each verdict whose run the declared delays of its timers rule out.
+
+    Raises `PropertyError` if a missed goal may be due to a time that was read before the search.
+    """
+    for prop, verdict in report.verdicts.items():
+        # The other properties raise this error as soon as they fail.
+        is_missed_goal = verdict.broken and prop.sort.is_of_goal
+        if is_missed_goal and STALE_CLOCK in (*verdict.notes, *report.notes_on(prop)):
+            raise PropertyError(f"{prop.name} seems violated, but {STALE_CLOCK}", of=prop)
+    verdicts = {prop: with_timer_note(verdict, worlds) for prop, verdict in report.verdicts.items()}
+    return replace(report, verdicts=verdicts)
