@@ -15,29 +15,19 @@ Each result is validated. If it is not a counterexample, an earlier one is retur
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
-from math import ceil
 
 from happysim.model.choice import Choice, Kind
 from happysim.model.external_control import children_stopped
 from happysim.sandbox.intercept import patched
 from happysim.search.liveness.lassos import run_of, shrink_lasso
-from happysim.search.runs.work import state_weight
 from happysim.search.shrinking.deadline import Deadline, survives_memory_error
-from happysim.search.shrinking.delta_debugger import DeltaDebugger
-from happysim.search.shrinking.local_search import EFFORT_MAX as LOCAL_EFFORT_MAX
-from happysim.search.shrinking.local_search import suits_local_search
-from happysim.search.shrinking.programs import script_of, simplified
-from happysim.search.shrinking.shortest import shortest
+from happysim.search.shrinking.untimed import EFFORT_MAX, UntimedShrinker
 from happysim.search.timing.early_timers import with_timer_note
 from happysim.search.validation import first_valid, is_under_timing
 from happysim.spec.policy import Policy
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken, Verdict
 from happysim.worlds.timed_world import TimedWorld
-
-# The default limit on replayed steps.
-_EFFORT_MAX = 2_000_000
 
 _Progress = Callable[[tuple[Choice, ...]], None]
 
@@ -51,7 +41,7 @@ def shrink(
     progress: Callable[[tuple[Choice, ...]], None] | None = None,
     prove_worlds: int = 20_000,
     prove_by: Policy | None = None,
-    effort_max: int = _EFFORT_MAX,
+    effort_max: int = EFFORT_MAX,
     seconds: float | None = None,
     quick: bool = False,
 ) -> Broken:
@@ -161,37 +151,14 @@ def shrink_untimed(
     prove_by: Policy | None = None,
 ) -> Broken:
     """Shrink the counterexample `broken` to a safety property, ignoring time; see `shrink`."""
-    # 1. Simplify a random run of programs. Any other run stays as it is.
-    is_run_of_programs = script_of(broken) is not None
-    simple = simplified(broken, deadline)
-    if progress is not None and simple.schedule != broken.schedule:
-        progress(simple.schedule)
-
-    # 2. Delete steps. From here on, `debugger.best` is the best run so far.
-    debugger = DeltaDebugger(simple, progress, effort_max, deadline)
-    after_deleting = debugger.shrunk(reorders=False)
-
-    # 3. Search for a shorter run, unless the search that found this one has ruled that out.
-    best = after_deleting
-    is_proved = best.shortest and len(best.schedule) == len(simple.schedule)
-    if (best.minimal or is_run_of_programs) and not is_proved:
-        states_max = ceil(prove_worlds / state_weight(best.of, debugger.best.world))
-        best = shortest(best, debugger.within, states_max, prove_by, deadline)
-        if best.schedule != debugger.best.schedule:
-            if progress is not None:
-                progress(best.schedule)
-            debugger = DeltaDebugger(best, progress, _EFFORT_MAX, deadline)
-
-    # 4. Try larger changes, if a shorter run may still exist.
-    may_be_longer = best.minimal and not (best.shortest or simple.shortest)
-    if prove_worlds > 0 and may_be_longer and suits_local_search(debugger.world, best.schedule):
-        effort_left = effort_max - debugger.effort
-        debugger.search_locally(min(LOCAL_EFFORT_MAX, effort_left))
-
-    # 5. Reorder the steps.
-    reordered = debugger.shrunk()
-    is_shortest = best.shortest or len(reordered.schedule) <= 1
-    reordered = replace(reordered, shortest=is_shortest, search_size=broken.search_size)
+    shrinker = UntimedShrinker(broken, deadline, effort_max, progress)
+    shrinker.simplify_programs()
+    after_deleting = shrinker.delete_steps()
+    shrinker.search_exhaustively(prove_worlds, prove_by)
+    if prove_worlds > 0:
+        shrinker.search_locally()
+    reordered = shrinker.reorder_steps()
 
     valid = first_valid(reordered, after_deleting, broken)
-    return with_timer_note(deadline.noted(valid))
+    valid = deadline.noted(valid)  # A note says if the time ran out.
+    return with_timer_note(valid)  # Another says if the timers' declared delays rule the run out.
