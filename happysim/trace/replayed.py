@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 from happysim.model.choice import Choice
@@ -44,6 +44,15 @@ class Replayed:
     stuttering: Choice | None = None
     hash_seed_doubt: str = ""
     cut_off: str = ""
+
+    def with_search(self, searched: BugSearchResult) -> Replayed:
+        """For the engine: return this replay with the violation that a search has found, if any."""
+        prop, run = self.prop, self.run
+        if searched.found is not None:
+            prop, run = searched.found
+        elif searched.is_impossible:  # The saved steps are a violation, but no clock allows them.
+            run = replace(run, wrong=None)
+        return replace(self, prop=prop, run=run, searched=searched)
 
     @property
     def broken(self) -> bool:

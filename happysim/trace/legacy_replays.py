@@ -1,0 +1,69 @@
+"""Replays a trace under the rules of earlier releases, if it diverges under today's.
+
+A trace does not say which release saved it. So each set of rules that may apply is tried, until one
+reproduces the recorded run. On a tie, the replay so far is kept.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+
+from happysim.content.snapshots.interning import legacy_format
+from happysim.spec.property import Property, Sort
+from happysim.trace.divergence.legacy_programs import (
+    by_hash,
+    programs_of,
+    with_old_clocks,
+    with_old_pace,
+)
+from happysim.trace.divergence.legacy_snapshots import holds_snapshots, with_current_texts
+from happysim.trace.file.format import Trace
+from happysim.trace.replayed import Replayed
+
+_Replay = Callable[[Trace, Property], Replayed]
+
+
+def closest_under_older_rules(diverged: Replayed, replay: _Replay) -> Replayed:
+    """Return `diverged`, or a replay of its trace under other rules that fits it better.
+
+    `replay` takes the steps of a trace and compares the states.
+    """
+    trace, prop = diverged.trace, diverged.prop
+    best = diverged
+    if holds_snapshots(best.run):
+        best = min(best, _replay_legacy(trace, prop, replay), key=_distance)
+    if not best.exact and (older := with_old_pace(prop, trace)):
+        best = min(best, replay(trace, older), key=_distance_then_violation)
+    if not best.exact and (older := by_hash(prop, trace)):
+        best = _if_exact(replay(trace, older), otherwise=best)
+    if best.missing and prop.sort is Sort.NO_RAISE and programs_of(best.run.worlds[0]):
+        # The search for a liveness property may have found it, in which daemons go on.
+        endless = replace(prop, scenario=prop.scenario.with_endless_daemons(True), case_of=prop)
+        best = _if_exact(replay(trace, endless), otherwise=best)
+    if not best.exact and (older := with_old_clocks(prop, trace)):
+        best = min(best, replay(trace, older), key=_distance)
+    return best
+
+
+def _distance(replayed: Replayed) -> tuple[int, bool]:
+    """Return a sort key for how far `replayed` is from the recorded run."""
+    return len(replayed.missing), not replayed.exact
+
+
+def _distance_then_violation(replayed: Replayed) -> tuple[int, bool, bool]:
+    return *_distance(replayed), not replayed.broken
+
+
+def _if_exact(replayed: Replayed, otherwise: Replayed) -> Replayed:
+    return replayed if replayed.exact else otherwise
+
+
+def _replay_legacy(trace: Trace, prop: Property, replay: _Replay) -> Replayed:
+    """Replay `trace` with snapshots in the legacy format, and repeat that run in today's."""
+    with legacy_format():
+        legacy = replay(trace, prop)
+    current = replay(with_current_texts(trace, legacy.run), prop)
+    if len(current.missing) > len(legacy.missing):
+        return replace(current, trace=trace)
+    return replace(current, trace=trace, drift=legacy.drift, missing=legacy.missing)

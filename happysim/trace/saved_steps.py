@@ -1,0 +1,101 @@
+"""Takes the steps of a trace on the current code, and skips those that are no longer enabled.
+
+The trace of a liveness violation ends in a cycle or in a stuck state, which must be checked too.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from happysim.content.garbage_collection import no_collection
+from happysim.model.choice import Choice
+from happysim.search.liveness.lassos import follow_lasso, follow_stall, stuttering_step
+from happysim.search.liveness.piled_messages import can_pile_up
+from happysim.search.schedule import Run, follow
+from happysim.search.timing.liveness import stuck_run
+from happysim.spec.property import Property
+from happysim.trace.divergence.comparison import REMEDY, assumption_of, cycle_header
+from happysim.trace.file.format import Trace, TraceError
+from happysim.worlds.world import World
+
+
+def take_saved_steps(trace: Trace, prop: Property, world: World) -> Run:
+    """Take the steps of `trace` from `world`, checking `prop`, and return the run.
+
+    Raises `TraceError` if the trace claims a cycle, but its recorded states do not form one.
+    """
+    with no_collection(world.tables.has_programs):
+        if trace.cycle is not None:
+            return _follow_liveness(trace, prop, world, trace.cycle)
+        within = assumption_of(trace, prop)
+        run = follow(world, _choices_of(trace), prop, skip_missing=True, within=within)
+        return _with_times(run, trace)
+
+
+def stuttering_step_of(trace: Trace, prop: Property, world: World, run: Run) -> Choice | None:
+    """Return a step of the saved cycle that now changes nothing, if that is why `run` passes."""
+    if trace.cycle and run.wrong is None and world.tables.declared.timing is None:
+        return stuttering_step(world, trace.schedule, prop, trace.cycle)
+    return None
+
+
+def _follow_liveness(trace: Trace, prop: Property, world: World, cycle: int) -> Run:
+    """Follow a run that is stuck, or whose last `cycle` steps repeat."""
+    if not prop.is_of_liveness:
+        raise TraceError(
+            f"{cycle_header(trace)}: {prop.name} is not a liveness property; remove this line"
+        )
+    if world.tables.declared.timing is not None and not trace.loose:
+        return _follow_timed(trace, prop, world, cycle)
+    if trace.is_stuck:
+        return follow_stall(world, trace.schedule, prop)
+    # The ends of a cycle need not be equal if a view hides a part, or if messages can pile up.
+    if prop.liveness.view is None and not can_pile_up(world.tables):
+        _check_cycle_closes(trace, cycle)
+    return follow_lasso(world, trace.schedule, prop, cycle, trace.hot)
+
+
+def _follow_timed(trace: Trace, prop: Property, world: World, cycle: int) -> Run:
+    """Follow a liveness violation under a `Timing`. It counts only if all its steps are taken."""
+    parsed = (Choice.parse(step.choice, step.at) for step in trace.steps)
+    choices = [choice for choice in parsed if choice is not None]
+    violation = stuck_run(world, prop, choices, cycle)
+    if violation and list(violation.schedule) == choices:
+        return violation
+    return follow(world, choices, skip_missing=True)
+
+
+def _check_cycle_closes(trace: Trace, cycle: int) -> None:
+    """Raise `TraceError` unless the last `cycle` steps of `trace` end where they began."""
+    steps = trace.first, *trace.steps
+    begin = steps[-1 - cycle]
+    end = steps[-1]
+    is_known = "?" not in (begin.digest, end.digest)
+    if is_known and begin.digest != end.digest:
+        raise TraceError(
+            f"{cycle_header(trace)}: these steps are not a cycle: the state is {begin.digest} in "
+            f"line {begin.line}, and {end.digest} in line {end.line}. {REMEDY}"
+        )
+
+
+def followed_run(trace: Trace, world: World) -> Run:
+    """Take those steps of `trace` from `world` that are enabled, and check no property."""
+    return follow(world, _choices_of(trace), skip_missing=True)
+
+
+def _choices_of(trace: Trace) -> Sequence[Choice | str]:
+    """Return the choices of `trace`, with their times if it records every delivery."""
+    if trace.course is None:
+        return trace.schedule
+    return [Choice.parse(step.choice, step.at) or step.choice for step in trace.steps]
+
+
+def _with_times(run: Run, trace: Trace) -> Run:
+    """Return `run` with the times that `trace` recorded for its choices."""
+    steps = iter(trace.steps)
+    timed = []
+    for choice in run.schedule:
+        saved = next((step for step in steps if step.choice == str(choice)), None)
+        timed.append(choice if saved is None else replace(choice, at=saved.at))
+    return replace(run, schedule=tuple(timed))
