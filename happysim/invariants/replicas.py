@@ -10,9 +10,10 @@ from happysim.invariants.accessors import Accessor, make_property, same, shown
 from happysim.invariants.subjects import Subjects
 from happysim.model.node import Node
 from happysim.sandbox.annotations import signature
+from happysim.spec.judging.quiescence import DIVERGENCE
 from happysim.spec.liveness.divergence import Divergence
 from happysim.spec.liveness.updates import Update, Updates
-from happysim.spec.property import DIVERGENCE, Property, Sort
+from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import ScenarioLike, scenario_of
 from happysim.spec.witness import Witness
 from happysim.worlds.past import Past

@@ -11,7 +11,8 @@ from happysim.content.names import Name
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import FreezeError
 from happysim.model.choice import Choice, Kind
-from happysim.spec.property import Property, PropertyError, Sort, noted
+from happysim.spec.judging.errors import collect_or_raise
+from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.refinement import initial_violation, refinements_in
 from happysim.worlds.client_history.history import Call, History
 from happysim.worlds.program_forms import deadlock_in
@@ -75,7 +76,7 @@ class _StepChecker(RunChecker):
         try:
             return initial_violation(self.prop, world)
         except PropertyError as error:
-            return noted(error, world)
+            return collect_or_raise(error, world)
 
     def step(self, before: World, choice: Choice, after: World) -> str | None:
         return self.prop.judge(before, after)
@@ -111,7 +112,7 @@ class _MonitorChecker(RunChecker):
         try:
             return self.prop.ask(self.monitor, world, name)
         except PropertyError as error:
-            return noted(error, world)
+            return collect_or_raise(error, world)
 
 
 class ResumableMonitor(RunChecker):

@@ -10,7 +10,8 @@ from happysim.content.describe import describe
 from happysim.content.freeze import freeze
 from happysim.model.program_node import is_program
 from happysim.model.raised import Raised, RaisedReason
-from happysim.spec.property import FINDS_DEADLOCKS, Answer, Property, PropertyError
+from happysim.spec.judging.quiescence import FINDS_DEADLOCKS
+from happysim.spec.property import Answer, Property, PropertyError
 from happysim.spec.property_decorators import always, quiescent
 from happysim.spec.scenario import ScenarioLike
 from happysim.worlds.world import World

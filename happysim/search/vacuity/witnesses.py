@@ -15,9 +15,10 @@ from happysim.search.vacuity.ended_programs import ended_program_witnesses
 from happysim.search.vacuity.sources import is_users
 from happysim.search.vacuity.triggers import trigger_witness
 from happysim.spec.evidence import Evidence
+from happysim.spec.judging.quiescence import DIVERGENCE
 from happysim.spec.liveness.divergence import ONLY_QUIESCENT
 from happysim.spec.policy import Policy, capabilities
-from happysim.spec.property import DIVERGENCE, PARTS, Property, PropertyError, Sort
+from happysim.spec.property import PARTS, Property, PropertyError, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.suite import is_of_suite

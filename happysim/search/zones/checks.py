@@ -13,8 +13,9 @@ from happysim.search.property_checker import STATE_SORTS, bound, reads_messages
 from happysim.search.run_checker import moves_a_process
 from happysim.search.runs.work import CALL, call_cost
 from happysim.search.zones.steps import State
+from happysim.spec.judging.errors import collect_or_raise
 from happysim.spec.memoization.memoized_property import MemoizedProperty
-from happysim.spec.property import Property, PropertyError, Sort, noted
+from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.worlds.world import World
 from happysim.worlds.world_parts import IgnoredNotUsedUp
@@ -124,7 +125,7 @@ class Checks:
             try:
                 new = old.after(world.watched(reads), names)
             except PropertyError as error:
-                new = MonitorState(prop, old.monitor, noted(error, world))
+                new = MonitorState(prop, old.monitor, collect_or_raise(error, world))
             self._moves[key] = self._numbers.setdefault((prop, new.content), len(self._states))
             if self._moves[key] == len(self._states):
                 self._states.append(new)
