@@ -180,6 +180,7 @@ class Findings:
     def take(self, series: Series, source: Source, seconds: float | None) -> None:
         """Add the findings of `series`, and save those without a trace. Shrink for `seconds`."""
         shown = [each for each in source.shown if isinstance(each.verdict, Broken) and each.trace]
+        shown = [each for each in shown if not each.is_repeat]  # Each finding has its own trace.
         series.disregard(source.expected)
         for each in shown:
             assert isinstance(each.verdict, Broken)

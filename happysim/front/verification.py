@@ -105,6 +105,8 @@ def verify_alone(properties: list[Property], options: Mapping[str, Any]) -> Veri
     texts = []
     group = FailureGroup(reporter, properties[0].is_in_suite, len(properties))
     for key, shown in group.shown(violations):
+        if shown.is_repeat:
+            continue
         error = error_behind(violations[key].verdict)
         texts.append(shown.text_and_command + (f"\n{error_as_text(error)}" if error else ""))
     if reporter.is_interrupted:

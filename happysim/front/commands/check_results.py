@@ -326,6 +326,8 @@ class CheckResults(Observer):
         for key, shown in group.shown(failures):
             found = failures[key].verdict
             self.shown[key] = shown, found.shortest or shown.verdict.shortest
+            if shown.is_repeat:
+                continue
             if group.is_suite and not shown.is_drawn:
                 others.append(shown)
             else:

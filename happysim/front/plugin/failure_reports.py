@@ -80,6 +80,10 @@ class FailureReports:
         texts = []
         for each in [found] if raised is None or raised is found else [found, raised]:
             shown = self.shown(each, test, peers)
+            if shown.is_repeat:
+                if each is found:
+                    texts.append(shown.text)
+                continue
             owner = self._owners.setdefault(id(each), item) if peers else item
             if owner is item or reporter_of(self.config).is_full:
                 texts.append(shown.text)

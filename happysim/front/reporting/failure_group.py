@@ -2,7 +2,8 @@
 
 The shortest counterexample is shrunk and drawn. Each other property is then evaluated on that run,
 and gets a line that points to it if it fails there too. The rest are drawn while the report has
-room, but not in a suite, where one bug breaks many invariants on many runs.
+room, but not in a suite, where one bug breaks many invariants on many runs. A program's deadlock
+violates both `no_deadlock` and `no_handler_raises`, and is reported once.
 """
 
 from __future__ import annotations
@@ -20,6 +21,8 @@ from happysim.front.reporting.reporter import Reporter, Shown
 from happysim.front.reporting.results import error_behind
 from happysim.front.reporting.rows import first_line_of, headline_of
 from happysim.front.reporting.trace_commands import Origin
+from happysim.model.raised import is_deadlock
+from happysim.spec.failure_kinds import kind_of_failure
 from happysim.spec.property import Property, Sort
 from happysim.spec.suite import invariant_of, is_of_suite
 from happysim.spec.verdict import Broken, Verdict
@@ -73,6 +76,8 @@ class FailureGroup:
     _drawn: list[Shown] = field(default_factory=list)
     # The shrunk candidates of a suite.
     _tried: list[Broken] = field(default_factory=list)
+    # The deadlocks of programs that `no_deadlock` properties have reported, by `_deadlock_key`.
+    _deadlocks: dict[Hashable, Shown] = field(default_factory=dict)
     _failures: int = 0
     _invariants: set[str] = field(default_factory=set)
 
@@ -81,6 +86,31 @@ class FailureGroup:
 
         They may point to the diagrams of earlier calls.
         """
+        verdicts = [failure.verdict for failure in failures.values()]
+        deadlocks = {_deadlock_key(verdict) for verdict in verdicts if _is_own_deadlock(verdict)}
+        deadlocks.update(self._deadlocks)
+        repeats = {
+            key: failure.verdict
+            for key, failure in failures.items()
+            if _has_raised(failure.verdict) and _deadlock_key(failure.verdict) in deadlocks
+        }
+        distinct = {key: failure for key, failure in failures.items() if key not in repeats}
+        for key, shown in self._shortest_first(distinct):
+            if _is_own_deadlock(distinct[key].verdict):
+                self._deadlocks[_deadlock_key(distinct[key].verdict)] = shown
+            yield key, shown
+        for key, verdict in repeats.items():
+            yield key, self._repeat(verdict)
+
+    def _repeat(self, verdict: Broken) -> Shown:
+        """Return a pointer to the report of the deadlock that `verdict` has found again."""
+        first = self._deadlocks[_deadlock_key(verdict)]
+        assert isinstance(first.verdict, Broken)
+        text = with_reason(f"see the failure of {name_of(first.verdict)}", first.verdict)
+        same_run = replace(first.verdict, of=verdict.of)
+        return Shown(same_run, text, first.trace, first.unsaved, is_drawn=False, is_repeat=True)
+
+    def _shortest_first(self, failures: Mapping[_Key, Failure]) -> Iterator[tuple[_Key, Shown]]:
         self._failures += len(failures)
         self._invariants |= {invariant_of(each.verdict.of.name) for each in failures.values()}
         order = sorted(failures, key=lambda key: len(failures[key].verdict.schedule))
@@ -186,6 +216,19 @@ def run_key(verdict: Broken, length: int | None = None) -> tuple[object, ...]:
 
 def _has_raised(verdict: Verdict) -> bool:
     return verdict.of.sort is Sort.NO_RAISE
+
+
+def _is_own_deadlock(verdict: Broken) -> bool:
+    """Return whether `verdict` is a program's deadlock, as a violation of `no_deadlock`."""
+    return is_deadlock(verdict.reason) and not _has_raised(verdict)
+
+
+def _deadlock_key(verdict: Broken) -> Hashable:
+    """Identify the deadlock of `verdict` by its scenario and its place; None if it is not one."""
+    if not is_deadlock(verdict.reason):
+        return None
+    scenario = verdict.of.scenario
+    return scenario.function, str(scenario), kind_of_failure(verdict.of, verdict.reason, ())
 
 
 def _is_beside(one: Broken, other: Broken) -> bool:

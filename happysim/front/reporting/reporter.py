@@ -40,6 +40,7 @@ class Shown(NamedTuple):
     """A drawn verdict: the `text` of its run, and its saved `trace` or why it is `unsaved`.
 
     Unless it `is_drawn`, the text is one line. `command` draws a run that no diagram shows.
+    If it `is_repeat`, another property has reported this failure, and `trace` is that property's.
     """
 
     verdict: Broken | Holds
@@ -48,6 +49,7 @@ class Shown(NamedTuple):
     unsaved: str = ""
     is_drawn: bool = True
     command: str = ""
+    is_repeat: bool = False
 
     @property
     def text_and_command(self) -> str:

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
+from typing import Any
+
 from happysim.programs.errors import Stuck
-from happysim.programs.frames import own_frame, place
+from happysim.programs.frames import frames_of, own_frame, ownership_in, place
 from happysim.programs.states.captions.details import with_waits
 from happysim.programs.states.captions.task_text import (
     is_shown,
@@ -14,6 +17,7 @@ from happysim.programs.states.instance import Instance
 from happysim.programs.threads.fingerprint import (
     paused,
 )
+from happysim.programs.threads.switching import is_own
 from happysim.programs.threads.thread import Wait
 
 # The waits in which a server's main task is idle. "" is a bare future, or `gather`.
@@ -47,20 +51,32 @@ def deadlock_of(instance: Instance) -> Exception | None:
     # A server waits for requests, and never for a mutex.
     if may_wait and not any(each.why is Wait.LOCK for each in threads):
         return None
-    waits = [(own_frame(task), waits_for(task)) for task in loop.tasks if is_shown(task)]
-    texts = {
-        f"{at.f_code.co_name} awaits {what} in line {at.f_lineno}"
-        for at, what in waits
-        if at and what
-    }
+    tasks = [task for task in loop.tasks if is_shown(task)]
+    # A main task that awaits the others needs no mention, because the error has its place.
+    named = [task for task in tasks if task is not instance.main or waits_for(task)]
+    texts = {_task_wait(task) for task in named or tasks}
     blocked = [(each.title, *thread_waits(each, config.ownership)) for each in threads]
     texts |= {
-        f"{title} waits in {what} ({at.f_code.co_name}, line {at.f_lineno})"
+        f"{title} waits{what and f' in {what}'} ({at.f_code.co_name}, line {at.f_lineno})"
         for title, at, what in blocked
-        if at and what
+        if at
     }
-    frames = (*(at for at, _ in waits), *(at for _, at, _ in blocked))
+    frames = (*map(own_frame, tasks), *(at for _, at, _ in blocked))
     frame = own_frame(instance.main) or next(filter(None, frames), None)
     error = Stuck(with_waits(place(frame), loop, instance.sandbox.locks), ", ".join(sorted(texts)))
     vars(error)["happysim_where"] = f"program {config.name}"
     return error
+
+
+def _task_wait(task: asyncio.Task[Any]) -> str:
+    """Say what the blocked `task`, which waits in the program's code, awaits and where."""
+    frame = own_frame(task)
+    assert frame is not None
+    function = frame.f_code.co_name
+    if call := waits_for(task):
+        return f"{function} awaits {call} in line {frame.f_lineno}"
+    # A bare future says little, so name the task's own function too.
+    ownership = ownership_in(task)
+    own_frames = [outer for outer in frames_of(task) if is_own(ownership, outer)]
+    outermost = own_frames[-1].f_code.co_name
+    return f"{outermost} awaits a future ({function}, line {frame.f_lineno})"

@@ -243,3 +243,37 @@ def test_a_suite_gives_no_advice_to_change_its_scenarios_or_properties(
         said = project.run("check", f"advised.py::{target}", "--max-worlds", "500")
         text = " ".join((said.out + said.err).split())
         assert (fact in text, advice in text) == (True, is_advised)
+
+
+DEADLOCKED = """
+import asyncio
+from happysim import World, always, no_deadlock, program
+
+async def take():
+    await asyncio.get_running_loop().create_future()
+
+async def worker():
+    await asyncio.sleep(1)
+    await take()
+
+async def main():
+    await asyncio.gather(worker(), asyncio.sleep(2))
+
+def stuck():
+    return World.of(program("p", main))
+
+fine = always(stuck)(lambda world: True)
+ends = no_deadlock(stuck)
+"""
+
+
+@pytest.mark.parametrize("options", [(), ("--full",), ("--by", "uniform", "--runs", "3")], ids=str)
+def test_the_deadlock_of_a_program_is_reported_once_and_names_its_task(project, options):
+    project.write("stuck.py", DEADLOCKED)
+    said = project.run("check", "stuck.py", "--save", "traces", *options)
+    assert said.code == 1
+    assert "0 passed, 2 failed" in said.out
+    assert "no_handler_raises" not in said.out
+    assert "p is blocked: worker awaits a future (take, line 6), and nothing" in said.flat
+    (trace,) = project.root.glob("traces/*/*.trace")
+    assert trace.name.startswith("ends--")
