@@ -16,7 +16,7 @@ from hypothesis.internal.conjecture import providers
 import happysim
 from happysim.cluster import forked_workers
 from happysim.front.policy_options import load_policies
-from happysim.trace import replay
+from happysim.trace import pass_doubts
 from happysim.trace.divergence.other_hash_seeds import doubt_about
 from properties.support.sizes import sized
 from tests.quality import bugs
@@ -41,8 +41,8 @@ load_policies()
 
 # A passing replay of a program's trace starts a process for each hash seed. The tests of that
 # feature start their own.
-replay.doubt_about = lambda trace, root: doubt_about(
-    replace(trace, hash_seeds=min(trace.hash_seeds, 1)), root
+pass_doubts.doubt_about = lambda trace, root, announce: doubt_about(
+    replace(trace, hash_seeds=min(trace.hash_seeds, 1)), root, announce
 )
 
 # With the default threshold, garbage collection takes a tenth of the test time.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
@@ -28,13 +29,17 @@ def with_horizon_doubt(replayed: Replayed) -> Replayed:
     return replace(replayed, cut_off=doubt_at_horizon(replayed.prop, replayed.run.worlds[-1]))
 
 
-def with_hash_seed_doubt(replayed: Replayed, root: Path) -> Replayed:
+def with_hash_seed_doubt(
+    replayed: Replayed, root: Path, announce: Callable[[str], None] | None = None
+) -> Replayed:
     """Note in `replayed` if it may have diverged only because this process has another hash seed.
+
+    `announce` gets a line before other hash seeds are tried.
 
     Raises `TraceError` if the trace still fails under another hash seed.
     """
     is_clean = not (replayed.broken or replayed.is_doubtful or replayed.prop.sort is Sort.REACHABLE)
     is_accepted_by_user = replayed.trace.accepted is not None
     if is_clean and not replayed.exact and not is_accepted_by_user:
-        return replace(replayed, hash_seed_doubt=doubt_about(replayed.trace, root))
+        return replace(replayed, hash_seed_doubt=doubt_about(replayed.trace, root, announce))
     return replayed

@@ -11,6 +11,7 @@ every saved step was taken and has led to the recorded state.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
@@ -33,20 +34,25 @@ __all__ = ["Effort", "followed_run", "replay"]
 
 
 def replay(
-    trace: Trace, root: Path, effort: Effort = Effort.MATCH, shared: SharedSearch | None = None
+    trace: Trace,
+    root: Path,
+    effort: Effort = Effort.MATCH,
+    shared: SharedSearch | None = None,
+    announce: Callable[[str], None] | None = None,
 ) -> Replayed:
     """Take the choices of `trace` again, and search beyond them as far as `effort` says.
 
     `root` is the project's folder. A replay that finds no violation is evidence of a fix only with
     `Effort.FULL`. Replays of unchanged code may pass the same `shared`, so that a scenario is
     searched once. A run that leads to an error of a handler, or of the property, is a violation.
+    `announce` gets a line before other hash seeds are tried, which is slow.
 
     Raises `TraceError` as `resolve` does, if the scenario lacks the trace's initial state, and if
     the trace names something that no longer exists and no violation is found.
     """
     replayed = _replay_in_this_process(trace, root, effort, shared or SharedSearch(root))
     if effort is Effort.FULL:
-        return with_hash_seed_doubt(replayed, root)
+        return with_hash_seed_doubt(replayed, root, announce)
     return replayed
 
 

@@ -75,14 +75,15 @@ def test_a_saved_trace_is_in_its_golden_file(lock: Project) -> None:
     agrees_with_golden("trace.txt", lock.trace().read_text())
 
 
-@pytest.mark.slow
-def test_a_replay_of_a_fixed_bug_says_what_has_changed(lock: Project) -> None:
+def test_a_replay_of_a_fixed_bug_says_what_has_changed_if_asked(lock: Project) -> None:
     trace = lock.trace()
     lock.edit("properties/lock.py", ("not self.fenced or ", ""))
     said = lock.run("replay", str(trace))
     assert said.code == 0
     assert "unfenced is no longer violated on this schedule\n" in said.out
-    assert "replay diverged after `deliver c1 -> store Write(token=1)`: store." in said.flat
+    assert "diverged" not in said.out
+    verbose = lock.run("replay", "-v", str(trace))
+    assert "replay diverged after `deliver c1 -> store Write(token=1)`: store." in verbose.flat
 
 
 # -- exit codes ----------------------------------------------------------------------------------
@@ -141,6 +142,9 @@ def test_a_reachable_property_replays_as_reached(project: Project) -> None:
     assert said.code == 0
     assert "two is reached in 2 steps, as recorded" in said.out
     assert "broken" not in said.out
+    assert "act go" not in said.out
+    for option in ("-v", "--full"):
+        assert "act go" in project.run("replay", option, str(trace)).out
     project.count("p.py", text.replace("== 2", "== 5"))
     assert project.run("replay", str(trace)).code == 3
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from rich.console import Console
 
-from happysim.content.plain_text import count_of
+from happysim.content.plain_text import count_of, plain
 from happysim.front.commands.hosted_traces import (
     add_host_options,
     check_options,
@@ -86,7 +86,7 @@ _RESULTS = (
 def add_arguments(command: argparse.ArgumentParser) -> None:
     """Define the command `replay`."""
     command.description = (
-        "Replay saved traces against the current code, and show each step with its "
+        "Replay saved traces against the current code, and draw the run of a failure with its "
         "prints and log records. If a trace no longer violates its property, search for the same "
         "bug near its schedule, and then in its whole scenario."
     )
@@ -113,6 +113,18 @@ def add_arguments(command: argparse.ArgumentParser) -> None:
         metavar="EXPR",
         help="show the value of a Python expression after each step; it can use `world`, the "
         "nodes by name, and the globals of the property's module; may be repeated",
+    )
+    command.add_argument(
+        "-v",
+        "--verbose",
+        action="store_true",
+        help="also say where a passing trace diverged, and draw the run of a reachable property",
+    )
+    command.add_argument(
+        "--full",
+        action="store_true",
+        help="draw every failure and witness, with a row for each step; by default related steps "
+        "share a row, and a long run is abridged",
     )
     add_host_options(command)
     add_json(command)
@@ -182,7 +194,8 @@ def _replay(options: argparse.Namespace, console: Console) -> int:
     if not options.json:
         paths = [paths[each] for each in replay_order(paths)]
     shared = SharedSearch(Path.cwd(), paths)
-    reporter, groups = Reporter(Screen.of(console)), ReplayGroups()
+    reporter = Reporter(Screen.of(console), is_verbose=options.verbose, is_full=options.full)
+    groups = ReplayGroups()
     outcomes, warned = [], 0
     for path in paths:
         if (trace := read(path)).scenario == TRIAL:
@@ -230,9 +243,9 @@ def _replay_one(
         if trace.scenario == DRAWN:
             result = _replay_drawn(trace)
         elif options.in_time:
-            result = _replay_timed(trace, dict(options.timer), shared)
+            result = _replay_timed(trace, dict(options.timer), shared, options.verbose)
         else:
-            result = _replay_untimed(trace, shared)
+            result = _replay_untimed(trace, shared, options.verbose)
         if result.verdict is None:
             check_options(trace, options)
         steps = len(result.run.schedule)
@@ -244,15 +257,18 @@ def _replay_one(
         notes = notes_on(result.run, result.prop, tap, options.watch, stops=options.pdb is None)
         look = {"below": notes.lines(), **reporter.screen.look}
         row, drawn = _row(path, trace, result), ""
-        if isinstance(result.verdict, Broken) and not options.watch:
+        is_debugging = bool(look["below"]) or options.pdb is not None
+        if result.verdict is not None and options.full:
+            drawn = show(result.verdict, fold=False, **look)
+        elif isinstance(result.verdict, Broken) and not options.watch:
             draw = partial(show, result.verdict, **look)
             drawn, is_drawn = groups.text(path, trace, result.verdict, draw)
             if not is_drawn:
                 row, drawn = replace(row, details=(drawn,)), ""
-        elif result.verdict is not None:
+        elif result.verdict is not None and (is_debugging or options.verbose or options.watch):
             drawn = show(result.verdict, **look)
-        elif look["below"] or options.pdb is not None:
-            drawn = diagram(result.run, **look)
+        elif is_debugging:
+            drawn = diagram(result.run, fold=not options.full, **look)
         reporter.verdicts([row])
         reporter.write([drawn])
         if options.json:
@@ -279,10 +295,14 @@ def _place(trace: Trace, prop: Property) -> str:
     return "" if prop.sort is Sort.NO_RAISE else place_of(prop, Path(file) if file else None)
 
 
-def _replay_untimed(trace: Trace, shared: SharedSearch) -> _Result:
-    replayed = replay(trace, Path.cwd(), Effort.FULL, shared)
+def _announce(line: str) -> None:
+    print(plain(line), file=sys.stderr, flush=True)
+
+
+def _replay_untimed(trace: Trace, shared: SharedSearch, is_verbose: bool) -> _Result:
+    replayed = replay(trace, Path.cwd(), Effort.FULL, shared, _announce)
     verdict = verdict_of(replayed) if replayed.broken else None
-    prop, lines = replayed.prop, details_of(replayed)
+    prop, lines = replayed.prop, details_of(replayed, is_verbose)
     is_simulated = capabilities(prop.scenario.bounds.by).is_simulated
     if verdict is not None and is_simulated and not has_times(verdict):
         lines.append(_NO_TIMES)
@@ -301,7 +321,9 @@ def _replay_drawn(trace: Trace) -> _Result:
     return _Result(prop, run, trace.start, failure, summary, trace.reason.splitlines(), doubt)
 
 
-def _replay_timed(trace: Trace, timers: dict[str, Range], shared: SharedSearch) -> _Result:
+def _replay_timed(
+    trace: Trace, timers: dict[str, Range], shared: SharedSearch, is_verbose: bool
+) -> _Result:
     check_timers(timers, start_of(trace, resolve(trace, Path.cwd())))
     timed = None
     try:
@@ -311,7 +333,7 @@ def _replay_timed(trace: Trace, timers: dict[str, Range], shared: SharedSearch) 
             raise
     if not timers:
         # The code may behave differently at these times. If so, simulate it with the same faults.
-        live = _replay_untimed(trace, shared)
+        live = _replay_untimed(trace, shared, is_verbose)
         if timed is None or not timed.broken or live.verdict is None:
             return live
     assert timed is not None

@@ -6,7 +6,7 @@ from happysim.content.plain_text import count_of
 from happysim.search.timing.validation import forbidden_by_timing
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken, Holds
-from happysim.trace.divergence.set_order import HASH_SEED_HINT
+from happysim.trace.divergence.set_order import HASH_SEED_HINT, has_advice
 from happysim.trace.file.format import accept_text
 from happysim.trace.replayed import Replayed
 
@@ -45,12 +45,27 @@ def summary_of(replayed: Replayed) -> str:
     return f"{name} is no longer {did} on this schedule{why}"
 
 
-def details_of(replayed: Replayed) -> list[str]:
-    """Return the lines below a replay's summary: how it diverged, and what else was searched."""
+def details_of(replayed: Replayed, is_verbose: bool = False) -> list[str]:
+    """Return the lines below a replay's summary: how it diverged, and what else was searched.
+
+    A fix normally changes the run, so a quiet pass says how it diverged only if `is_verbose`.
+    """
+    if _is_quiet_pass(replayed) and not is_verbose:
+        return [evidence_of(replayed)]
     last = "" if replayed.broken else evidence_of(replayed)
     if replayed.searched.found is not None and replayed.prop.sort is not Sort.REACHABLE:
         last = "`happysim shrink --update` on the trace shrinks this run and records it"
     return [line for line in (replayed.drift, replayed.stale, last) if line]
+
+
+def _is_quiet_pass(replayed: Replayed) -> bool:
+    """Return whether `replayed` passes, and its divergence gives the user nothing to act on."""
+    if replayed.broken or replayed.is_doubtful or replayed.prop.sort is Sort.REACHABLE:
+        return False
+    if replayed.run.suspicion is not None or has_advice(replayed.drift):
+        return False
+    # An older trace is not tried under other hash seeds, so it needs the hint about them.
+    return bool(replayed.trace.hash_seeds) or not replayed.run.worlds[0].tables.has_programs
 
 
 def warning_of(replayed: Replayed) -> str:
@@ -88,13 +103,15 @@ def warning_of(replayed: Replayed) -> str:
 def evidence_of(replayed: Replayed) -> str:
     """Describe how closely `replayed` followed its trace, and what else was searched."""
     searched, scenario = replayed.searched, replayed.searched.scenario
-    followed = "followed exactly" if replayed.exact else "followed, but its states differ"
-    if replayed.missing:
-        steps = count_of(len(replayed.trace.steps), "step")
-        closest = (
-            f"; the closest run matches {searched.matched_steps}" if searched.nearby_worlds else ""
-        )
-        followed = f"not followed exactly ({len(replayed.missing)} of {steps} differ{closest})"
+    steps = len(replayed.trace.steps)
+    if replayed.exact:
+        followed = "followed exactly"
+    elif replayed.followed < steps:
+        followed = f"followed for {replayed.followed} of {count_of(steps, 'step')}"
+    elif replayed.missing:
+        followed = "followed with small changes"
+    else:
+        followed = "followed through other states"
     tried = []
     if searched.nearby_worlds:
         tried.append(f"{count_of(searched.nearby_worlds, 'state')} near it")

@@ -15,7 +15,13 @@ from happysim.trace.changes import changes, raised
 from happysim.trace.divergence.extra_clock_reads import find_with_extra_reads
 from happysim.trace.divergence.impossible_steps import impossible, is_recorded, misspelling
 from happysim.trace.divergence.new_fields import is_as_recorded, new_fields
-from happysim.trace.divergence.set_order import ADVICE, HASH_SEED_HINT, advice_on, advice_on_first
+from happysim.trace.divergence.set_order import (
+    ADVICE,
+    HASH_SEED_HINT,
+    advice_on,
+    advice_on_first,
+    has_advice,
+)
 from happysim.trace.divergence.stale_names import missing_process, stale_name
 from happysim.trace.file.format import Step, Trace, TraceError
 from happysim.trace.file.initial_state import difference
@@ -177,7 +183,7 @@ def _advised(drift: str, missing: Sequence[str]) -> str:
     `missing` describes the choices that could not be taken. A trace has only a digest of the
     initial messages in flight, so a difference in order shows only at their delivery.
     """
-    needs_advice = ADVICE not in drift and any(ADVICE in text for text in missing)
+    needs_advice = not has_advice(drift) and any(map(has_advice, missing))
     return drift + ADVICE if needs_advice else drift
 
 

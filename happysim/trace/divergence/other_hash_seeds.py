@@ -14,8 +14,10 @@ import ast
 import os
 import subprocess
 import sys
+from collections.abc import Callable
 from pathlib import Path
 
+from happysim.content.plain_text import count_of
 from happysim.sandbox.loaded_sources import loaded_sources
 from happysim.trace.file.format import Trace, TraceError, dumps
 from happysim.trace.file.hosted import is_hosted
@@ -34,8 +36,10 @@ _SECONDS_MAX = 300
 _UNTRIED = "other hash seeds could not be tried"
 
 
-def doubt_about(trace: Trace, root: Path) -> str:
+def doubt_about(trace: Trace, root: Path, announce: Callable[[str], None] | None = None) -> str:
     """Return why the hash seed may hide the bug of `trace`, or "" if its replay is independent.
+
+    The new processes take seconds, so `announce` gets a line about them first.
 
     Raises `TraceError` if the trace still fails under another hash seed.
     """
@@ -43,6 +47,9 @@ def doubt_about(trace: Trace, root: Path) -> str:
         if trace.search_size is not None and not _project_makes_sets():
             return ""
         return f"{_UNTRIED}, because the trace needs its test"
+    if trace.hash_seeds and announce is not None:
+        seeds = count_of(trace.hash_seeds, "other hash seed")
+        announce(f"{trace.source}: the run has changed; trying {seeds}, each in a new process")
     runs = set[bytes]()
     for seed in range(1, trace.hash_seeds + 1):
         try:

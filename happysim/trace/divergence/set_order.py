@@ -30,6 +30,11 @@ def advice_on(was: str | None, now: str | None) -> str:
     return ADVICE if _parts(was) == _parts(now) else ""
 
 
+def has_advice(drift: str) -> bool:
+    """Return whether the description `drift` of a divergence has the hint on set order."""
+    return ADVICE in drift
+
+
 def advice_on_first(trace: Trace, world: World) -> str:
     """Return a hint on set order if `world` is the initial state of `trace` reordered, else ""."""
     now = [(each.name, each.text) for each in fields_of(world) if not each.is_default]

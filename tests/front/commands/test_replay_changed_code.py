@@ -117,7 +117,7 @@ def test_a_message_that_gained_a_field_still_matches(project: Project) -> None:
     project.edit("system.py", ("# more fields", "serial: int = 7"), ("= False", "= True"))
     said = project.run("replay", path)
     assert said.code == 0
-    assert "(3 of 4 steps differ; the closest run matches 4)" in said.flat
+    assert "the schedule was followed with small changes;" in said.flat
 
 
 PAID, GONE = ["paid twice", "paid twice, timed"], ["Request", "amount", "wake", "server"]

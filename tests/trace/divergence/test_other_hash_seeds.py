@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from happysim.trace.divergence import other_hash_seeds
 from happysim.trace.divergence.other_hash_seeds import doubt_about
 from happysim.trace.file.format import TraceError, dumps
 from happysim.trace.file.parser import loads
@@ -62,6 +63,16 @@ def test_a_replay_warns_only_if_the_hash_seed_hides_the_bug(tmp_path):
 def test_only_a_trace_with_the_header_is_in_doubt():
     assert "needs its test" in doubt_about(loads(TRACE.format("hash seeds: 6\ntest: 't'")), Path())
     assert not doubt_about(loads(TRACE.format("test: 't'")), Path())
+
+
+def test_the_new_processes_are_announced_before_they_start(monkeypatch):
+    events = []
+    monkeypatch.setattr(
+        other_hash_seeds, "_replayed", lambda trace, root, seed: events.append(seed)
+    )
+    doubt_about(loads(TRACE.format("hash seeds: 2")), Path(), events.append)
+    assert "trying 2 other hash seeds" in events[0]
+    assert events[1:] == [1, 2]
 
 
 def test_the_header_is_a_count():
