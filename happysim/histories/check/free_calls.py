@@ -49,10 +49,15 @@ class _Free:
 
 
 class _WithFree(SequentialObject):
-    """Wraps the model `object` so that it also accepts `_Free` operations."""
+    """Wraps the model `object` so that it also accepts `_Free` operations.
 
-    def __init__(self, object: SequentialObject) -> None:
+    If `reads` is not None, no other calls depend on the state. A free append then takes effect only
+    if one of them can see it, which spares the search all the orders of appends that nobody read.
+    """
+
+    def __init__(self, object: SequentialObject, reads: Sequence[TimedCall] | None) -> None:
         self.object, self.initial = object, object.initial
+        self._reads = reads
 
     def apply(self, state: Any, operation: Any) -> tuple[Any, Any]:
         if not isinstance(operation, _Free):
@@ -60,7 +65,17 @@ class _WithFree(SequentialObject):
         before = freeze(state)
         following, result = answer(self.object, state, operation.operation)
         fits = not operation.is_done or freeze(result) == freeze(operation.result)
-        return (following if fits else thaw(before)), None
+        takes_effect = fits and not self._is_unseen(operation.operation, following)
+        return (following if takes_effect else thaw(before)), None
+
+    def _is_unseen(self, operation: Any, state: Any) -> bool:
+        """Return whether `operation` is an append, and no read's value begins with its `state`."""
+        if self._reads is None or not isinstance(operation, Append):
+            return False
+        return all(
+            self.object.unreachable(state, read.operation, read.result, [operation])
+            for read in self._reads
+        )
 
     def observes(self, operation: Any, result: Any) -> bool:
         return not isinstance(operation, _Free) and self.object.observes(operation, result)
@@ -79,7 +94,9 @@ class FreeCalls:
 
     def __init__(self, calls: Sequence[TimedCall], object: SequentialObject) -> None:
         self.calls, self.object = calls, object
-        self._with_free = _WithFree(object)
+        self._only_gets_read = type(object) is KeyValue and all(
+            isinstance(call.operation, Get | Put | Append) for call in calls
+        )
         self._left = _BUDGET
         self._effective = [
             at
@@ -109,11 +126,19 @@ class FreeCalls:
             # Free calls begin before the held ones, in their recorded order, which is tried first.
             events.append((str(at), free, at - len(self.calls), None, None))
         budget = min(self._left, _BUDGET_OF_ONE)
-        found = linearize(History.timed(events), self._with_free, budget)
+        with_free = _WithFree(self.object, self._reads_among(held))
+        found = linearize(History.timed(events), with_free, budget)
         self._left -= found.configurations
         if found.unknown:
             raise BudgetExceeded
         return found.holds, tuple(int(call.client) for call in found.order)
+
+    def _reads_among(self, held: Collection[int]) -> list[TimedCall] | None:
+        """Return the answered gets among `held`, or None if other calls depend on the state too."""
+        if not self._only_gets_read:
+            return None
+        answered = (self.calls[at] for at in held if self.calls[at].returned is not None)
+        return [call for call in answered if isinstance(call.operation, Get)]
 
     def can_join(self, at: int, order: Sequence[int]) -> bool:
         """Return whether call `at` fits into the linearization `order`, by its times and result."""

@@ -74,11 +74,14 @@ def minimize_violation(
             holds, shorter = free.order(held - {at})
             if not holds:
                 held, order = held - {at}, shorter
+    # A call that has not returned need not take effect, so it is never the wrong one.
+    wrong = [at for at in sorted(held) if at not in order and cut[at].returned is not None]
     return MinimalViolation(
         tuple(numbers[at] for at in sorted(held)),
         tuple(numbers[at] for at in order),
         numbers[last],
         True,
+        tuple(numbers[at] for at in wrong),
     )
 
 

@@ -11,15 +11,19 @@ Time runs to the right, in the order of events: a bar is as long as its text nee
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from happysim.content.styled_text import Span, clip, painted
+from happysim.content.value_diff import common_length
 from happysim.histories.check.minimize import MinimalViolation
 from happysim.histories.files import FileHistory
 from happysim.histories.render.labels import brief, span_of, time_at
 
 _LABEL_MAX, _NAME_MAX, _ROWS_MAX = 24, 16, 12
+# In the list of calls: the most characters of one, those of its beginning that are always kept,
+# and those that are kept before its first difference from similar calls.
+_TEXT_MAX, _HEAD, _CONTEXT = 48, 12, 8
 
 
 class _Glyphs(NamedTuple):
@@ -64,6 +68,22 @@ def marks(part: MinimalViolation, wrong: str) -> dict[int, str]:
     made = {at: wrong if not part.marked or at in part.marked else "·" for at in part.calls}
     order = [at for at in part.order if at in made]
     return made | {at: str(number) for number, at in enumerate(order, 1)}
+
+
+def _shortened(text: str, texts: Iterable[str], dots: str) -> str:
+    """Fit the `text` of a call into a row, keeping what distinguishes it from the other `texts`."""
+    if len(text) <= _TEXT_MAX:
+        return text
+    alike = [other for other in texts if other != text and other[:_HEAD] == text[:_HEAD]]
+    room = _TEXT_MAX - _HEAD - len(dots)
+    shared = min((common_length(text, other) for other in alike), default=0)
+    start = min(shared - _CONTEXT, len(text) - room)
+    if start > _HEAD + len(dots):
+        text = text[:_HEAD] + dots + text[start:]
+    if len(text) <= _TEXT_MAX:
+        return text
+    # Values that grow differ at their ends.
+    return text[: _TEXT_MAX - _HEAD - len(dots)] + dots + text[-_HEAD:]
 
 
 class _Lanes:
@@ -180,7 +200,9 @@ class _Lanes:
     def _list(self) -> list[list[Span]]:
         """Return a row for each call, with its line in the file and its times."""
         texts = {at: brief(call, self.glyphs.arrow) for at, call in self.calls.items()}
-        room = min(max(map(len, texts.values())), 48)
+        dots = self.glyphs.dots
+        texts = {at: _shortened(text, texts.values(), dots) for at, text in texts.items()}
+        room = min(max(map(len, texts.values())), _TEXT_MAX)
         rows: list[list[Span]] = []
         for at, call in self.calls.items():
             mark = self.marks[at].rjust(2)
@@ -188,7 +210,7 @@ class _Lanes:
                 f"line {self.found.recording.lines[at]}",
                 span_of(call, self.found.recording),
             ]
-            text = clip(texts[at], room, self.glyphs.dots).ljust(room)
+            text = clip(texts[at], room, dots).ljust(room)
             beside = f"  {call.client}, {', '.join(filter(None, place))}"
             rows.append([(f"{mark}  {text}", self._style(at)), (beside, "dim")])
         return rows

@@ -13,7 +13,17 @@ from happysim.histories.calls.operations import TimedCall
 from happysim.histories.check.free_calls import FreeCalls
 from happysim.histories.check.minimize import _galloping_search, minimize_violation
 from happysim.spec.linearizability import linearize
-from happysim.spec.objects import Cas, CasRegister, Get, KeyValue, Put, Read, Register, Write
+from happysim.spec.objects import (
+    Append,
+    Cas,
+    CasRegister,
+    Get,
+    KeyValue,
+    Put,
+    Read,
+    Register,
+    Write,
+)
 from happysim.spec.queue_and_lock import Acquire, Dequeue, Enqueue, Lock, Queue, Release
 from happysim.worlds.client_history.history import History
 
@@ -145,3 +155,41 @@ def test_a_free_call_takes_effect_only_as_it_did() -> None:
     calls = one_after_another((Cas(1, 3), True), (Read(), 3))
     assert not FreeCalls(calls, CasRegister()).order([1])[0]
     assert FreeCalls(calls, CasRegister(1)).order([1]) == (True, (0, 1))
+
+
+def test_a_stale_read_of_many_appends_needs_two_calls() -> None:
+    parts = [f"<{number}>" for number in range(20)]
+    appends = [(Append("k", part), None) for part in parts]
+    calls = one_after_another(*appends, (Get("k"), "".join(parts[:12])))
+    assert len(part_of(calls, KeyValue(""))) == 2
+
+
+def test_ignoring_appends_that_nobody_reads_changes_no_verdict() -> None:
+    class Unpruned(KeyValue):
+        """Only `KeyValue` itself is pruned."""
+
+    draw, verdicts = random.Random(1), set()
+    for _ in range(100):
+        writes = [(draw.choice([Append, Append, Put])("k", letter), None) for letter in "abc"]
+        reads = [(Get("k"), "".join(draw.sample("abc", draw.randrange(4)))) for _ in range(2)]
+        calls = one_after_another(*draw.sample(writes + reads, 5))
+        held = draw.sample(range(5), draw.randrange(1, 4))
+        holds, _ = FreeCalls(calls, KeyValue("")).order(held)
+        assert holds == FreeCalls(calls, Unpruned("")).order(held)[0]
+        verdicts.add(holds)
+    assert verdicts == {True, False}
+
+
+def test_an_indeterminate_call_is_never_marked_as_wrong() -> None:
+    """The cas is part of the proof, because it begins too late to supply a second 3."""
+    calls = [
+        TimedCall("a", Write(3), 0, None, None),
+        TimedCall("b", Write(2), 1, 2, None),
+        TimedCall("b", Cas(3, 0), 3, 4, True),
+        TimedCall("c", Cas(2, 3), 5, None, None),
+        TimedCall("d", Cas(3, 4), 6, None, None),
+        TimedCall("b", Read(), 7, 8, 4),
+    ]
+    part = minimize_violation(calls, CasRegister(), linearize(History.timed(calls), CasRegister()))
+    assert 3 in set(part.calls) - set(part.order)
+    assert part.marked == (5,)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import sys
+from collections import Counter
 from pathlib import Path
 from typing import Any, Literal
 
@@ -212,17 +213,28 @@ def _check(options: argparse.Namespace, console: Console) -> int:
     own = None if options.model is None or options.model in NAMES else own_model(options.model)
     if own is not None and options.initial is not None:
         raise UsageError("--initial is for the built-in models; set `initial` in your own")
-    codes = set()
+    codes = Counter[int]()
     for path in options.files:
         try:
             with without_collecting():
-                codes.add(_check_file(path, own, options, console).value)
+                codes[_check_file(path, own, options, console).value] += 1
         except HappysimError as error:
             # The other files are still checked.
             print(f"happysim: {plain(error_as_text(error))}", file=sys.stderr)
             options.document.error(error, path)
-            codes.add(BAD_INPUT)
+            codes[BAD_INPUT] += 1
+    if len(options.files) > 1:
+        console.out(f"\n{_totals(codes)}", highlight=False)
     return next((code for code in (1, BAD_INPUT, 3) if code in codes), 0)
+
+
+def _totals(codes: Counter[int]) -> str:
+    """Return the last line of a check of several files. `codes` counts them by their exit code."""
+    valid = codes[ResultStatus.PASSED.value]
+    violated = codes[ResultStatus.FAILED.value]
+    unknown = codes[ResultStatus.UNDECIDED.value]
+    counts = f"{valid} valid, {violated} violated, {unknown} unknown, {codes[BAD_INPUT]} unreadable"
+    return f"{codes.total()} files: {counts}"
 
 
 def _check_file(

@@ -57,7 +57,9 @@ def _minimized(
         return Proof(f"{verdict.explanation}\nThe limits did not allow minimizing this.")
     count = len(part.calls)
     if not part.is_smallest:
-        why = f"The first {count:,} calls have no valid order; the last of them are shown."
+        key = object.key(found.calls[part.last].operation)
+        on_key = "" if key is None else f" on the key {key!r}"
+        why = f"The first {count:,} calls{on_key} have no valid order; the last of them are shown."
         return Proof(why, (part.last,), part)
     these = "This call cannot" if count == 1 else f"These {count} calls cannot"
     return Proof(f"{these} be linearized, whatever the other calls did.", part.calls, part)

@@ -338,3 +338,29 @@ def test_a_weaker_consistency_model_needs_the_clients(project: Project) -> None:
     code, _, err = project.run("history", "check", "nobody.csv", "--contract", "sequential")
     assert code == 2
     assert "nobody.csv, line 2: the call has no client" in err
+
+
+def test_a_check_of_several_files_ends_with_totals(project: Project) -> None:
+    project.write("good.csv", GOOD)
+    project.write("stale.csv", STALE)
+    said = project.run("history", "check", "good.csv", "stale.csv", "good.csv", "absent.csv")
+    assert said.out.endswith("\n4 files: 2 valid, 1 violated, 0 unknown, 1 unreadable\n")
+
+
+def test_long_values_are_cut_where_they_are_alike(project: Project) -> None:
+    old, new = (f"{'a' * 60}{middle}{'z' * 60}" for middle in ("OLD", "NEW"))
+    project.write(
+        "long.csv", f"{TOP}ann,write,{old},1,2,\nann,write,{new},3,4,\nbob,read,,5,6,{old}\n"
+    )
+    listed = project.run("history", "check", "long.csv").out
+    assert re.search(r"^ 1  write .*aOLDz.*\n 2  write .*aNEWz", listed, re.M)
+
+
+def test_a_violation_that_is_not_minimized_names_its_key(
+    project: Project, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("happysim.histories.check.free_calls._BUDGET", 0)
+    rows = "ann,append,k,a,1,2,\nann,append,k,b,3,4,\nbob,get,k,,5,6,a\n"
+    project.write("keys.csv", f"client,op,key,value,start,end,result\n{rows}")
+    said = project.run("history", "check", "keys.csv")
+    assert "The first 3 calls on the key 'k' have no valid order" in said.out
