@@ -71,7 +71,7 @@ class ActorNames:
         """Describe where `actor` is, as in `in Queue.enqueue > Job.save (shop.py:12)`.
 
         Of the library frames in `site`, the outermost class and the `depth` innermost are named.
-        With `has_source`, the first mention of a line quotes it.
+        With `has_source`, the first mention of a line quotes it, and a quote has its own place.
         """
         functions = _by_class(site.library)
         if len(functions) > depth + 1:
@@ -82,15 +82,20 @@ class ActorNames:
         if own is not None and is_elsewhere and not functions:
             words.append(f"in {short(own.function)}")
         line = site.library[-1] if site.library else own
+        places = []
         if line and has_source and (not functions or self.is_first(line)):
             text = self._source(line)
             is_at_end = site.is_leaving and not functions and "with" in text.split()[:2]
             words += [f"{'on leaving' if is_at_end else 'at'} `{text}`"] if text else []
+            if text and site.library:
+                places.append(_library_place(line))
         if own is not None:
             place = f"{PurePath(own.file).name}:{own.number}"
             is_new = bool(functions) and self.is_first(own)
             source = self._source(own) if is_new else ""
-            words.append(f"({place}: `{source}`)" if source else f"({place})")
+            places.append(f"{place}: `{source}`" if source else place)
+        if places:
+            words.append(f"({', from '.join(places)})")
         return " ".join(words)
 
     def is_first(self, subject: object) -> bool:
@@ -112,6 +117,13 @@ class ActorNames:
                 last += 1
                 text = _joined(text, _code(line.file, last))
         return clip(text.removesuffix(":"), _SOURCE_MAX, self._dots)
+
+
+def _library_place(line: Line) -> str:
+    """Return the file and number of a library's `line`, as in `retry/__init__.py:12`."""
+    path = PurePath(line.file)
+    file = f"{path.parent.name}/{path.name}" if path.stem == "__init__" else path.name
+    return f"{file}:{line.number}"
 
 
 def _code(file: str, number: int) -> str:

@@ -166,6 +166,9 @@ def test_threads_are_named_and_placed_in_the_library_and_their_stretches_are_fol
     verdict = verdict_of(program("bank", main))
     text = steps_in(verdict)
     assert "thread t1 holds, in Ledger.transfer > take_both" in text
+    quote = "with self.locks[first], self.locks[1 - first]"
+    line = LIBRARY.partition(quote)[0].count("\n") + 1
+    assert f"at `{quote}` (narrated_ledger.py:{line})" in text
     assert "Lock.acquire(), which thread 1 holds" in show(verdict, width=200)
     rows = [
         re.findall(r"^. +[\d-]+ ", each, re.M) for each in (text, steps_in(verdict, fold=False))
@@ -207,6 +210,18 @@ def test_a_transaction_is_shown_whole_with_the_library_s_function_and_its_reply_
     assert "by app in narrated_ledger.restore (test_narrator.py:" in text
     assert text.count("it is done'") == 1
     assert "crash app was " in text
+
+
+def test_a_quoted_line_of_a_library_has_its_own_place_before_that_of_the_call(ledger):
+    def main():
+        books = ledger.Ledger()
+        books.locks[0].acquire()
+        books.transfer(0)
+
+    text = steps_in(verdict_of(program("bank", main)), width=400)
+    assert re.search(
+        r"- first\]` \(narrated_ledger.py:\d+, from test_narrator.py:\d+: `books", text
+    )
 
 
 @pytest.mark.filterwarnings("ignore::ResourceWarning")
