@@ -1,7 +1,7 @@
 """`shrink`: minimizes a counterexample, by calling each shrinking algorithm that applies to it.
 
-A simulated run, a timed run and a lasso (a run that ends in a cycle) each have a shrinker of their
-own. Any other run goes through the stages of `shrink_untimed`:
+A simulated run that depends on its times, a run under a `Timing` and a lasso (a run that ends in a
+cycle) each have a shrinker of their own. Any other run goes through the stages of `shrink_untimed`:
 
 1. `programs.py` simplifies a random run of programs.
 2. `delta_debugger.py` deletes steps, until none can be deleted alone. The run is then `minimal`.
@@ -83,8 +83,8 @@ def shrink(
         quick: End each costly pass soon after its last gain, as `happysim check` and pytest do.
 
     Raises:
-        ValueError: If the verdict is not `Broken` or has no schedule, or if the schedule no longer
-            violates the property.
+        ValueError: If the verdict is not `Broken` or has no schedule, if it is a missed deadline
+            of a liveness property, or if the schedule no longer violates the property.
     """
     if not isinstance(broken, Broken):
         raise ValueError(f"{broken!r} is not broken, so there is nothing to shrink")
