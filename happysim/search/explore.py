@@ -14,18 +14,16 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from happysim.search.checked_search import Progress
-from happysim.search.past_exceptions import ends_early, exception_in, without_proofs
 from happysim.search.stages.bounds import validated_bounds, with_history_variables
+from happysim.search.stages.exceptions import ExceptionStage
 from happysim.search.stages.follow_ups import (
     continued_with_guided_runs,
     sampled_beyond_bound,
-    searched_past_exceptions,
 )
 from happysim.search.stages.notes import annotated_report, with_notes_on_options
 from happysim.search.stages.user_call import checking, warn_if_violation_dropped
 from happysim.search.stages.watched import EndedSearch, search_under_watchdog
 from happysim.spec.budget import Budget
-from happysim.spec.exception_rule import ExceptionRule
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property, check_property
 from happysim.spec.report import Report
@@ -112,20 +110,17 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     )
     bounds = validated_bounds(given, scenario, properties)
 
-    # 2 and 3. Search, and complete the report. It may end at an exception if stage 4 follows.
-    exceptions = ExceptionRule(ends_search=past_exceptions and ends_early(bounds))
-    with exceptions.in_force():
+    # 2 and 3. Search, and complete the report.
+    exceptions = ExceptionStage(properties, bounds, progress, is_wanted=past_exceptions)
+    with exceptions.watching():  # It learns whether a handler raises during the search.
         search = search_under_watchdog(scenario, properties, bounds, progress)
         report = _complete_report(search, beyond_bound)
         del search  # It holds states, whose memory stage 4 may need.
 
-    # 4. No state follows a step that raises, so the search has not seen everything.
-    if exceptions.has_ignored:  # It has skipped such a step without reporting it.
-        report = without_proofs(report)
-    has_raised = exceptions.has_ignored or exception_in(report) is not None
-    if has_raised and past_exceptions:
-        report = searched_past_exceptions(report, properties, bounds, progress, _search_again)
+    # 4. If none has raised, this returns the report as it is.
+    report = exceptions.completed(report, _search_again)
 
+    # A test that calls `explore` and ignores a violation would pass, so that gets a warning.
     warn_if_violation_dropped(report.verdicts.values())
     return report
 

@@ -14,17 +14,19 @@ from happysim.model.node import Node
 from happysim.sim.fault_text import wall_text
 from happysim.sim.runtime.cluster import Cluster
 from happysim.sim.runtime.disk import LiveDisk
-from happysim.sim.runtime.event_queue import seconds_text
+from happysim.sim.runtime.event_queue import EventQueue, seconds_text
 from happysim.sim.runtime.node import Interrupt, LiveNode, StepDetails
 from happysim.sim.runtime.recorder import Recorder
 from happysim.sim.runtime.route import Route
 from happysim.step.local_step import DOWN, FAILING
+from happysim.worlds.world import World
 
 
 class Controls:
     """Manual fault injection for a running simulation. A `recorder` records each fault."""
 
-    def __init__(self, cluster: Cluster, recorder: Recorder | None) -> None:
+    def __init__(self, world: World, cluster: Cluster, recorder: Recorder | None) -> None:
+        self.initial_world = world
         self.cluster, self.recorder = cluster, recorder
         self.event_queue, self.processes = cluster.event_queue, cluster.processes
         # For each degraded link: the original, followed by the link of each active fault.
@@ -33,6 +35,27 @@ class Controls:
         self.last_fault_at = 0
         # The kinds of the faults, and of their ends, so far.
         self.struck: set[Kind] = set()
+
+    @property
+    def first_world(self) -> World:
+        """Internal: another name for `initial_world`, which existing faults may use."""
+        return self.initial_world
+
+    @property
+    def agenda(self) -> EventQueue:
+        """Internal: another name for `event_queue`, which existing faults may use."""
+        return self.event_queue
+
+    def check_declared(self, budget: str, what: str) -> None:
+        """Raise `ScenarioError` if a recorded run needs a fault budget that its world lacks."""
+        faults = self.initial_world.tables.faults
+        if self.recorder is not None and not getattr(faults, budget):
+            wanted = "unsynced_loss=True" if budget == "unsynced_loss" else f"{budget}=1"
+            raise ScenarioError(
+                f"{what}: a recorded run must also replay untimed, which needs this disk fault to "
+                f"be declared; make the world with "
+                f"World.of(..., faults=Faults(crashes=1, {wanted}))"
+            )
 
     def _update_broken(self) -> None:
         """Record the violation or exception that stopped the run, if any."""

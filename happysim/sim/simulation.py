@@ -10,10 +10,16 @@ It follows four rules:
    from the seed. A change in one place does not shift the draws elsewhere.
 4. The steps are those of a search, so a search can replay and shrink a schedule found here.
 
-`Simulation` connects the parts. The `EventQueue` holds what happens next, and the `Cluster` has the
-running (*live*) processes and the routes between them, which add events to that queue. The
-`Nemesis` injects the planned faults. After each step, `_step` informs the `Recorder` of the
-schedule and the `StepChecker` of the properties.
+`Simulation` connects the parts. Its base class `Controls` injects faults by hand, and holds:
+
+- `event_queue`: what happens next, and `now`, the time.
+- `cluster`: the running (*live*) `processes` and the routes between them, which add events to the
+  queue. `nodes` are the processes without the clients.
+- `recorder`: it writes the schedule, or is None. `note` adds a step to it that no process takes.
+
+A `Nemesis` injects the planned faults, and a `StepChecker` evaluates the properties. Each process
+calls `_after_step` after each of its steps. If the checker then has a violation, that stops the
+event queue, and `_update_broken` copies it to `broken` before the user's call returns.
 
 Source of the idea: FoundationDB's simulation (Zhou et al. 2021) and Jefferson 1985 for the name.
 """
@@ -23,45 +29,45 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import nullcontext
-from dataclasses import replace
 from typing import Any, ClassVar
 
-from happysim.content.freeze import freeze
 from happysim.content.garbage_collection import no_collection, rare_collection
-from happysim.content.prng import Random
 from happysim.errors import HandlerRaised, ScenarioError
 from happysim.model.choice import Choice, Kind
 from happysim.model.link import Link
-from happysim.model.network import reject_causal
 from happysim.model.program_node import ProgramNode
+from happysim.model.raised import Raised
+from happysim.model.script import Operation
 from happysim.sandbox.intercept import patched
 from happysim.sandbox.rejecting_sandbox import RejectingSandbox
 from happysim.sim.controls import Controls
-from happysim.sim.fault_text import clocks_of
 from happysim.sim.first_clocks import drawn_clocks
 from happysim.sim.nemesis import At, Nemesis, Randomly, plans_of
 from happysim.sim.runtime.cluster import Cluster
-from happysim.sim.runtime.disk import Disk, check_disk
+from happysim.sim.runtime.disk import Disk
 from happysim.sim.runtime.event_queue import EventQueue, ns_of, seconds_text
 from happysim.sim.runtime.node import LiveNode
 from happysim.sim.runtime.recorder import Recorder
 from happysim.sim.runtime.route import Route
 from happysim.sim.runtime.world import LiveWorld
+from happysim.sim.startup import (
+    Disks,
+    check_arguments,
+    load_disks,
+    mount_disks,
+    of_each_program,
+    simulated_form,
+    start_clocks,
+)
 from happysim.sim.step_checker import StepChecker
 from happysim.sim.summary import Summary
-from happysim.sim.timeout_check import check_timeouts
 from happysim.spec.declarations.call_sites import guarded_truth
 from happysim.spec.evidence import RunObserver
-from happysim.spec.property import Property, Sort, check_property
-from happysim.step.local_step import NEW
-from happysim.worlds.program_forms import in_form
-from happysim.worlds.state_texts import message_text
+from happysim.spec.property import Property, Sort
 from happysim.worlds.world import World
 
 # The garbage collector's threshold. Messages are short-lived and form no cycles.
 _GC_THRESHOLD = 20_000
-# The most messages in flight that are kept at the end of a run.
-_COMING_MAX = 50
 
 
 class Simulation(Controls):
@@ -125,12 +131,11 @@ class Simulation(Controls):
         link: Callable[[Link], Link] | None = None,
         trace: bool = False,
     ) -> None:
-        _check_arguments(world, properties)
-        faults = _of_each_program(plans_of(faults), world)
-        world = in_form(world)  # In a simulation, each program is a node of its own.
-        reject_causal(world.tables.network, "a simulation", "sample it with by=guided()")
-        check_timeouts(world)
+        check_arguments(world, properties)
+        faults = of_each_program(plans_of(faults), world)
+        world = simulated_form(world)
 
+        # 1. Build the parts.
         event_queue = EventQueue()
         # Entered once for many steps, because entering it for each handler would be slow.
         self._sandbox = RejectingSandbox("", world.tables.allows)
@@ -138,9 +143,7 @@ class Simulation(Controls):
         if trace:
             recorder = Recorder(event_queue, world.tables.network.kind, world, self._keeps_losses)
         cluster = self._new_cluster(world, event_queue, seed, link, recorder)
-        super().__init__(cluster, recorder)
-
-        self.initial_world = world
+        super().__init__(world, cluster, recorder)
         self.seed = seed
         self.world = LiveWorld(self.cluster)
         self.broken: tuple[Property, str] | None = None
@@ -152,32 +155,22 @@ class Simulation(Controls):
         # For the engine: it is shown each step, if there are properties.
         self.observer: RunObserver | None = None
 
-        # Start the nodes. Only the recorder sees these steps.
-        self._observe()
+        # 2. Start the nodes. Only the recorder sees these steps.
+        self._install_step_callback()
         self._prepare(disks, faults)
         self._start()
 
-        # From here on, the nemesis and the properties see each step too.
+        # 3. Add the nemesis and the checker, which see each step from here on.
         self.nemesis = Nemesis(self, faults, seed)
         self._nemesis_watches = self.nemesis.watches_steps
         if properties:
             self._checker = StepChecker(self.cluster, self.world, properties, self._after_wait)
-        self._observe()
+        self._install_step_callback()
         if self._checker is not None:
             self._checker.check_initial()
         self._update_broken()
 
-    # -- construction ----------------------------------------------------------------------------
-
-    @property
-    def first_world(self) -> World:
-        """Internal: another name for `initial_world`, which existing faults may use."""
-        return self.initial_world
-
-    @property
-    def agenda(self) -> EventQueue:
-        """Internal: another name for `event_queue`, which existing faults may use."""
-        return self.event_queue
+    # -- construction; the engine's own simulations override these steps --------------------------
 
     def _new_cluster(
         self,
@@ -189,50 +182,17 @@ class Simulation(Controls):
     ) -> Cluster:
         return self._cluster_class(world, event_queue, seed, link, recorder)
 
-    def _prepare(
-        self, disks: Disk | Mapping[str, Disk] | None, faults: Sequence[At | Randomly]
-    ) -> None:
-        """Let nodes crash on a full disk, and give them simulated disks if the run needs them."""
-        by_name = disks if isinstance(disks, Mapping) else {}
-        for name, disk in by_name.items():
-            self.node(name, "disks")  # Raises if there is no such node.
-            check_disk(disk)
-        default = Disk() if disks is None or isinstance(disks, Mapping) else check_disk(disks)
-        needs_disks = (
-            disks is not None
-            or any(getattr(plan.fault, "needs_disk", False) for plan in faults)
-            or any(self.cluster.initial_state(live).full for live in self.nodes)
-        )
-        for live in self.nodes:
-            live.fail = self.crash
-            disk = by_name.get(live.name, default)
-            if disk.loses_unsynced:
-                self.check_declared("unsynced_loss", str(disk))
-            if disk.tears:
-                self.check_declared("tears", str(disk))
-            if needs_disks:
-                live.mount(disk, Random(self.seed, f"disk of {live.name}"))
-            if disk.sync_seconds:
-                self.note(Kind.DISK, "is slow", live.name)
+    def _prepare(self, disks: Disks, faults: Sequence[At | Randomly]) -> None:
+        mount_disks(self, disks, faults, self.seed)
 
     def _start(self) -> None:
-        """Start the cluster, and load its disks from the initial world."""
-        clock_steps = list(self._clock_starts())
-        if clock_steps:
-            for name, clock in clocks_of(self.initial_world, clock_steps, {}, {}).items():
-                self.node(name, "clock").timers.clock = clock
-        for step in clock_steps:
-            self.note(Kind.CLOCK, step.what, step.node)
+        start_clocks(self, list(self._clock_starts()))
         if self._drives_object_clocks:
             self.cluster.drive_object_clocks()
         self.cluster.start()
         if self.recorder is not None:
             self.recorder.end_step()
-        for live in self.nodes:
-            state = self.cluster.initial_state(live)
-            if live.host.disk is not None and state.status != NEW:
-                live.host.disk.adopt(state)
-                live.host.disk.full = int(state.full)
+        load_disks(self.cluster, self.nodes)
 
     def _clock_starts(self) -> Iterable[Choice]:
         """Return the steps that start the clocks which are not exact."""
@@ -241,25 +201,22 @@ class Simulation(Controls):
             return ()
         return drawn_clocks(timing, [live.name for live in self.nodes], self.seed)
 
-    def check_declared(self, budget: str, what: str) -> None:
-        """Raise `ScenarioError` if a recorded run needs a fault budget that its world lacks."""
-        faults = self.initial_world.tables.faults
-        if self.recorder is not None and not getattr(faults, budget):
-            wanted = "unsynced_loss=True" if budget == "unsynced_loss" else f"{budget}=1"
-            raise ScenarioError(
-                f"{what}: a recorded run must also replay untimed, which needs this disk fault to "
-                f"be declared; make the world with "
-                f"World.of(..., faults=Faults(crashes=1, {wanted}))"
-            )
+    # -- watching the run ------------------------------------------------------------------------
 
-    def _observe(self) -> None:
-        """Install the per-step callback, if the recorder, a property or the nemesis needs it."""
+    def _install_step_callback(self) -> None:
+        """Let the processes call `_after_step`, unless nobody watches: the run is faster then."""
         wanted = self._checker is not None or self.recorder is not None or self._nemesis_watches
         for live in self.processes.values():
-            live.observe = self._step if wanted else None
+            live.observe = self._after_step if wanted else None
 
-    def _step(self, kind: Any, process: Any, source: str, what: Any, operation: Any) -> None:
-        """Report a step of `kind`, which `process` has just taken, to all who watch the run."""
+    def _after_step(
+        self, kind: Kind, process: Any, source: str, what: Any, operation: Operation | None
+    ) -> None:
+        """Report the step that the live node or client `process` has just taken.
+
+        `what` is its message, timer or action. A message has a `source`, and may belong to a
+        client's `operation`. A step that has raised leads to no state, so it is only recorded.
+        """
         if self.observer is not None and process.raised is None:
             self.observer.step(self.world)
         if self.recorder is not None:
@@ -273,11 +230,11 @@ class Simulation(Controls):
             self.nemesis.after_step(process.name)
 
     def _after_wait(self) -> None:
-        """Check the properties that read the time. A violation ends the run with a `wait`."""
+        """Check the properties that read the time, which has passed without a step."""
         if self._checker is not None:
             self._checker.after_wait()
             if self._checker.violation is not None:
-                self.note(Kind.WAIT, "")
+                self.note(Kind.WAIT, "")  # Waiting is the last step of the counterexample.
                 self.event_queue.stopped = True
 
     def _update_broken(self) -> None:
@@ -286,13 +243,16 @@ class Simulation(Controls):
             self.broken = self._checker.violation
         for live in self.processes.values():
             if live.raised is not None and self.broken is None:
-                prop = self._no_raise
-                if live.raised.is_deadlock and self._deadlock is not None:
-                    prop = self._deadlock
-                if prop is None:
-                    raise HandlerRaised(f"at {self.seconds} s: {live.raised}")
-                self.broken = prop, live.raised.reason
+                self.broken = self._property_violated_by(live.raised), live.raised.reason
         self.event_queue.stopped = self.broken is not None
+
+    def _property_violated_by(self, raised: Raised) -> Property:
+        """Return the property that reports `raised`. Raise `HandlerRaised` if there is none."""
+        if raised.is_deadlock and self._deadlock is not None:
+            return self._deadlock
+        if self._no_raise is None:
+            raise HandlerRaised(f"at {self.seconds} s: {raised}")
+        return self._no_raise
 
     # -- running ---------------------------------------------------------------------------------
 
@@ -379,11 +339,9 @@ class Simulation(Controls):
         These are `linearizable`, the other consistency and isolation checks, `quiescent` and
         deadlock detection. Invariants are checked once more too.
         """
-        if (
-            self.initial_world.tables.has_programs
-            and self.broken is None
-            and self.cluster.is_terminal
-        ):
+        has_programs = self.initial_world.tables.has_programs
+        if has_programs and self.broken is None and self.cluster.is_terminal:
+            # Nothing can happen any more, so a program that still waits is deadlocked.
             for live in self.nodes:
                 node = live.node
                 live.raised = node.happysim_deadlock() if isinstance(node, ProgramNode) else None
@@ -440,64 +398,6 @@ class Simulation(Controls):
         `summary().nodes[name]` has `handled`, `sent`, `received` and `is_up`.
         """
         return Summary.of(self.cluster)
-
-
-class LossRecordingSimulation(Simulation):
-    """A simulation whose recorded schedule also includes lost messages."""
-
-    _keeps_losses = True
-    # The time up to which the period of faults was extended, or 0.
-    faults_until = 0
-    # When and why the run was ended early, or "".
-    cut_short = ""
-
-    def run_with_faults(self, seconds: float) -> None:
-        """Run the first phase, in which faults are injected."""
-        self.run(seconds)
-
-    def monitors_aliasing_state(self) -> list[Property]:
-        """Return the monitors that keep a reference to live node state instead of a copy."""
-        return [] if self._checker is None else self._checker.monitors_aliasing_state()
-
-    def coming(self) -> tuple[Choice, ...]:
-        """Return the next pending deliveries, each with its time."""
-        found: list[Choice] = []
-        for at, _, call, message, operation, epoch in self.event_queue.queue.entries():
-            # A delivery is a method of its route. A broken link has begun a new epoch.
-            route = getattr(call, "__self__", None)
-            if isinstance(route, Route) and epoch == route.epoch and len(found) < _COMING_MAX:
-                text = message_text(freeze(message), operation)
-                found.append(Choice(Kind.DELIVER, route.target.name, route.source, text, at=at))
-        return tuple(found)
-
-
-def _check_arguments(world: object, properties: Sequence[Property]) -> None:
-    if not isinstance(world, World):
-        raise ScenarioError(
-            f"Simulation({type(world).__name__}): give it a World; for a scenario, call it"
-        )
-    if callable(properties):
-        raise ScenarioError(f"properties={properties!r}: give a list, properties=[...]")
-    for prop in properties:
-        check_property(prop)
-
-
-def _of_each_program(plans: Sequence[Any], world: World) -> list[Any]:
-    """Replace each fault plan for the node "programs" by one plan for each program.
-
-    A search runs all programs in one node of that name, but a simulation has a node for each.
-    """
-    timed = in_form(world)
-    if timed is world or "programs" in timed.tables.names:
-        return list(plans)
-    names = [node.name for node in timed.nodes() if isinstance(node, ProgramNode)]
-    found = []
-    for plan in plans:
-        if getattr(plan.fault, "node", "") == "programs":
-            found += [replace(plan, fault=replace(plan.fault, node=name)) for name in names]
-        else:
-            found.append(plan)
-    return found
 
 
 def _duration(seconds: object, what: str) -> int:

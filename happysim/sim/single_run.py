@@ -21,12 +21,13 @@ from happysim.sandbox.watchdog import interruptible
 from happysim.sim.error_counterexample import broken_by, noted_errors
 from happysim.sim.liveness import draw_core, heal_core, unmet_after
 from happysim.sim.long_timers import DefaultUntil, outlast_timers
+from happysim.sim.loss_recording import LossRecordingSimulation
 from happysim.sim.nemesis import At, Randomly
 from happysim.sim.replay.fault_events import ends_of, in_force
 from happysim.sim.runtime.client import EndlessRetries, LiveClient
 from happysim.sim.runtime.disk import Disk
 from happysim.sim.runtime.event_queue import NS, ns_of, seconds_text
-from happysim.sim.simulation import LossRecordingSimulation, Simulation
+from happysim.sim.simulation import Simulation
 from happysim.spec.evidence import RunObserver
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario

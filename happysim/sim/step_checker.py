@@ -20,7 +20,8 @@ from happysim.sim.runtime.changed_fields import ChangedFields
 from happysim.sim.runtime.cluster import Cluster
 from happysim.sim.runtime.live_pasts import LivePasts
 from happysim.sim.runtime.world import HISTORY, KIND, PAST, TIME, WIDE, LiveView, LiveWorld, Reads
-from happysim.spec.property import IS_NEWS, Property, PropertyError, Sort
+from happysim.spec.property import Property, PropertyError, Sort
+from happysim.spec.property_marks import IS_NEWS
 from happysim.spec.refinement import initial_violation
 from happysim.worlds.past import pasts_of
 

@@ -1,7 +1,7 @@
 """Property: the user's function of a world, with its scenario and its sort, such as `always`.
 
 A search calls `judge` on each state. None means "go on", and a string means "found": a violation,
-or for `reachable` the goal. This table is all that `judge` does:
+or for `reachable` the goal. `judge` follows this table:
 
     the function                 for most sorts     for `reachable`
     ---------------------------  -----------------  ------------------
@@ -13,7 +13,12 @@ or for `reachable` the goal. This table is all that `judge` does:
     does anything else           PropertyError      PropertyError
 
 `ask` calls the function. `meaning` has the rows for a return, and `meaning_of_error` those for an
-exception. The special cases, and the wording of errors, are in `judging/`.
+exception. Two helpers from `judging/` may change a result:
+
+- `violation` returns its message, or None if the search is told to skip that known failure.
+- `collect_or_raise` raises a `PropertyError`, or returns it as a message, so that it gets a run.
+
+The base class `Traits` tells the engines where a property is checked. It is not needed here.
 """
 
 from __future__ import annotations
@@ -24,8 +29,6 @@ from dataclasses import dataclass, field, replace
 from importlib import import_module
 from typing import Any, NoReturn
 
-from happysim.model.raised import Raised
-from happysim.sandbox.function_marks import FunctionMark
 from happysim.sandbox.rejecting_sandbox import property_sandbox
 from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.spec.assertions.detection import may_return_none, only_asserts
@@ -40,12 +43,11 @@ from happysim.spec.judging.errors import (
     raise_as_property_error,
     raise_unless_failed_assertion,
 )
-from happysim.spec.judging.quiescence import DIVERGENCE, FINDS_DEADLOCKS, is_final_for
 from happysim.spec.judging.sort import Sort
+from happysim.spec.judging.traits import Traits
 from happysim.spec.judging.violations import violation
 from happysim.spec.liveness.fairness import Fairness, Liveness, Strength
 from happysim.spec.scenario import Scenario, ScenarioLike, scenario_of
-from happysim.worlds.past import pasts_of
 from happysim.worlds.views.nodes_by_name import NodesByName
 from happysim.worlds.world import World
 
@@ -60,7 +62,7 @@ _THIS_PROCESS = object()  # A pickled copy of it is another object.
 
 
 @dataclass(eq=False)
-class Property:
+class Property(Traits):
     """A named condition that is checked over a scenario.
 
     Create one with `always`, `step_always`, `reachable`, `quiescent`, `no_deadlock`, `eventually`,
@@ -104,11 +106,7 @@ class Property:
     def __post_init__(self) -> None:
         self.name = self.name or getattr(self.function, "__name__", "property")
         self.__doc__ = self.function.__doc__
-        # The states must hold the history variables ("pasts") that the function reads.
-        self.scenario = self.scenario.keeping(pasts_of(self.function))
-        # Liveness needs programs that run forever. `no_handler_raises` joins any other's search.
-        if self.sort is not Sort.NO_RAISE:
-            self.scenario = self.scenario.with_endless_daemons(self.is_of_liveness)
+        self.scenario = self._suited(self.scenario)  # For example, with its history variables.
         self.sandbox = property_sandbox()
         self._prepared_in: object = None  # `_THIS_PROCESS` after `prepare`
         self._is_known_to_assert = False
@@ -121,7 +119,6 @@ class Property:
         try:
             return self.ask(self.function, *worlds)
         except PropertyError as error:
-            # A search may collect errors as violations, to show the run that leads to one.
             return collect_or_raise(error, worlds[0])
 
     def ask(self, function: Callable[..., Any], *arguments: Any) -> str | None:
@@ -159,6 +156,7 @@ class Property:
             return violation(self, explain(error))
         if only_asserts(self.function):
             return None
+        # It both asserts and returns, so a failed assertion may or may not mean "not reached".
         raise ambiguous_goal_error(self, error) from error
 
     def blame(self, error: BaseException) -> NoReturn:
@@ -181,7 +179,7 @@ class Property:
         if self._prepared_in is not _THIS_PROCESS:
             redirect_type_calls([self.function, self.liveness.when, self.liveness.view])
             self._prepared_in = _THIS_PROCESS
-            check_property(self)  # It notes that the property is used.
+            _mark_used(self)
 
     # -- for users and pytest --------------------------------------------------------------------
 
@@ -235,45 +233,6 @@ class Property:
     def __repr__(self) -> str:
         return f"<{self.sort.value} {self.name} over {self.scenario}>"
 
-    # -- where and how it is checked -------------------------------------------------------------
-
-    @property
-    def is_of_liveness(self) -> bool:
-        """True if this is a liveness property, which includes a monitor with `is_hot`."""
-        if self.sort is Sort.MONITOR:
-            return callable(getattr(self.function, "is_hot", None))
-        return self.sort is Sort.EVENTUALLY
-
-    @property
-    def is_of_deadlock(self) -> bool:
-        """For the engine: True for `no_deadlock`."""
-        return FINDS_DEADLOCKS.of(self.function)
-
-    @property
-    def divergence(self) -> Any:
-        """For the engine: the `Divergence` of `converges`, which compares replicas; else None."""
-        return DIVERGENCE.of(self.function)
-
-    def has_diverged(self, world: Any) -> bool:
-        """For the engine: return whether the replicas of `converges` differ for good in `world`."""
-        return self.divergence is not None and bool(self.divergence.is_permanent(world))
-
-    def applies_to(self, world: Any) -> bool:
-        """For the engine: return whether a `quiescent` property is checked in `world`."""
-        return is_final_for(self, world)
-
-    def is_broken_by(self, raised: Raised) -> bool:
-        """For the engine: return whether the exception of a handler or a program violates it."""
-        return self.sort is Sort.NO_RAISE or (raised.is_deadlock and self.is_of_deadlock)
-
-    def check_in_time(self) -> None:
-        """For the engine: raise `PropertyError` if a single simulated run cannot check it."""
-        if not self.liveness.can_simulate:
-            raise PropertyError(
-                f"{self.name} needs a search, such as by=bfs() or by=uniform(); in a simulation, "
-                "use @eventually"
-            )
-
 
 def check_property(prop: object) -> Property:
     """Return `prop` and note that it is used. Raises `PropertyError` if it is not a property."""
@@ -288,9 +247,14 @@ def check_property(prop: object) -> Property:
             f"a {type(prop).__name__} is not a property; decorate the function with "
             "@always(scenario), @reachable(scenario) or another property decorator"
         )
+    _mark_used(prop)
+    return prop
+
+
+def _mark_used(prop: Property) -> None:
+    """Prevent the warning that nothing checks `prop`."""
     if prop.declaration is not None:
         prop.declaration.is_used = True
-    return prop
 
 
 NO_RAISE = "no_handler_raises"
@@ -303,16 +267,6 @@ def no_handler_raises(scenario: Scenario) -> Property:
 
 def _no_raise(world: World) -> bool:
     return True
-
-
-# A mark on the function of `together`: the properties that it combines.
-PARTS: FunctionMark[tuple[Property, ...]] = FunctionMark("happysim_parts", default=())
-# A mark that saves a simulation work: can the named process's last step have violated the property?
-IS_NEWS: FunctionMark[Callable[[Any, str], bool] | None] = FunctionMark(
-    "happysim_is_news", default=None
-)
-
-noted = collect_or_raise  # its name in earlier releases
 
 
 def __getattr__(name: str) -> Any:

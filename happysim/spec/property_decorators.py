@@ -10,7 +10,8 @@ from typing import Any
 from happysim.sandbox.annotations import signature
 from happysim.spec.declarations.call_sites import warn_if_dropped
 from happysim.spec.liveness.fairness import Liveness
-from happysim.spec.property import PARTS, Answer, Property, PropertyError, Sort, check_property
+from happysim.spec.property import Answer, Property, PropertyError, Sort, check_property
+from happysim.spec.property_marks import PARTS
 from happysim.spec.scenario import ScenarioLike, scenario_of
 from happysim.spec.witness import WITNESSES, witnesses_of
 from happysim.worlds.past import pasts_of

@@ -18,8 +18,9 @@ from happysim.content.freeze import Frozen, thaw
 from happysim.model.node import Node
 from happysim.sandbox.function_marks import FunctionMark
 from happysim.sandbox.type_calls import redirect_type_calls
-from happysim.spec.property import PARTS, Property, PropertyError
+from happysim.spec.property import Property, PropertyError
 from happysim.spec.property_decorators import step_always
+from happysim.spec.property_marks import PARTS
 from happysim.spec.scenario import Scenario, ScenarioLike, scenario_of
 from happysim.spec.witness import WITNESSES, Witness
 from happysim.step.local_step import UP, NodeState

@@ -124,7 +124,7 @@ def _needs_simulation(broken: Broken) -> bool:
         return True
     if schedule[-1].kind is Kind.WAIT or any(choice.drawing for choice in schedule):
         return True
-    if broken.of.sort is Sort.EVENTUALLY:
+    if broken.of.sort is Sort.EVENTUALLY:  # A missed deadline is not shrunk; `shrink` says so.
         return False
     worlds = run_of(broken).worlds
     return any(isinstance(world, TimedWorld) and world.is_time_read for world in worlds)

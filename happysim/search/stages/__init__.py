@@ -1,5 +1,6 @@
 """The stages of `explore` (`../explore.py`), in their order.
 
-`bounds` settles the limits, `watched` makes the search, `notes` annotates its report, and
-`follow_ups` has the searches that may come after it. `user_call` is what surrounds them all.
+`bounds` settles the limits, `watched` makes the search, `notes` annotates its report, `follow_ups`
+has the searches that may come after it, and `exceptions` those after a handler has raised.
+`user_call` is what surrounds them all.
 """

@@ -2,19 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from functools import partial
 
-from happysim.search.checked_search import FilteredProgress, Progress
-from happysim.search.past_exceptions import FurtherSearches
 from happysim.search.stages.watched import EndedSearch
 from happysim.search.strategies.portfolio import after_memory
-from happysim.spec.policy import announcer_of
-from happysim.spec.property import Property
 from happysim.spec.report import Report
-from happysim.spec.scenario import Bounds, Scenario
-
-SearchOnce = Callable[[Scenario, Sequence[Property], Bounds, Progress | None], Report]
 
 
 def continued_with_guided_runs(
@@ -47,21 +40,3 @@ def sampled_beyond_bound(report: Report, search: EndedSearch) -> Report:
 
     seconds_used = search.watchdog.lasted
     return with_sample_beyond_bound(report, search.properties, search.bounds, seconds_used)
-
-
-def searched_past_exceptions(
-    report: Report,
-    properties: Sequence[Property],
-    bounds: Bounds,
-    progress: Progress | None,
-    search_once: SearchOnce,
-) -> Report:
-    """Search for the violations that an exception in the search of `report` may have hidden."""
-    if announcer_of(progress):
-        # Their violations count only once they are confirmed, so none is announced early.
-        progress = FilteredProgress(progress, lambda _: True)
-
-    def search_again(scenario: Scenario, undecided: Sequence[Property], smaller: Bounds) -> Report:
-        return search_once(scenario, undecided, smaller, progress)
-
-    return FurtherSearches(report, properties, bounds, search_again).joined_report()

@@ -10,7 +10,8 @@ from happysim.model.node import Node
 from happysim.sandbox.cpython import names_in
 from happysim.sandbox.reachable_code import ReachableCode
 from happysim.search.vacuity.sources import definition_of, is_users, value_of
-from happysim.spec.property import PARTS, Property
+from happysim.spec.property import Property
+from happysim.spec.property_marks import PARTS
 from happysim.worlds.world import World
 
 

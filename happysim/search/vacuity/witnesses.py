@@ -18,7 +18,8 @@ from happysim.spec.evidence import Evidence
 from happysim.spec.judging.quiescence import DIVERGENCE
 from happysim.spec.liveness.divergence import ONLY_QUIESCENT
 from happysim.spec.policy import Policy, capabilities
-from happysim.spec.property import PARTS, Property, PropertyError, Sort
+from happysim.spec.property import Property, PropertyError, Sort
+from happysim.spec.property_marks import PARTS
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.suite import is_of_suite

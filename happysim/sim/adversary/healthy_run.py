@@ -12,9 +12,9 @@ from typing import Any
 from happysim.errors import HandlerRaised
 from happysim.sandbox.intercept import patched
 from happysim.sim.error_counterexample import noted_errors
+from happysim.sim.loss_recording import LossRecordingSimulation
 from happysim.sim.runtime.client import LiveClient
 from happysim.sim.runtime.event_queue import NS, ns_of
-from happysim.sim.simulation import LossRecordingSimulation
 from happysim.sim.single_run import start_of
 from happysim.spec.scenario import Scenario
 from happysim.spec.suite import STARTUP, Startup

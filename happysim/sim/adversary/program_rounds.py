@@ -145,8 +145,8 @@ class Chase(_Rounds):
             return self.now + int(16 * self._unit * self._draw())
         return super().time_of_call(client, calls_made)
 
-    def _step(self, kind: Any, process: Any, *rest: Any) -> None:
-        super()._step(kind, process, *rest)
+    def _after_step(self, kind: Any, process: Any, *rest: Any) -> None:
+        super()._after_step(kind, process, *rest)
         if process.name in self._declared.programs and self.now < self.faults_until:
             self._react(process.name)
 

@@ -17,9 +17,9 @@ from typing import Any, NamedTuple
 from happysim.content.random_streams import floats
 from happysim.sim.adversary.adversary import duration_near, one_of
 from happysim.sim.faults import Fault
+from happysim.sim.loss_recording import LossRecordingSimulation
 from happysim.sim.runtime.client import LiveClient
 from happysim.sim.runtime.route import Route
-from happysim.sim.simulation import LossRecordingSimulation
 from happysim.worlds.world import World
 
 # The faults last for at most this many steps after all programs but daemons have ended. The
@@ -178,9 +178,9 @@ class ProgramRun(LossRecordingSimulation):
                 process.time_of_call = partial(self.time_of_call, process.name)
         return cluster
 
-    def _step(self, *step: Any) -> None:
+    def _after_step(self, *step: Any) -> None:
         """After each step, end the period early if it has had its steps."""
-        super()._step(*step)
+        super()._after_step(*step)
         if self._awaited and all(program.node.is_done for program in self._awaited):
             self._daemon_steps += 1
         if self.now >= self.faults_until:

@@ -199,7 +199,7 @@ class TimedRun(Controls):
         self.has_paused = False
         self._is_duplicating = world.tables.network.kind == "duplicating"
         recorder = Recorder(event_queue, world.tables.network.kind, world)
-        super().__init__(_Cluster(self, event_queue), recorder)
+        super().__init__(world, _Cluster(self, event_queue), recorder)
 
     # -- decisions -------------------------------------------------------------------------------
 

@@ -26,6 +26,7 @@ from happysim.model.script import Choose, Operation, Request, Sleep
 from happysim.sim.fault_text import pairs_of
 from happysim.sim.faults.network import Partition
 from happysim.sim.first_clocks import clocks_within
+from happysim.sim.loss_recording import LossRecordingSimulation
 from happysim.sim.replay.guide import Guide
 from happysim.sim.replay.scripted_node import Impossible, named_option
 from happysim.sim.replay.scripted_steps import NODE_FAULTS
@@ -38,7 +39,6 @@ from happysim.sim.runtime.node import LiveNode, StepDetails
 from happysim.sim.runtime.recorder import Recorder
 from happysim.sim.runtime.route import Route
 from happysim.sim.runtime.timers import Timers
-from happysim.sim.simulation import LossRecordingSimulation
 from happysim.spec.property import Property
 from happysim.step.process import NodeProcess
 from happysim.step.script_process import ScriptProcess
@@ -392,9 +392,9 @@ class GuidedSimulation(LossRecordingSimulation):
             self.event_queue.at(self.now + downtime, self._inject, floating.restart, 0)
         return self.crash_at(live, step, floating.crash.crashing)
 
-    def _step(self, kind: Any, process: Any, source: str, what: Any, operation: Any) -> None:
+    def _after_step(self, kind: Any, process: Any, source: str, what: Any, operation: Any) -> None:
         self._guide.note_step(process.name, self.now)
-        super()._step(kind, process, source, what, operation)
+        super()._after_step(kind, process, source, what, operation)
         if self.recorder is not None and len(self.recorder) > self._steps_max:
             raise TooLong(f"{len(self.recorder):,} steps by {self.seconds} s")
 

@@ -17,7 +17,8 @@ from happysim.spec.liveness.dead_states import DeadStates, Trial, repairs
 from happysim.spec.liveness.fairness import Duty
 from happysim.spec.liveness.stall import Stall, Suspicion
 from happysim.spec.memoization.memoized_property import MemoizedProperty
-from happysim.spec.property import PARTS, Property, PropertyError
+from happysim.spec.property import Property, PropertyError
+from happysim.spec.property_marks import PARTS
 from happysim.worlds.step_lookup import find
 from happysim.worlds.tables.rows import FAIL, Move
 from happysim.worlds.tables.tables import Tables

@@ -13,7 +13,8 @@ from typing import Any, NamedTuple
 
 from happysim.content.codec import native_part
 from happysim.spec.memoization.statelessness_check import STATELESS, StatelessnessCheck
-from happysim.spec.property import PARTS, Property, PropertyError
+from happysim.spec.property import Property, PropertyError
+from happysim.spec.property_marks import PARTS
 from happysim.worlds.world import World
 
 # The parts other than local states and the history. A result that read none of them is `local`.

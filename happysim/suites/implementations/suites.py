@@ -16,8 +16,9 @@ from happysim.model.connection import Member
 from happysim.model.latency import NS_PER_S
 from happysim.model.node import Node
 from happysim.spec.evidence import Sometimes
-from happysim.spec.property import IS_NEWS, Property
+from happysim.spec.property import Property
 from happysim.spec.property_decorators import always, eventually
+from happysim.spec.property_marks import IS_NEWS
 from happysim.spec.scenario import Scenario
 from happysim.suites.evidence import having, requiring_work
 from happysim.suites.implementations import clients, long_runs, server_rules

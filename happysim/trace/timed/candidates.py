@@ -221,9 +221,9 @@ class _Continuation(GuidedSimulation):
         """Let the run take any number of steps, because overtime has its own limit."""
         self._steps_max = inf
 
-    def _step(self, kind: Any, process: Any, source: str, what: Any, operation: Any) -> None:
+    def _after_step(self, kind: Any, process: Any, source: str, what: Any, operation: Any) -> None:
         if self.recorder is not None:
-            super()._step(kind, process, source, what, operation)
+            super()._after_step(kind, process, source, what, operation)
             return
         self.later_steps += 1
         if self.later_steps > self._steps_max:

@@ -338,10 +338,10 @@ class OrderedRun(GuidedSimulation):
         elif ahead := self._ahead.get(key):
             self._taken.add(ahead.popleft())
 
-    def _step(self, kind: Any, process: Any, source: str, what: Any, operation: Any) -> None:
+    def _after_step(self, kind: Any, process: Any, source: str, what: Any, operation: Any) -> None:
         if kind in (Kind.FIRE, Kind.ACT, Kind.START):
             self._happened((kind, process.name, "", what))
-        super()._step(kind, process, source, what, operation)
+        super()._after_step(kind, process, source, what, operation)
         if self.steps > self._steps_max:
             raise TooLong(f"{self.steps:,} steps by {self.seconds} s")
 

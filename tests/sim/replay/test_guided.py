@@ -30,10 +30,10 @@ from happysim import (
     on,
 )
 from happysim.search.schedule import follow, initial_world
+from happysim.sim.loss_recording import LossRecordingSimulation
 from happysim.sim.replay.fault_events import ends_of, in_force
 from happysim.sim.replay.guide import Guide
 from happysim.sim.replay.guided import GuidedSimulation, TooLong
-from happysim.sim.simulation import LossRecordingSimulation
 from happysim.spec.scenario import scenario_of
 from happysim.trace.timed.guided import trips_of
 

@@ -1,0 +1,42 @@
+"""The simulation of `simulate` and of the strategies, which must explain its run afterwards."""
+
+from __future__ import annotations
+
+from happysim.content.freeze import freeze
+from happysim.model.choice import Choice, Kind
+from happysim.sim.runtime.route import Route
+from happysim.sim.simulation import Simulation
+from happysim.spec.property import Property
+from happysim.worlds.state_texts import message_text
+
+# The most messages in flight that are kept at the end of a run.
+_COMING_MAX = 50
+
+
+class LossRecordingSimulation(Simulation):
+    """A simulation whose recorded schedule also includes lost messages."""
+
+    _keeps_losses = True
+    # The time up to which the period of faults was extended, or 0.
+    faults_until = 0
+    # When and why the run was ended early, or "".
+    cut_short = ""
+
+    def run_with_faults(self, seconds: float) -> None:
+        """Run the first phase, in which faults are injected."""
+        self.run(seconds)
+
+    def monitors_aliasing_state(self) -> list[Property]:
+        """Return the monitors that keep a reference to live node state instead of a copy."""
+        return [] if self._checker is None else self._checker.monitors_aliasing_state()
+
+    def coming(self) -> tuple[Choice, ...]:
+        """Return the next pending deliveries, each with its time."""
+        found: list[Choice] = []
+        for at, _, call, message, operation, epoch in self.event_queue.queue.entries():
+            # A delivery is a method of its route. A broken link has begun a new epoch.
+            route = getattr(call, "__self__", None)
+            if isinstance(route, Route) and epoch == route.epoch and len(found) < _COMING_MAX:
+                text = message_text(freeze(message), operation)
+                found.append(Choice(Kind.DELIVER, route.target.name, route.source, text, at=at))
+        return tuple(found)

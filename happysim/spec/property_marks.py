@@ -1,0 +1,16 @@
+"""Marks by which a decorator or a suite describes the function of a property to the engines."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from happysim.sandbox.function_marks import FunctionMark
+from happysim.spec.property import Property
+
+# A mark on the function of `together`: the properties that it combines.
+PARTS: FunctionMark[tuple[Property, ...]] = FunctionMark("happysim_parts", default=())
+# A mark that saves a simulation work: can the named process's last step have violated the property?
+IS_NEWS: FunctionMark[Callable[[Any, str], bool] | None] = FunctionMark(
+    "happysim_is_news", default=None
+)
