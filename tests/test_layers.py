@@ -142,7 +142,7 @@ ORDERS = {
         "adversary declared_swarm validation",
     ],
     "trace": [
-        "changes message_origins",
+        "changes message_origins user_errors",
         "file render",
         "divergence export shared_search timed whole_scenario_search",
         "equal_search saved_steps",

@@ -17,9 +17,14 @@ It follows four rules:
   queue. `nodes` are the processes without the clients.
 - `recorder`: it writes the schedule, or is None. `note` adds a step to it that no process takes.
 
-A `Nemesis` injects the planned faults, and a `StepChecker` evaluates the properties. Each process
-calls `_after_step` after each of its steps. If the checker then has a violation, that stops the
-event queue, and `_update_broken` copies it to `broken` before the user's call returns.
+A `Nemesis` injects the planned faults, and a `StepChecker` evaluates the properties. Three things
+end a run early, each by stopping the event queue:
+
+- A step violates a property. Each process calls `_after_step`, which asks the checker.
+- Time alone violates a property that reads `world.now`. The queue calls `_after_wait` for that.
+- A handler raises. Its process keeps the exception in `raised`, and stops the queue itself.
+
+Before the user's call returns, `_update_broken` puts that cause into `broken`.
 
 Source of the idea: FoundationDB's simulation (Zhou et al. 2021) and Jefferson 1985 for the name.
 """
@@ -117,7 +122,7 @@ class Simulation(Controls):
     _cluster_class: ClassVar[type[Cluster]] = Cluster
     # Whether the recorded schedule includes lost messages.
     _keeps_losses: ClassVar[bool] = False
-    # If False, connected objects in a world without a timing count ticks, as in a search.
+    # Whether the clock of a connected object shows the virtual time. If not, it counts ticks.
     _drives_object_clocks = True
 
     def __init__(
@@ -132,6 +137,7 @@ class Simulation(Controls):
         trace: bool = False,
     ) -> None:
         check_arguments(world, properties)
+        # A search has one node for all programs. Here each gets its own node, and its own faults.
         faults = of_each_program(plans_of(faults), world)
         world = simulated_form(world)
 
@@ -164,7 +170,10 @@ class Simulation(Controls):
         self.nemesis = Nemesis(self, faults, seed)
         self._nemesis_watches = self.nemesis.watches_steps
         if properties:
-            self._checker = StepChecker(self.cluster, self.world, properties, self._after_wait)
+            # It gives `on_wait` to the event queue as soon as some property reads the time.
+            self._checker = StepChecker(
+                self.cluster, self.world, properties, on_wait=self._after_wait
+            )
         self._install_step_callback()
         if self._checker is not None:
             self._checker.check_initial()
@@ -183,16 +192,18 @@ class Simulation(Controls):
         return self._cluster_class(world, event_queue, seed, link, recorder)
 
     def _prepare(self, disks: Disks, faults: Sequence[At | Randomly]) -> None:
+        """Set the nodes up before they start."""
         mount_disks(self, disks, faults, self.seed)
 
     def _start(self) -> None:
+        """Start the clocks, and then the processes, which run their `on_start`."""
         start_clocks(self, list(self._clock_starts()))
         if self._drives_object_clocks:
             self.cluster.drive_object_clocks()
         self.cluster.start()
         if self.recorder is not None:
             self.recorder.end_step()
-        load_disks(self.cluster, self.nodes)
+        load_disks(self.cluster, self.nodes)  # The initial world may have data on them already.
 
     def _clock_starts(self) -> Iterable[Choice]:
         """Return the steps that start the clocks which are not exact."""

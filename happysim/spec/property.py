@@ -1,16 +1,16 @@
 """Property: the user's function of a world, with its scenario and its sort, such as `always`.
 
-A search calls `judge` on each state. None means "go on", and a string means "found": a violation,
-or for `reachable` the goal. `judge` follows this table:
+A search calls `judge` on each state. It returns `GO_ON` (None), or else a string for a *find*: the
+message of a violation, which may be empty, or `GOAL_REACHED` for the sort `reachable`.
 
-    the function                 for most sorts     for `reachable`
-    ---------------------------  -----------------  ------------------
-    returns True                 None               "" (goal reached)
-    returns False                ""                 None
-    returns a message            that message       PropertyError
-    passes all its assertions    None               "" (goal reached)
-    fails an assertion           its explanation    None
-    does anything else           PropertyError      PropertyError
+    the function                     for most sorts      for `reachable`
+    -------------------------------  ------------------  ------------------
+    returns True                     GO_ON               GOAL_REACHED
+    returns False                    an empty message    GO_ON
+    returns a message                that message        PropertyError
+    returns None, and has asserts    GO_ON               GOAL_REACHED
+    fails an assertion               its explanation     GO_ON, or PropertyError if it also returns
+    returns or raises anything else  PropertyError       PropertyError
 
 `ask` calls the function. `meaning` has the rows for a return, and `meaning_of_error` those for an
 exception. Two helpers from `judging/` may change a result:
@@ -18,7 +18,7 @@ exception. Two helpers from `judging/` may change a result:
 - `violation` returns its message, or None if the search is told to skip that known failure.
 - `collect_or_raise` raises a `PropertyError`, or returns it as a message, so that it gets a run.
 
-The base class `Traits` tells the engines where a property is checked. It is not needed here.
+The base class `Traits` tells the engines where and how a property is checked.
 """
 
 from __future__ import annotations
@@ -27,11 +27,11 @@ import sys
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from importlib import import_module
-from typing import Any, NoReturn
+from typing import Any, Final, NoReturn
 
 from happysim.sandbox.rejecting_sandbox import property_sandbox
 from happysim.sandbox.type_calls import redirect_type_calls
-from happysim.spec.assertions.detection import may_return_none, only_asserts
+from happysim.spec.assertions.detection import checks_by_asserting, only_asserts
 from happysim.spec.assertions.explanation import explain
 from happysim.spec.declarations.call_sites import guarded_truth
 from happysim.spec.declarations.records import Declaration, declare_property
@@ -56,7 +56,8 @@ __all__ = ["Property", "PropertyError", "Sort"]
 # What the function of a property returns: True, False, a message, or None if it uses `assert`.
 Answer = bool | str | None
 
-_GOAL_REACHED = ""
+GO_ON: Final = None
+GOAL_REACHED: Final = ""
 _REACHABLE = Sort.REACHABLE  # Looking up an enum member is slow in Python 3.11.
 _THIS_PROCESS = object()  # A pickled copy of it is another object.
 
@@ -106,7 +107,8 @@ class Property(Traits):
     def __post_init__(self) -> None:
         self.name = self.name or getattr(self.function, "__name__", "property")
         self.__doc__ = self.function.__doc__
-        self.scenario = self._suited(self.scenario)  # For example, with its history variables.
+        # The states must hold all that the function reads, such as its history variables.
+        self.scenario = self._scenario_with_needs(self.scenario)
         self.sandbox = property_sandbox()
         self._prepared_in: object = None  # `_THIS_PROCESS` after `prepare`
         self._is_known_to_assert = False
@@ -133,16 +135,16 @@ class Property(Traits):
 
     def meaning(self, said: Any, world: NodesByName | None = None) -> str | None:
         """For the engine: interpret `said`, which the function has returned for `world`."""
-        if said is None and (self._is_known_to_assert or self._has_assertion(world)):
-            said = True
+        if said is None and self._checks_by_asserting(world):
+            said = True  # None of its assertions has failed.
         if self.sort is _REACHABLE:
             if said is True:
-                return _GOAL_REACHED
+                return GOAL_REACHED
             if said is False:
-                return None
+                return GO_ON
             raise invalid_answer_error(self, said)
         if said is True:
-            return None
+            return GO_ON
         if said is False:
             return violation(self, "")
         if isinstance(said, str) and said:
@@ -155,7 +157,7 @@ class Property(Traits):
         if self.sort is not _REACHABLE:
             return violation(self, explain(error))
         if only_asserts(self.function):
-            return None
+            return GO_ON
         # It both asserts and returns, so a failed assertion may or may not mean "not reached".
         raise ambiguous_goal_error(self, error) from error
 
@@ -163,11 +165,13 @@ class Property(Traits):
         """For the engine: raise `PropertyError` for an `error` in one of its functions."""
         raise_as_property_error(self, error)
 
-    def _has_assertion(self, world: NodesByName | None) -> bool:
-        """Return whether the function asserts, itself or in a helper such as a node's method."""
-        classes_by_node = {} if world is None else world.node_classes
-        node_classes = [kind for kinds in classes_by_node.values() for kind in kinds]
-        self._is_known_to_assert = may_return_none(self.function, node_classes)
+    def _checks_by_asserting(self, world: NodesByName | None) -> bool:
+        """Return whether the function has asserts, and has not just forgotten its `return`."""
+        if not self._is_known_to_assert:  # The analysis is slow, so a yes is cached.
+            # The asserts may be in a helper, such as a method of a node.
+            classes_by_node = {} if world is None else world.node_classes
+            node_classes = [kind for kinds in classes_by_node.values() for kind in kinds]
+            self._is_known_to_assert = checks_by_asserting(self.function, node_classes)
         return self._is_known_to_assert
 
     def prepare(self) -> None:

@@ -5,20 +5,26 @@
 2. If the run shows no violation, the bug may only have moved. So `_search_for_bug` searches near
    the saved steps, and then the whole scenario.
 
+The `Effort` says how far stage 2 goes:
+
+    MATCH    near the steps, and only if the run differs; enough to draw a saved run
+    NEARBY   near the steps; for a caller that searches the scenario itself
+    FULL     also the whole scenario; for a test, whose pass is taken for a fix
+
 The result is a `Replayed`. It is `broken` if either stage has found a violation, and `exact` if
-every saved step was taken and has led to the recorded state.
+every saved step was taken and has led to the recorded state. A pass may have a *doubt*: a reason to
+think that the bug is still there, which the user sees as a warning.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
 from pathlib import Path
 
-from happysim.errors import NoClock, ProtocolError
+from happysim.errors import ProtocolError
 from happysim.model.external_control import children_stopped
 from happysim.sandbox.intercept import patched
-from happysim.spec.property import Property, PropertyError, Sort
+from happysim.spec.property import Property, PropertyError
 from happysim.trace.bug_search import BugSearch, Effort
 from happysim.trace.divergence.comparison import compare
 from happysim.trace.divergence.legacy_programs import as_saved
@@ -29,6 +35,7 @@ from happysim.trace.pass_doubts import size_if_too_small, with_hash_seed_doubt, 
 from happysim.trace.replayed import Replayed
 from happysim.trace.saved_steps import followed_run, stuttering_step_of, take_saved_steps
 from happysim.trace.shared_search import SharedSearch
+from happysim.trace.user_errors import can_be_violation, with_errors_as_violations
 
 __all__ = ["Effort", "followed_run", "replay"]
 
@@ -51,9 +58,10 @@ def replay(
     the trace names something that no longer exists and no violation is found.
     """
     replayed = _replay_in_this_process(trace, root, effort, shared or SharedSearch(root))
-    if effort is Effort.FULL:
-        return with_hash_seed_doubt(replayed, root, announce)
-    return replayed
+    if effort is not Effort.FULL:
+        return replayed
+    # The order of a program's sets depends on PYTHONHASHSEED, so a changed run proves no fix yet.
+    return with_hash_seed_doubt(replayed, root, announce)
 
 
 @patched()  # It intercepts clocks and I/O for the sandbox.
@@ -62,18 +70,19 @@ def _replay_in_this_process(
     trace: Trace, root: Path, effort: Effort, shared: SharedSearch
 ) -> Replayed:
     """Find the property that `trace` names, and run both stages."""
-    prop = as_saved(resolve(trace, root), trace)
+    prop = resolve(trace, root)
+    prop = as_saved(prop, trace)  # Earlier releases set up a scenario's programs differently.
     try:
-        replayed = _follow_and_compare(trace, prop)
-        if not replayed.exact:  # An earlier release may have saved it.
-            replayed = closest_under_older_rules(replayed, _follow_and_compare)
-        return _search_for_bug(replayed, effort, shared)
+        followed = _follow_and_compare(trace, prop)
+        if not followed.exact:  # Perhaps the code is the same, but happysim's rules have changed.
+            followed = closest_under_older_rules(followed, _follow_and_compare)
+        return _search_for_bug(followed, effort, shared)
     except (ProtocolError, PropertyError) as error:
         # The user's code has an error. Start again, to report it as a violation with its run.
-        if not _can_be_violation(error, prop):
+        if not can_be_violation(error, prop):
             raise
-        replayed = _follow_and_compare(trace, _with_errors_as_violations(prop))
-        return _search_for_bug(replayed, effort, shared)
+        followed = _follow_and_compare(trace, with_errors_as_violations(prop))
+        return _search_for_bug(followed, effort, shared)
 
 
 def _follow_and_compare(trace: Trace, prop: Property) -> Replayed:
@@ -99,26 +108,17 @@ def _search_for_bug(followed: Replayed, effort: Effort, shared: SharedSearch) ->
     result = followed.with_search(search.result())
 
     # A pass says little if the bug was found by a larger search than this one. So search that far.
-    if effort is Effort.FULL and (size_so_far := size_if_too_small(result)):
-        result = followed.with_search(search.enlarged(result.searched, size_so_far))
+    size_so_far = size_if_too_small(result) if effort is Effort.FULL else None
+    if size_so_far:
+        larger = search.enlarged(result.searched, size_so_far)
+        result = followed.with_search(larger)
 
     if result.broken:
         return result
-    if result.stale:
+    if result.stale:  # The trace names a node, message or timer that the code no longer has.
         raise TraceError(
             f"{result.stale}; no violation was found near the schedule either. If it was "
             "renamed, rename it in the trace; if it was removed, delete the trace or its lines"
         )
+    # A daemon's run is cut after so many timers. If the property was still false then, say so.
     return with_horizon_doubt(result)
-
-
-def _can_be_violation(error: Exception, prop: Property) -> bool:
-    """Return whether a run that ends in `error` can count as a violation of `prop`."""
-    needs_simulation = isinstance(error, NoClock)  # A handler has read its clock in an untimed run.
-    is_goal = prop.sort is Sort.REACHABLE  # Its trace shows a success, not a failure.
-    return not needs_simulation and not is_goal
-
-
-def _with_errors_as_violations(prop: Property) -> Property:
-    """Return a copy of `prop` whose scenario collects errors in `errors`, and raises none."""
-    return replace(prop, scenario=replace(prop.scenario, errors={}), case_of=prop)

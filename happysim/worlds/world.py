@@ -8,9 +8,9 @@ These rules are the semantics that searching, simulation, shrinking and diagrams
    invoke a call, run an action whose guard holds, or inject a fault that has budget left. There are
    no other steps.
 3. Delay is not a choice. A message is delayed while it is not chosen, and lost if it never is.
-4. A delivery that leaves its node unchanged and has no effect only consumes the message. On an
-   unordered or duplicating network, a search omits such steps if its properties and its bound read
-   neither the messages in flight nor quiescent states, because the result is the same without them.
+4. A delivery that leaves its node unchanged and has no effect only consumes the message. A search
+   omits such steps if that cannot change its result: if the network is unordered or duplicating,
+   and no property or bound reads the messages in flight or needs quiescent states.
 5. A crash erases the timers and the fields that are not durable. Messages to a node that is down
    wait for it, but on an ordered network a crash breaks the node's links and empties them. A
    restart runs `on_start` again.

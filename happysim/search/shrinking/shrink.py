@@ -50,7 +50,7 @@ def shrink(
     The result has the fewest faults that were found, then the fewest steps. Among runs of equal
     length, up to 40 steps, it prefers the one with the fewest delayed messages. A message is
     delayed if, while it is in flight, a timer fires or its receiver gets a message sent later.
-    The result is untimed, even if `broken` comes from a simulation. If `broken` is `shortest`, its
+    The result is untimed, except in the cases of the next paragraph. If `broken` is `shortest`, its
     steps are only reordered, and only if there are at most 200.
 
     Under a `Timing`, the result is a timed run that the timing allows, and is not proved minimal.
@@ -122,6 +122,7 @@ def _needs_simulation(broken: Broken) -> bool:
         return False
     if scenario.tables.declared.timing is not None:
         return True
+    # Only a simulation can fail by waiting, or replay a program's random draws.
     if schedule[-1].kind is Kind.WAIT or any(choice.drawing for choice in schedule):
         return True
     if broken.of.sort is Sort.EVENTUALLY:  # A missed deadline is not shrunk; `shrink` says so.

@@ -31,7 +31,7 @@ def _of_pytest(name: str) -> Any:
     return getattr(sys.modules.get("pytest"), name, None)
 
 
-def may_return_none(function: Any, classes: Iterable[type]) -> bool:
+def checks_by_asserting(function: Any, classes: Iterable[type]) -> bool:
     """Return whether `function` checks by asserting, and has not just forgotten its `return`.
 
     It counts if an assertion is written in it or in a helper, which may be a method of `classes`.

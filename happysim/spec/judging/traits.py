@@ -23,7 +23,7 @@ class Traits:
     name: str
     liveness: Liveness
 
-    def _suited(self, scenario: Scenario) -> Scenario:
+    def _scenario_with_needs(self, scenario: Scenario) -> Scenario:
         """Return the variant of `scenario` whose states have all that this property needs."""
         # They must hold the history variables ("pasts") that the function reads.
         scenario = scenario.keeping(pasts_of(self.function))
