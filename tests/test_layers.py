@@ -131,7 +131,7 @@ ORDERS = {
         "faults first_clocks run_coverage step_checker summary",
         "fault_text nemesis",
         "controls declared_faults",
-        "startup",
+        "run_checks startup",
         "simulation",
         "loss_recording lasting_faults long_timers",
         "error_counterexample liveness replay",
@@ -142,7 +142,7 @@ ORDERS = {
         "adversary declared_swarm validation",
     ],
     "trace": [
-        "changes message_origins user_errors",
+        "changes message_origins",
         "file render",
         "divergence export shared_search timed whole_scenario_search",
         "equal_search saved_steps",

@@ -117,7 +117,8 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
         report = _complete_report(search, beyond_bound)
         del search  # It holds states, whose memory stage 4 may need.
 
-    # 4. If none has raised, this returns the report as it is.
+    # 4. If one has raised, the report has that as a violation of `no_handler_raises`. Its run ends
+    # there, so smaller searches now look for what lies behind it, unless `past_exceptions` is off.
     report = exceptions.completed(report, _search_again)
 
     # A test that calls `explore` and ignores a violation would pass, so that gets a warning.

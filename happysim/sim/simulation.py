@@ -10,21 +10,16 @@ It follows four rules:
    from the seed. A change in one place does not shift the draws elsewhere.
 4. The steps are those of a search, so a search can replay and shrink a schedule found here.
 
-`Simulation` connects the parts. Its base class `Controls` injects faults by hand, and holds:
+This file builds a run and advances it. A run has these parts:
 
-- `event_queue`: what happens next, and `now`, the time.
-- `cluster`: the running (*live*) `processes` and the routes between them, which add events to the
+- `event_queue` has what happens next. `now` is its time, in nanoseconds.
+- `cluster` has the running (*live*) processes and the routes between them, which add events to the
   queue. `nodes` are the processes without the clients.
-- `recorder`: it writes the schedule, or is None. `note` adds a step to it that no process takes.
+- `nemesis` injects the planned faults.
+- `recorder` writes the schedule. It is None unless the user asks for one.
 
-A `Nemesis` injects the planned faults, and a `StepChecker` evaluates the properties. Three things
-end a run early, each by stopping the event queue:
-
-- A step violates a property. Each process calls `_after_step`, which asks the checker.
-- Time alone violates a property that reads `world.now`. The queue calls `_after_wait` for that.
-- A handler raises. Its process keeps the exception in `raised`, and stops the queue itself.
-
-Before the user's call returns, `_update_broken` puts that cause into `broken`.
+The base class `RunChecks` evaluates the properties after each step, and stops the queue at a
+violation or an exception. After advancing the queue, `_update_broken` shows that in `broken`.
 
 Source of the idea: FoundationDB's simulation (Zhou et al. 2021) and Jefferson 1985 for the name.
 """
@@ -37,21 +32,17 @@ from contextlib import nullcontext
 from typing import Any, ClassVar
 
 from happysim.content.garbage_collection import no_collection, rare_collection
-from happysim.errors import HandlerRaised, ScenarioError
-from happysim.model.choice import Choice, Kind
+from happysim.errors import ScenarioError
+from happysim.model.choice import Choice
 from happysim.model.link import Link
-from happysim.model.program_node import ProgramNode
-from happysim.model.raised import Raised
-from happysim.model.script import Operation
 from happysim.sandbox.intercept import patched
 from happysim.sandbox.rejecting_sandbox import RejectingSandbox
-from happysim.sim.controls import Controls
 from happysim.sim.first_clocks import drawn_clocks
 from happysim.sim.nemesis import At, Nemesis, Randomly, plans_of
+from happysim.sim.run_checks import RunChecks
 from happysim.sim.runtime.cluster import Cluster
 from happysim.sim.runtime.disk import Disk
 from happysim.sim.runtime.event_queue import EventQueue, ns_of, seconds_text
-from happysim.sim.runtime.node import LiveNode
 from happysim.sim.runtime.recorder import Recorder
 from happysim.sim.runtime.route import Route
 from happysim.sim.runtime.world import LiveWorld
@@ -64,18 +55,16 @@ from happysim.sim.startup import (
     simulated_form,
     start_clocks,
 )
-from happysim.sim.step_checker import StepChecker
 from happysim.sim.summary import Summary
 from happysim.spec.declarations.call_sites import guarded_truth
-from happysim.spec.evidence import RunObserver
-from happysim.spec.property import Property, Sort
+from happysim.spec.property import Property
 from happysim.worlds.world import World
 
 # The garbage collector's threshold. Messages are short-lived and form no cycles.
 _GC_THRESHOLD = 20_000
 
 
-class Simulation(Controls):
+class Simulation(RunChecks):
     """A deterministic simulation of a world in virtual time, driven step by step by a test.
 
     The same world, seed and calls give the same run on every machine. Time is an integer number of
@@ -149,35 +138,16 @@ class Simulation(Controls):
         if trace:
             recorder = Recorder(event_queue, world.tables.network.kind, world, self._keeps_losses)
         cluster = self._new_cluster(world, event_queue, seed, link, recorder)
-        super().__init__(world, cluster, recorder)
+        super().__init__(world, cluster, recorder, properties)
         self.seed = seed
-        self.world = LiveWorld(self.cluster)
-        self.broken: tuple[Property, str] | None = None
-        # The properties that report a deadlock and an exception, if they are to be checked.
-        self._deadlock = next((prop for prop in properties if prop.is_of_deadlock), None)
-        self._no_raise = next((prop for prop in properties if prop.sort is Sort.NO_RAISE), None)
-        self._checker: StepChecker | None = None
-        self._nemesis_watches = False
-        # For the engine: it is shown each step, if there are properties.
-        self.observer: RunObserver | None = None
 
-        # 2. Start the nodes. Only the recorder sees these steps.
-        self._install_step_callback()
+        # 2. Start the nodes.
         self._prepare(disks, faults)
         self._start()
 
-        # 3. Add the nemesis and the checker, which see each step from here on.
+        # 3. Plan the faults, and check the properties from this state on.
         self.nemesis = Nemesis(self, faults, seed)
-        self._nemesis_watches = self.nemesis.watches_steps
-        if properties:
-            # It gives `on_wait` to the event queue as soon as some property reads the time.
-            self._checker = StepChecker(
-                self.cluster, self.world, properties, on_wait=self._after_wait
-            )
-        self._install_step_callback()
-        if self._checker is not None:
-            self._checker.check_initial()
-        self._update_broken()
+        self._begin_checks(properties)
 
     # -- construction; the engine's own simulations override these steps --------------------------
 
@@ -211,59 +181,6 @@ class Simulation(Controls):
         if timing is None:
             return ()
         return drawn_clocks(timing, [live.name for live in self.nodes], self.seed)
-
-    # -- watching the run ------------------------------------------------------------------------
-
-    def _install_step_callback(self) -> None:
-        """Let the processes call `_after_step`, unless nobody watches: the run is faster then."""
-        wanted = self._checker is not None or self.recorder is not None or self._nemesis_watches
-        for live in self.processes.values():
-            live.observe = self._after_step if wanted else None
-
-    def _after_step(
-        self, kind: Kind, process: Any, source: str, what: Any, operation: Operation | None
-    ) -> None:
-        """Report the step that the live node or client `process` has just taken.
-
-        `what` is its message, timer or action. A message has a `source`, and may belong to a
-        client's `operation`. A step that has raised leads to no state, so it is only recorded.
-        """
-        if self.observer is not None and process.raised is None:
-            self.observer.step(self.world)
-        if self.recorder is not None:
-            self.recorder.step(kind, process, source, what, operation)
-        if self._checker is not None and process.raised is None:
-            self._checker.after(kind, process)
-            if self._checker.violation is not None:
-                self.event_queue.stopped = True
-        is_watched = self._nemesis_watches and isinstance(process, LiveNode)
-        if is_watched and not (kind.is_fault or process.crashing):
-            self.nemesis.after_step(process.name)
-
-    def _after_wait(self) -> None:
-        """Check the properties that read the time, which has passed without a step."""
-        if self._checker is not None:
-            self._checker.after_wait()
-            if self._checker.violation is not None:
-                self.note(Kind.WAIT, "")  # Waiting is the last step of the counterexample.
-                self.event_queue.stopped = True
-
-    def _update_broken(self) -> None:
-        """Record the violation or exception that stopped the run, if any."""
-        if self._checker is not None and self._checker.violation is not None:
-            self.broken = self._checker.violation
-        for live in self.processes.values():
-            if live.raised is not None and self.broken is None:
-                self.broken = self._property_violated_by(live.raised), live.raised.reason
-        self.event_queue.stopped = self.broken is not None
-
-    def _property_violated_by(self, raised: Raised) -> Property:
-        """Return the property that reports `raised`. Raise `HandlerRaised` if there is none."""
-        if raised.is_deadlock and self._deadlock is not None:
-            return self._deadlock
-        if self._no_raise is None:
-            raise HandlerRaised(f"at {self.seconds} s: {raised}")
-        return self._no_raise
 
     # -- running ---------------------------------------------------------------------------------
 
@@ -338,6 +255,7 @@ class Simulation(Controls):
         """Process the events up to the time `limit` in nanoseconds, or to the first violation."""
         if self.broken is None:
             tables = self.initial_world.tables
+            # Programs need virtual locks, and a garbage collection would run their finalizers.
             locks = tables.programs.patching_locks() if tables.programs else nullcontext()
             with rare_collection(_GC_THRESHOLD), no_collection(tables.has_programs), locks:
                 self._sandbox.run(self.event_queue.run_until, limit)
@@ -350,17 +268,7 @@ class Simulation(Controls):
         These are `linearizable`, the other consistency and isolation checks, `quiescent` and
         deadlock detection. Invariants are checked once more too.
         """
-        has_programs = self.initial_world.tables.has_programs
-        if has_programs and self.broken is None and self.cluster.is_terminal:
-            # Nothing can happen any more, so a program that still waits is deadlocked.
-            for live in self.nodes:
-                node = live.node
-                live.raised = node.happysim_deadlock() if isinstance(node, ProgramNode) else None
-            self._update_broken()
-        if self._checker is not None and self.broken is None:
-            self._after_wait()
-            self._checker.check_final()
-            self._update_broken()
+        self._check_end()
         return self
 
     # -- inspection ------------------------------------------------------------------------------

@@ -9,14 +9,11 @@ message of a violation, which may be empty, or `GOAL_REACHED` for the sort `reac
     returns False                    an empty message    GO_ON
     returns a message                that message        PropertyError
     returns None, and has asserts    GO_ON               GOAL_REACHED
-    fails an assertion               its explanation     GO_ON, or PropertyError if it also returns
+    fails an assertion               its explanation     GO_ON
     returns or raises anything else  PropertyError       PropertyError
 
-`ask` calls the function. `meaning` has the rows for a return, and `meaning_of_error` those for an
-exception. Two helpers from `judging/` may change a result:
-
-- `violation` returns its message, or None if the search is told to skip that known failure.
-- `collect_or_raise` raises a `PropertyError`, or returns it as a message, so that it gets a run.
+So callers test the result with `is not None`. `ask` calls the function. `meaning` has the rows for
+a return, and `meaning_of_error` those for an exception.
 
 The base class `Traits` tells the engines where and how a property is checked.
 """
@@ -59,7 +56,8 @@ Answer = bool | str | None
 GO_ON: Final = None
 GOAL_REACHED: Final = ""
 _REACHABLE = Sort.REACHABLE  # Looking up an enum member is slow in Python 3.11.
-_THIS_PROCESS = object()  # A pickled copy of it is another object.
+# Unlike True, it does not survive pickling, so a worker prepares its copy of a property again.
+_THIS_PROCESS = object()
 
 
 @dataclass(eq=False)
@@ -121,6 +119,7 @@ class Property(Traits):
         try:
             return self.ask(self.function, *worlds)
         except PropertyError as error:
+            # It is raised again, unless the search is being repeated to find a run to that error.
             return collect_or_raise(error, worlds[0])
 
     def ask(self, function: Callable[..., Any], *arguments: Any) -> str | None:
@@ -145,6 +144,7 @@ class Property(Traits):
             raise invalid_answer_error(self, said)
         if said is True:
             return GO_ON
+        # `violation` returns its message, except in a long check that has reported it already.
         if said is False:
             return violation(self, "")
         if isinstance(said, str) and said:
@@ -158,7 +158,7 @@ class Property(Traits):
             return violation(self, explain(error))
         if only_asserts(self.function):
             return GO_ON
-        # It both asserts and returns, so a failed assertion may or may not mean "not reached".
+        # This goal also returns a value, so its assertion may be meant as a check. That is unclear.
         raise ambiguous_goal_error(self, error) from error
 
     def blame(self, error: BaseException) -> NoReturn:

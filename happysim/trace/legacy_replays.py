@@ -8,10 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
+from pathlib import Path
 
 from happysim.content.snapshots.interning import legacy_format
 from happysim.spec.property import Property, Sort
 from happysim.trace.divergence.legacy_programs import (
+    as_saved,
     by_hash,
     programs_of,
     with_old_clocks,
@@ -19,18 +21,25 @@ from happysim.trace.divergence.legacy_programs import (
 )
 from happysim.trace.divergence.legacy_snapshots import holds_snapshots, with_current_texts
 from happysim.trace.file.format import Trace
+from happysim.trace.file.resolve import resolve
 from happysim.trace.replayed import Replayed
 
 _Replay = Callable[[Trace, Property], Replayed]
 
 
-def closest_under_older_rules(diverged: Replayed, replay: _Replay) -> Replayed:
-    """Return `diverged`, or a replay of its trace under other rules that fits it better.
+def saved_property(trace: Trace, root: Path) -> Property:
+    """Return the property of `trace`, with its programs set up as the release that saved it did."""
+    return as_saved(resolve(trace, root), trace)
+
+
+def follow_under_best_rules(trace: Trace, prop: Property, replay: _Replay) -> Replayed:
+    """Replay `trace` under today's rules, or under older ones if those fit it better.
 
     `replay` takes the steps of a trace and compares the states.
     """
-    trace, prop = diverged.trace, diverged.prop
-    best = diverged
+    best = replay(trace, prop)
+    if best.exact:
+        return best
     if holds_snapshots(best.run):
         best = min(best, _replay_legacy(trace, prop, replay), key=_distance)
     if not best.exact and (older := with_old_pace(prop, trace)):

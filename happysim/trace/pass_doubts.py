@@ -9,11 +9,35 @@ from pathlib import Path
 from happysim.search.programs.horizon_verdicts import doubt_at_horizon
 from happysim.spec.property import Sort
 from happysim.spec.search_size import SearchSize
+from happysim.trace.bug_search import BugSearch, Effort
 from happysim.trace.divergence.other_hash_seeds import doubt_about
+from happysim.trace.file.format import TraceError
 from happysim.trace.replayed import Replayed
 
 
-def size_if_too_small(replayed: Replayed) -> SearchSize | None:
+def questioned_pass(
+    followed: Replayed, passed: Replayed, search: BugSearch, effort: Effort
+) -> Replayed:
+    """Return `passed` with its doubts, or the violation that a larger search finds.
+
+    `passed` is `followed` after `search`. Raises `TraceError` if no violation is found and the
+    trace names something that no longer exists.
+    """
+    result = passed
+    if effort is Effort.FULL and (own_size := _size_if_too_small(passed)):
+        result = followed.with_search(search.enlarged(passed.searched, own_size))
+        if result.broken:
+            return result
+    if result.stale:
+        raise TraceError(
+            f"{result.stale}; no violation was found near the schedule either. If it was "
+            "renamed, rename it in the trace; if it was removed, delete the trace or its lines"
+        )
+    # A daemon's run is cut after so many timers. If the property was still false then, say so.
+    return replace(result, cut_off=doubt_at_horizon(result.prop, result.run.worlds[-1]))
+
+
+def _size_if_too_small(replayed: Replayed) -> SearchSize | None:
     """Return the size of the replay's search, if the only doubt is that a larger one found the bug.
 
     Otherwise return None. If the scenario has changed, no search of the same size would settle it.
@@ -22,11 +46,6 @@ def size_if_too_small(replayed: Replayed) -> SearchSize | None:
     if has_found_nothing and replayed.is_doubtful and not replayed.changed_setup:
         return replayed.smaller_search
     return None
-
-
-def with_horizon_doubt(replayed: Replayed) -> Replayed:
-    """Note in `replayed` if its property is still false when the horizon cuts its run."""
-    return replace(replayed, cut_off=doubt_at_horizon(replayed.prop, replayed.run.worlds[-1]))
 
 
 def with_hash_seed_doubt(

@@ -1,9 +1,11 @@
 """Replays a trace as a test: does the saved bug still exist in the current code?
 
-1. `_follow_and_compare` takes the saved steps that are still enabled, checks the property along
-   them, and says where that run differs from the recorded one.
-2. If the run shows no violation, the bug may only have moved. So `_search_for_bug` searches near
-   the saved steps, and then the whole scenario.
+1. Follow: take the saved steps that are still enabled, check the property along them, and say where
+   that run differs from the recorded one.
+2. Search: if the run shows no violation, the bug may only have moved. So search near the saved
+   steps, and then the whole scenario.
+3. Question the pass: if that finds nothing either, look for a reason to think that the bug is still
+   there, such as that a much larger search had found it. The user sees such a *doubt* as a warning.
 
 The `Effort` says how far stage 2 goes:
 
@@ -11,31 +13,29 @@ The `Effort` says how far stage 2 goes:
     NEARBY   near the steps; for a caller that searches the scenario itself
     FULL     also the whole scenario; for a test, whose pass is taken for a fix
 
-The result is a `Replayed`. It is `broken` if either stage has found a violation, and `exact` if
-every saved step was taken and has led to the recorded state. A pass may have a *doubt*: a reason to
-think that the bug is still there, which the user sees as a warning.
+The result is a `Replayed`. It is `broken` if any stage has found a violation, and `exact` if
+every saved step was taken and has led to the recorded state.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 
-from happysim.errors import ProtocolError
+from happysim.errors import NoClock, ProtocolError
 from happysim.model.external_control import children_stopped
 from happysim.sandbox.intercept import patched
-from happysim.spec.property import Property, PropertyError
+from happysim.spec.property import Property, PropertyError, Sort
 from happysim.trace.bug_search import BugSearch, Effort
 from happysim.trace.divergence.comparison import compare
-from happysim.trace.divergence.legacy_programs import as_saved
-from happysim.trace.file.format import Trace, TraceError
-from happysim.trace.file.resolve import resolve, start_of
-from happysim.trace.legacy_replays import closest_under_older_rules
-from happysim.trace.pass_doubts import size_if_too_small, with_hash_seed_doubt, with_horizon_doubt
+from happysim.trace.file.format import Trace
+from happysim.trace.file.resolve import start_of
+from happysim.trace.legacy_replays import follow_under_best_rules, saved_property
+from happysim.trace.pass_doubts import questioned_pass, with_hash_seed_doubt
 from happysim.trace.replayed import Replayed
 from happysim.trace.saved_steps import followed_run, stuttering_step_of, take_saved_steps
 from happysim.trace.shared_search import SharedSearch
-from happysim.trace.user_errors import can_be_violation, with_errors_as_violations
 
 __all__ = ["Effort", "followed_run", "replay"]
 
@@ -57,36 +57,32 @@ def replay(
     Raises `TraceError` as `resolve` does, if the scenario lacks the trace's initial state, and if
     the trace names something that no longer exists and no violation is found.
     """
-    replayed = _replay_in_this_process(trace, root, effort, shared or SharedSearch(root))
-    if effort is not Effort.FULL:
-        return replayed
-    # The order of a program's sets depends on PYTHONHASHSEED, so a changed run proves no fix yet.
-    return with_hash_seed_doubt(replayed, root, announce)
+    shared = shared or SharedSearch(root)
+    # Intercept clocks and I/O for the sandbox, and end the processes of external nodes afterwards.
+    with patched(), children_stopped():
+        prop = saved_property(trace, root)
+        try:
+            # If the run differs, this tries the rules of earlier releases of happysim too.
+            followed = follow_under_best_rules(trace, prop, _follow_and_compare)
+            replayed = _search_for_bug(followed, effort, shared)
+        except (ProtocolError, PropertyError) as error:
+            # The user's code misuses happysim, or the property raises. A run to that error helps
+            # more than its traceback, so start again and let it count as a violation.
+            if prop.sort is Sort.REACHABLE:  # Such a trace shows a success, and has no violations.
+                raise
+            if isinstance(error, NoClock):  # The run is untimed, so the code is not at fault.
+                raise
+            followed = _follow_and_compare(trace, _with_errors_as_violations(prop))
+            replayed = _search_for_bug(followed, effort, shared)
 
-
-@patched()  # It intercepts clocks and I/O for the sandbox.
-@children_stopped()  # It ends the processes of external nodes afterwards.
-def _replay_in_this_process(
-    trace: Trace, root: Path, effort: Effort, shared: SharedSearch
-) -> Replayed:
-    """Find the property that `trace` names, and run both stages."""
-    prop = resolve(trace, root)
-    prop = as_saved(prop, trace)  # Earlier releases set up a scenario's programs differently.
-    try:
-        followed = _follow_and_compare(trace, prop)
-        if not followed.exact:  # Perhaps the code is the same, but happysim's rules have changed.
-            followed = closest_under_older_rules(followed, _follow_and_compare)
-        return _search_for_bug(followed, effort, shared)
-    except (ProtocolError, PropertyError) as error:
-        # The user's code has an error. Start again, to report it as a violation with its run.
-        if not can_be_violation(error, prop):
-            raise
-        followed = _follow_and_compare(trace, with_errors_as_violations(prop))
-        return _search_for_bug(followed, effort, shared)
+    # The last doubt needs new processes: the bug may show only under another PYTHONHASHSEED.
+    if effort is Effort.FULL:
+        return with_hash_seed_doubt(replayed, root, announce)
+    return replayed
 
 
 def _follow_and_compare(trace: Trace, prop: Property) -> Replayed:
-    """Take the steps of `trace`, and compare each state with the recorded one."""
+    """Stage 1: take the steps of `trace`, and compare each state with the recorded one."""
     prop.scenario.renew()  # Discard its cached steps.
     start = start_of(trace, prop)
     run = take_saved_steps(trace, prop, start)
@@ -103,22 +99,15 @@ def _follow_and_compare(trace: Trace, prop: Property) -> Replayed:
 
 
 def _search_for_bug(followed: Replayed, effort: Effort, shared: SharedSearch) -> Replayed:
-    """Return `followed` after a search for its bug, as far as `effort` says."""
+    """Stages 2 and 3: return `followed` with what a search for its bug has found."""
     search = BugSearch(followed.trace, followed.prop, followed.run, followed.exact, effort, shared)
-    result = followed.with_search(search.result())
+    replayed = followed.with_search(search.result())  # It searches only if the run has passed.
+    if replayed.broken:
+        return replayed
+    return questioned_pass(followed, replayed, search, effort)
 
-    # A pass says little if the bug was found by a larger search than this one. So search that far.
-    size_so_far = size_if_too_small(result) if effort is Effort.FULL else None
-    if size_so_far:
-        larger = search.enlarged(result.searched, size_so_far)
-        result = followed.with_search(larger)
 
-    if result.broken:
-        return result
-    if result.stale:  # The trace names a node, message or timer that the code no longer has.
-        raise TraceError(
-            f"{result.stale}; no violation was found near the schedule either. If it was "
-            "renamed, rename it in the trace; if it was removed, delete the trace or its lines"
-        )
-    # A daemon's run is cut after so many timers. If the property was still false then, say so.
-    return with_horizon_doubt(result)
+def _with_errors_as_violations(prop: Property) -> Property:
+    """Return a copy of `prop` whose scenario collects errors in a dict, instead of raising them."""
+    collecting = replace(prop.scenario, errors={})
+    return replace(prop, scenario=collecting, case_of=prop)  # Reports still name the original.
