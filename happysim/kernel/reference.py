@@ -78,6 +78,7 @@ class ReferenceSearch:
         take_next = queue.pop if self.plan.depth_first else queue.popleft
         pause_at = math.inf if expanded is None else expanded
         try:
+            # Each visited state is either expanded or still in the queue.
             while queue and found.stopped is None and len(keys) - len(queue) < pause_at:
                 self.expand(*take_next())
                 self.until_tick -= 1
@@ -97,7 +98,7 @@ class ReferenceSearch:
         for next_key, next_local_key, has_step_properties in steps:
             if next_key in self.seen or self.visit(next_key, next_local_key, index, depth + 1):
                 self.found.steps += 1
-            elif self.found.stopped is not None:
+            elif self.found.stopped is not None:  # Its target is left out because the search ends.
                 continue
             # The step is checked even if its target is excluded, because it starts in a real run.
             if has_step_properties:

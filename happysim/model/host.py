@@ -69,6 +69,7 @@ class Host(HostHooks):
     handler returns. Using it later raises `ProtocolError`.
     """
 
+    # The base class declares the slots that its hooks use, such as `_events` and `_forged`.
     __slots__ = (
         "_bad_records",
         "_closed",

@@ -119,6 +119,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
 
     # 4. If one has raised, the report has that as a violation of `no_handler_raises`. Its run ends
     # there, so smaller searches now look for what lies behind it, unless `past_exceptions` is off.
+    # Their verdicts replace those that the first search has left undecided.
     report = exceptions.completed(report, _search_again)
 
     # A test that calls `explore` and ignores a violation would pass, so that gets a warning.

@@ -223,7 +223,7 @@ class Simulation(RunChecks):
 
         Returns:
             True if the time or the condition was reached. False if a property was violated first,
-                no event is left, or `within` ran out.
+                no event is left, or `within` ran out. The time is then that of the last event.
 
         Raises:
             ScenarioError: If the time is in the past.

@@ -7,11 +7,13 @@
 3. Question the pass: if that finds nothing either, look for a reason to think that the bug is still
    there, such as that a much larger search had found it. The user sees such a *doubt* as a warning.
 
-The `Effort` says how far stage 2 goes:
+The `Effort` says how far stages 2 and 3 go:
 
-    MATCH    near the steps, and only if the run differs; enough to draw a saved run
-    NEARBY   near the steps; for a caller that searches the scenario itself
-    FULL     also the whole scenario; for a test, whose pass is taken for a fix
+    effort   used for              searches                     to remove a doubt
+    -------  --------------------  ---------------------------  -------------------------------
+    MATCH    drawing a saved run   nearby, if the run differs   does nothing
+    NEARBY   a check that follows  nearby                       does nothing
+    FULL     a regression test     nearby, then the scenario    searches more; tries hash seeds
 
 The result is a `Replayed`. It is `broken` if any stage has found a violation, and `exact` if
 every saved step was taken and has led to the recorded state.

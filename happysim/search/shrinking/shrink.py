@@ -47,25 +47,24 @@ def shrink(
 ) -> Broken:
     """Shrink a counterexample until no single step can be removed (1-minimal), deterministically.
 
-    The result has the fewest faults that were found, then the fewest steps. Among runs of equal
-    length, up to 40 steps, it prefers the one with the fewest delayed messages. A message is
-    delayed if, while it is in flight, a timer fires or its receiver gets a message sent later.
-    The result is untimed, except in the cases of the next paragraph. If `broken` is `shortest`, its
-    steps are only reordered, and only if there are at most 200.
+    The result has the fewest faults that were found, and then the fewest steps. How it is found
+    depends on the kind of run:
 
-    Under a `Timing`, the result is a timed run that the timing allows, and is not proved minimal.
-    Its clocks are exact and its messages quick, unless the violation needs otherwise. A simulated
-    run goes to `shrink_in_time` under a `Timing`, if its property reads the time, or if its
-    programs draw random numbers.
+    1. A simulated run that depends on its times or on a program's random draws goes to
+       `shrink_in_time`, and keeps them. Any other simulated run loses its times, and is of kind 4.
+    2. A run under a `Timing` stays one that the timing allows, with exact clocks and quick messages
+       if the violation permits. It is not proved minimal.
+    3. A lasso loses steps of its stem and of its cycle, and stays fair. It gets the local search of
+       kind 4, but is not proved shortest, and `progress` is not called.
+    4. Any other run loses steps, and an exhaustive search looks for a shorter one. If that does not
+       end, a local search removes needless elections, clients and reconfigurations.
 
-    A random run of programs first loses needless faults, clients, calls and idle periods.
-
-    Unless the result is proved shortest, a local search follows. It removes needless elections,
-    clients and reconfigurations by deleting, moving, replacing and inserting steps, for a fixed
-    amount of work. It is skipped for programs, external nodes and handlers that read clocks.
-
-    A lasso loses steps of its stem and of its cycle, and stays fair. It gets the local search too,
-    but is not proved shortest, and `progress` is not called.
+    Note:
+        Among runs of equal length, up to 40 steps, it prefers the one with the fewest delayed
+        messages: those that are in flight while a timer fires or a later message overtakes them.
+        If `broken` is `shortest`, it is only reordered, and only if it has at most 200 steps.
+        The local search skips programs, external nodes and handlers that read clocks. A random run
+        of programs first loses needless faults, clients, calls and idle periods.
 
     Args:
         broken: The verdict to shrink.
@@ -114,7 +113,7 @@ def shrink(
 
 
 def _needs_simulation(broken: Broken) -> bool:
-    """Return whether `broken` is a simulated run that would not be one without its times."""
+    """Return whether `broken` is a simulated run whose violation depends on its times or draws."""
     scenario = broken.of.scenario
     schedule = broken.schedule
     # The scenario of a simulated run is `loose`, and each of its steps has a time.
