@@ -1,4 +1,4 @@
-"""The stages of `explore` (`../explore.py`), in their order.
+"""The stages of `explore`, in their order.
 
 `bounds` settles the limits, `watched` makes the search, `notes` annotates its report, `follow_ups`
 has the searches that may come after it, and `exceptions` those after a handler has raised.

@@ -1,4 +1,4 @@
-"""The special cases of evaluating a `Property` (`../property.py`).
+"""The special cases of evaluating a `Property`.
 
 `sort` has the kinds of properties, `errors` the mistakes that a property's function can make,
 `violations` the failures that are not reported, and `quiescence` the states that count as final.

@@ -120,7 +120,7 @@ class ActorNames:
 
 
 def _library_place(line: Line) -> str:
-    """Return the file and number of a library's `line`, as in `retry/__init__.py:12`."""
+    """Return the file and number of a library's `line`, with its package if the name needs that."""
     path = PurePath(line.file)
     file = f"{path.parent.name}/{path.name}" if path.stem == "__init__" else path.name
     return f"{file}:{line.number}"
