@@ -40,20 +40,37 @@ def loaded_sources() -> dict[str, SourceFile]:
     """Return the source of each loaded module of the user. A file is read only once per import."""
     sources = {}
     for name, module in list(sys.modules.items()):
-        if type(module) is not ModuleType:
-            continue
-        spec, seen = vars(module).get("__spec__"), _SEEN.get(name)
-        if seen is None or seen.identity != id(module) or seen.spec is not spec:
-            seen = _SEEN[name] = _Seen(id(module), spec, _read(name, module))
-        if seen.source is not None:
-            sources[name] = seen.source
+        _record(name, module)
+        if type(module) is ModuleType and (source := _SEEN[name].source):
+            sources[name] = source
     return sources
 
 
 def record_sources() -> None:
-    """Read the files of the user's modules that were imported since the last call."""
-    if not are_files_faked():
-        loaded_sources()
+    """Read the files of the user's modules that were imported since the last call.
+
+    Each search calls this. A look at thousands of modules would cost more than a small search.
+    """
+    if are_files_faked():
+        return
+    modules = sys.modules.copy()
+    # An import or a reload moves its module to the end, so that is where a known name is new again.
+    for name, module in reversed(modules.items()):
+        if type(module) is ModuleType and not _record(name, module):
+            break
+    for name in modules.keys() - _SEEN.keys():
+        _record(name, modules[name])
+
+
+def _record(name: str, module: object) -> bool:
+    """Read the source of `module`, and return True, unless it has been seen since its import."""
+    if type(module) is not ModuleType:
+        return False
+    spec, seen = vars(module).get("__spec__"), _SEEN.get(name)
+    if seen is not None and seen.identity == id(module) and seen.spec is spec:
+        return False
+    _SEEN[name] = _Seen(id(module), spec, _read(name, module))
+    return True
 
 
 def _read(name: str, module: ModuleType) -> SourceFile | None:
