@@ -25,7 +25,7 @@ unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
-.PHONY: help check quick test test-rust lint docs picture lock bench corpus verify mutate soak clean
+.PHONY: help check quick test record test-rust lint docs picture lock bench corpus verify mutate soak clean
 
 help: ## List these targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-9s %s\n", $$1, $$2 }' Makefile
@@ -56,6 +56,9 @@ soak: $(READY) ## Run the tests, slow ones too, with full samples; it resumes, a
 	@$(RUN) -m compileall -q -x /native/ happysim
 	@HAPPYSIM_SAMPLES=full $(RUN) -m pytest -q -rsfE -m "" --numprocesses auto --dist load \
 		--ignore properties/main_invariants.py -p tests.support.soak --shard=$(SHARD)
+
+record: $(READY) ## Record the runs of fixed seeds again, after a deliberate change to a heuristic
+	@GOLDEN=write $(RUN) -m pytest -q tests/test_recorded_runs.py
 
 test-rust: $(READY) ## Run the unit tests of the native kernel, if Rust is installed
 	@$(RUN) .ci/rust.py test
