@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from math import inf
 from unittest import mock
 
 import pytest
 
 from happysim import (
+    Holds,
     Node,
     Report,
+    Unknown,
     World,
     action,
     always,
@@ -19,13 +22,15 @@ from happysim import (
     portfolio,
     simulated,
     smt,
+    uniform,
 )
 from happysim.invariants import monotonic
 from happysim.runner import turns
-from happysim.runner.turns import TurnLimits, take_turn
+from happysim.runner.turns import TurnJob, TurnLimits, take_turn
 from happysim.runner.worker_searches import Search
 from happysim.sim.run_series import RunSeries
-from happysim.spec.scenario import scenario_of
+from happysim.spec.scenario import Turn, scenario_of
+from tests.runner.results import invariant, report_of, search_of, violation
 
 
 def report(stopped: str | None) -> Report:
@@ -129,3 +134,113 @@ def test_simulated_runs_go_on_after_the_violation_of_an_invariant_that_reads_the
     by = simulated(runs=2, workers=1)
     report = take_turn(Search(rises.scenario, [rises, positive], by, {}), TurnLimits())
     assert (report[rises].broken, report[positive].broken) == (True, False)
+
+
+@pytest.mark.parametrize(
+    ("own", "limits", "given", "is_turn", "stopped"),
+    [
+        (None, TurnLimits(4, 9), 4, True, "turn"),
+        (None, TurnLimits(4, 4), 4, True, "seconds"),
+        (None, TurnLimits(4, 3), 3, True, "seconds"),
+        (8, TurnLimits(4, 6), 6, False, "seconds"),
+        (5, TurnLimits(4, 6), 5, False, "seconds"),
+    ],
+)
+def test_the_end_of_a_long_check_is_not_the_end_of_a_turn(own, limits, given, is_turn, stopped):
+    with mock.patch.object(turns, "explore", return_value=report("seconds")) as explore:
+        assert take_turn(search_of(invariant(), seconds=own), limits).stopped == stopped
+    seconds = explore.call_args.kwargs["seconds"]
+    assert (seconds, isinstance(seconds, Turn)) == (given, is_turn)
+
+
+@pytest.mark.parametrize(
+    ("bounds", "policy", "is_in_suite", "stopped"),
+    [
+        ({"by": uniform(runs=9)}, None, True, "seconds"),
+        ({"by": uniform(runs=9)}, uniform(5, runs=9), True, "seconds"),
+        ({"by": uniform(runs=9)}, uniform(runs=99), True, "turn"),
+        ({"by": uniform(runs=9)}, None, False, "turn"),
+        ({"by": bfs()}, None, True, "turn"),
+        ({}, uniform(runs=9), True, "turn"),
+        ({"max_worlds": 9, "unknown_passes": True}, None, True, "seconds"),
+        ({"max_worlds": 9}, None, True, "turn"),
+        ({"unknown_passes": True}, None, True, "turn"),
+    ],
+)
+def test_only_the_sample_that_a_suite_declares_takes_no_turns(bounds, policy, is_in_suite, stopped):
+    search = search_of(replace(invariant(**bounds), is_in_suite=is_in_suite), policy=policy)
+    with mock.patch.object(turns, "explore", return_value=report("seconds")):
+        assert take_turn(search, TurnLimits(1)).stopped == stopped
+
+
+@pytest.mark.parametrize(
+    ("options", "lasted", "is_complete", "stopped"),
+    [
+        ({"seconds": 9, "within": bool}, 1, True, "turn"),
+        ({"seconds": 9, "within": bool}, 0.5, True, None),
+        ({"seconds": 9, "within": bool}, 1, False, None),
+        ({"seconds": 9}, 1, True, None),
+        ({"within": bool}, 1, True, None),
+    ],
+)
+def test_a_proof_is_repeated_if_the_turn_may_have_cut_its_sample(
+    options, lasted, is_complete, stopped
+):
+    clock = mock.Mock(perf_counter=iter([100, 100 + lasted]).__next__)
+    ended = replace(report(None), complete=is_complete)
+    with (
+        mock.patch.object(turns, "explore", return_value=ended),
+        mock.patch.object(turns, "time", clock),
+    ):
+        assert take_turn(search_of(invariant(), **options), TurnLimits(1)).stopped == stopped
+
+
+@pytest.mark.parametrize(
+    ("first_stop", "second_stop", "searches", "stopped"),
+    [
+        ("worlds", "runs", 2, "worlds"),
+        ("worlds", "interrupt", 2, "interrupt"),
+        ("interrupt", "runs", 1, "interrupt"),
+    ],
+)
+def test_a_second_strategy_gets_the_properties_without_a_run(
+    first_stop, second_stop, searches, stopped
+):
+    found, missed, proved = map(invariant, ("found", "missed", "proved"))
+    first = report_of(violation(found), Unknown(missed), Holds(proved), stopped=first_stop)
+    second = report_of(violation(missed), Unknown(proved), stopped=second_stop)
+    search = replace(search_of(found, missed, proved), then=bfs())
+    with mock.patch.object(turns, "explore", side_effect=[first, second]) as explore:
+        merged = take_turn(search, TurnLimits())
+    assert [call.args[1:] for call in explore.call_args_list] == [
+        (found, missed, proved),
+        (missed, proved),
+    ][:searches]
+    assert (merged.stopped, merged[missed].broken, merged[proved].holds) == (
+        stopped,
+        searches == 2,
+        True,
+    )
+
+
+@pytest.mark.parametrize(
+    ("own", "then", "left", "seconds"),
+    [(None, None, inf, inf), (3, None, 9, 3), (3, bfs(), 9, 6), (5, bfs(), 9, 9)],
+)
+def test_a_worker_gets_the_time_limit_once_for_each_strategy(own, then, left, seconds):
+    search = replace(search_of(invariant(), seconds=own), then=then)
+    assert TurnJob.of(search, TurnLimits(1, left)).seconds == seconds
+
+
+def test_a_pause_follows_each_report_of_progress_and_findings_still_arrive():
+    listener = mock.Mock()
+    with mock.patch.object(turns, "explore", return_value=report(None)) as explore:
+        take_turn(search_of(invariant()), TurnLimits(), listener, on_pause=listener.pause)
+    progress = explore.call_args.kwargs["progress"]
+    progress("counts")
+    progress.found("a verdict")
+    assert listener.mock_calls == [
+        mock.call("counts"),
+        mock.call.pause(),
+        mock.call.found("a verdict"),
+    ]

@@ -8,7 +8,17 @@ import pytest
 from happysim import World, always, must_break, reachable
 from happysim.runner.samples import _cap_text
 from happysim.spec import budget as budgets
-from happysim.spec.budget import SECOND, Awaited, Budget, Decision, FinalBudget, Outlook, Overrun
+from happysim.spec.budget import (
+    SECOND,
+    Awaited,
+    Budget,
+    BudgetPart,
+    Decision,
+    FinalBudget,
+    Outlook,
+    Overrun,
+)
+from happysim.spec.witness import IS_COMPANION, IS_REQUIRED
 
 
 @always(World.of)
@@ -100,3 +110,61 @@ def test_a_final_budget_ends_after_its_cpu_time_but_gives_a_handler_the_usual_ca
 
 def test_a_worker_gets_no_budget_of_its_own():
     assert pickle.loads(pickle.dumps(Budget(on_overrun=lambda overrun: None))) is None
+
+
+@pytest.mark.parametrize(
+    ("is_required", "wants_proof", "expected"),
+    [(True, False, 4), (True, True, 1), (False, False, 1)],
+)
+def test_a_sample_gets_more_budgets_for_required_evidence(is_required, wants_proof, expected):
+    witness = reachable(World.of)(lambda world: False)
+    IS_COMPANION.put(witness.function, True)
+    IS_REQUIRED.put(witness.function, is_required)
+    budget = Budget(wants_proof=wants_proof)
+    assert budgets_until_stop(budget, Outlook.ENDLESS, [invariant, witness]) == expected
+    assert budget.overrun == (Overrun(Awaited.EVIDENCE, ("<lambda>",)) if expected > 1 else None)
+
+
+def test_the_outlook_is_asked_once_for_each_budget_and_a_stop_is_final():
+    budget, asked = Budget(), []
+
+    def outlook():
+        asked.append(budget.used)
+        return Outlook.ENDING if len(asked) < 4 else Outlook.UNCLEAR
+
+    decisions = [
+        budget.decide(int(used * budget.limit), lambda: [invariant], outlook)
+        for used in (0.5, 1, 1.5, 2.5, 2.75, 3, 4, 0)
+    ]
+    assert asked == [1, 2.5, 3, 4]
+    assert decisions == [Decision.GO_ON, *[Decision.FINISH] * 5, Decision.STOP, Decision.STOP]
+    budget.begin()
+    assert (budget.used, budget.outlook) == (0, Outlook.UNCLEAR)
+    assert budget.decide(1, list, outlook) is Decision.GO_ON
+
+
+def test_other_work_gets_a_pause_after_every_two_nominal_milliseconds():
+    pauses = []
+    budget = Budget(on_pause=lambda: pauses.append(budget.work))
+    for work in 0, 1_999, 2_000, 3_999, 5_000, 6_999, 7_000:
+        budget.decide(work, list, lambda: Outlook.UNCLEAR)
+    assert pauses == [0, 2_000, 5_000, 7_000]
+
+
+def test_a_part_of_a_search_keeps_its_own_account_and_leaves_the_decision_to_the_whole():
+    whole = Budget(1)
+    part = BudgetPart(whole, lambda: Decision.FINISH)
+    assert (part.work, part.limit, part.undecided, part.outlook()) == (
+        0,
+        SECOND,
+        None,
+        Outlook.UNCLEAR,
+    )
+    assert part.decide(7, lambda: [goal], lambda: Outlook.ENDING) is Decision.FINISH
+    whole.work = SECOND // 2
+    assert (part.work, part.undecided(), part.outlook(), part.used) == (
+        7,
+        [goal],
+        Outlook.ENDING,
+        0.5,
+    )

@@ -23,6 +23,15 @@ VERDICTS = [
     (Broken(fine, schedule=STEP), "Broken (in 1 step)"),
     (Broken(fine, "why", STEP, shortest=True), "Broken (in 1 step, shortest): why"),
     (Broken(fine, "why", STEP, minimal=True), "Broken (in 1 step, 1-minimal): why"),
+    (Broken(fine, "why", ()), "Broken (in the initial state): why"),
+    (Broken(fine, "", STEP * 3, cycle=2), "Broken (in 3 steps, with a cycle of 2)"),
+    (Broken(fine, "", STEP * 2, cycle=0), "Broken (in 2 steps)"),
+    (
+        Holds(fine, proved=True, reduction="symmetry", assumed="fair"),
+        "Holds (proved, symmetry, fair)",
+    ),
+    (Holds(fine, waiting=2), "Holds (exhaustive; deadlock in 2 states: a client waits forever)"),
+    (Holds(fine, endless=STEP), "Holds (exhaustive; some runs never become quiescent)"),
     (Unknown(fine, "the time ran out"), "Unknown (the time ran out)"),
 ]
 

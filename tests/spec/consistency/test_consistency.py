@@ -62,8 +62,14 @@ BREAKS = {
 STORE_BUFFER = "a x=1, b y=1, a y?0, b x?0"
 
 
-@pytest.mark.slow
 def test_brute_force_agrees() -> None:
+    found = compare(seed=3, count=140)
+    for model in ("sequential, ", "read your writes", "monotonic reads", "several guarantees"):
+        assert {holds for kind, holds in found if kind.startswith(model)} == {True, False}
+
+
+@pytest.mark.slow
+def test_brute_force_agrees_on_many() -> None:
     found = compare(seed=1, count=sized(800, 2_000))
     assert len(found) == 2 * 16
     assert min(found.values()) > sized(1, 5)

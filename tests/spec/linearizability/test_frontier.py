@@ -84,12 +84,11 @@ def test_a_frontier_that_is_too_wide_is_left_to_the_checker() -> None:
     assert is_linearizable(history, Register(0))
 
 
-@pytest.mark.slow
 def test_histories_that_share_lanes_and_frontiers_stay_distinct_and_get_the_right_verdict() -> None:
     draw, batches, register = random.Random(1), Numbering(), Register(0)
     table, frontiers = HistoryTable(batches), Frontiers(register)
     numbers, verdicts = {History(): 0}, []
-    for _ in range(400):
+    for _ in range(sized(100, 400)):
         history, number = History(), 0
         for client in draw.choices("abc", k=10):
             if draw.random() < 0.1:
@@ -107,4 +106,4 @@ def test_histories_that_share_lanes_and_frontiers_stay_distinct_and_get_the_righ
             assert number == numbers.setdefault(history, len(numbers))
         verdicts.append(is_linearizable(history, register))
         assert frontiers.fit(table.values[number]) is verdicts[-1], history
-    assert 50 < sum(verdicts) < 350
+    assert 1 / 8 < sum(verdicts) / len(verdicts) < 7 / 8

@@ -48,7 +48,6 @@ def everything(found: Linearization) -> Any:
     return found.outcome, found.configurations, found.order, found.explanation
 
 
-@pytest.mark.slow_except("of short searches")
 @needs_native
 def test_both_searches_find_the_same_order_and_the_same_dead_end(monkeypatch, rules) -> None:
     random = Random(3, "searches")
@@ -78,10 +77,9 @@ def unique(random: Random) -> list[Any]:
     ]
 
 
-@pytest.mark.slow
 def test_the_check_for_unique_values_agrees_with_the_search(kernel: str) -> None:
     random, found = Random(5, "unique"), {True: 0, False: 0}
-    for _ in range(800):
+    for _ in range(sized(250, 800)):
         calls = unique(random)
         events = History.timed(calls).events
         (part,) = parts_of(events, Register(0))
@@ -98,7 +96,7 @@ def test_the_check_for_unique_values_agrees_with_the_search(kernel: str) -> None
             lanes = dict(History.timed(calls).lanes)
             made = [lanes[events.clients[row]][events.indexes[row]] for row in rows]
             check_witness(made, calls, REGISTER)
-    assert min(found.values()) > 100
+    assert min(found.values()) > sized(30, 100)
 
 
 def crowd(clients: int, read: int) -> list[Any]:
@@ -139,7 +137,6 @@ def test_the_next_read_rules_out_orders_before_it_may_come(kernel: str) -> None:
         )
 
 
-@pytest.mark.slow
 def test_more_calls_may_be_open_than_a_word_has_bits(kernel: str) -> None:
     opened = [(f"o{at:03}", Write(at), 0, None, None) for at in range(200)]
     reads = [

@@ -26,6 +26,7 @@ from happysim import (
 from happysim.content.prng import Random
 from happysim.spec.linearizability.timeouts import Deadlines
 from happysim.worlds.client_history.history import History
+from properties.support.sizes import sized
 
 
 def test_a_write_may_come_late_or_not() -> None:
@@ -129,15 +130,14 @@ def _fits(order: tuple[int, ...], spans: Any, later: list[set[int]]) -> bool:
     return True
 
 
-@pytest.mark.slow
 def test_the_search_finds_an_order_if_one_exists() -> None:
     random = Random(7, "histories")
     found = {True: 0, False: 0}
-    for _ in range(1000):
+    for _ in range(sized(300, 1000)):
         history = some_history(random)
         if not Deadlines(history):
             continue
         holds = has_order(history)
         assert linearize(history, CasRegister(0), late_effects=False).holds is holds, str(history)
         found[holds] += 1
-    assert min(found.values()) > 5
+    assert min(found.values()) > sized(0, 5)

@@ -324,7 +324,6 @@ The history does satisfy snapshot isolation."""
     )
 
 
-@pytest.mark.slow_except("append")
 @pytest.mark.parametrize("kind", ["append", "w"])
 def test_one_old_read_in_a_long_history_is_found(kind: str) -> None:
     history = served(500, kind)
