@@ -110,7 +110,6 @@ def is_early(world):
     return world["w"].impl.elapsed < 0.5
 
 
-@pytest.mark.slow
 def test_a_simulated_run_is_followed_shrunk_and_replayed_with_its_readings():
     found = check(is_early, by=simulated(runs=1, until=2, workers=1))
     assert not any("own clock" in each for each in found.notes)

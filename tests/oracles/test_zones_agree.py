@@ -210,7 +210,7 @@ class Enumeration:
         del found[""]
         return found
 
-    def reached(self) -> set[Any] | None:
+    def reached(self, moments_max: int) -> set[Any] | None:
         """Return each reachable world with its paused nodes, or None if there are too many."""
         todo = [self.start()]
         seen = set(todo)
@@ -218,7 +218,7 @@ class Enumeration:
             fresh = {each for _, each in self.after(todo.pop())} - seen
             seen |= fresh
             todo += fresh
-            if len(seen) > MOMENTS_MAX:
+            if len(seen) > moments_max:
                 return None
         return {(each.numbers, tuple(name for name, _ in each.paused)) for each in seen}
 
@@ -358,12 +358,12 @@ def shown(world: World, paused: tuple[str, ...], sees_messages: bool) -> Any:
     return states, str(world.history), paused, ledger, tuple(map(str, world.in_flight))
 
 
-def compare(seed: int) -> None:
+def compare(seed: int, moments_max: int = MOMENTS_MAX) -> None:
     for attempt in count():
         scenario = scenario_of(drawn_world, {"seed": seed, "attempt": attempt})
         [first] = scenario.afresh().worlds.values()
         plain = Enumeration(first)
-        if len(reached := plain.reached() or ()) >= WORLDS_MIN:
+        if len(reached := plain.reached(moments_max) or ()) >= WORLDS_MIN:
             break
     for sees_messages in (False, True):
         declared = scenario.tables.declared
@@ -409,7 +409,15 @@ def test_realise_accepts_the_orders_of_integer_times(first: int) -> None:
         compare_orders(seed, 10)
 
 
-@pytest.mark.slow_except("1", "3")
+# Small models that are quick to draw. They have each network, and each kind of fault.
+@pytest.mark.parametrize(
+    "seed", [1, 3, 7, 9, 11, 19, 22, 28, 31, 39, 41, 43, 64, 88, 92, 94, 99, 112, 114]
+)
+def test_zones_reach_the_states_of_integer_times_in_small_models(seed: int) -> None:
+    compare(seed, moments_max=300)
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 3, 4, 7, 8, 13, 16, 17][: sized(3, None)])
 def test_zones_reach_the_states_of_integer_times(seed: int) -> None:
     compare(seed)

@@ -146,7 +146,7 @@ def test_coverage_names_what_it_does_not_measure() -> None:
     ]
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("1")
 @pytest.mark.parametrize("workers", [1, 2])
 def test_a_simulation_has_coverage(workers) -> None:
     by = simulated(runs=4, until=5, workers=workers)

@@ -172,7 +172,6 @@ def test_an_invariant_of_fields_needs_no_such_crash() -> None:
     assert explore(asking(syncs=True)).steps == explore(asking(syncs=False)).steps
 
 
-@pytest.mark.slow
 @needs_native
 @one_kernel
 def test_a_search_that_has_restarted_for_such_crashes_resumes(tmp_path: Path) -> None:

@@ -28,7 +28,7 @@ from happysim.networks import Network, constant, ordered, unordered
 from happysim.search.validation import flaw_of
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("search", "run", "lasso", "latency", "arrive", "early", "cycle")
 @pytest.mark.parametrize("fault", planted.FAULTS, ids=lambda fault: fault.name)
 def test_a_planted_fault_is_rejected(fault) -> None:
     assert planted.outcome(fault) == "rejected"

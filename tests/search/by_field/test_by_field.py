@@ -116,7 +116,6 @@ def test_a_deleted_field_is_not_thawed_again(compared: Compare) -> None:
     assert compared(scenario, never, by=bfs()).result[never].holds
 
 
-@pytest.mark.slow
 def test_a_history_is_left_to_the_ordinary_search(compared: Compare) -> None:
     def unusual(node: Any, host: Host) -> None:
         if not node.right:
@@ -149,7 +148,6 @@ def test_an_assignment_of_the_present_value_is_cached_as_a_write(compared: Compa
     assert compared(lambda: World.of(Reset("node")), by=bfs()).result.worlds == 19
 
 
-@pytest.mark.slow
 def test_a_helper_is_reused_only_while_the_node_is_unchanged(compared: Compare) -> None:
     class Helped(Node):
         queue: list[int] = []
@@ -234,7 +232,6 @@ def test_a_handler_that_depends_on_an_address_is_caught_late_in_a_search() -> No
         explore(World.of(Addressed("node")), by=bfs())
 
 
-@pytest.mark.slow
 def test_a_wrong_cache_is_noticed(compared: Compare, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(FieldSteps, "attempt", lambda self, state, function, given: ({}, [[]]))
     assert not compared(grid, by=bfs(), max_worlds=30).is_by_field
@@ -257,7 +254,6 @@ def test_an_error_in_a_property_is_reported_as_usual(compared: Compare) -> None:
     assert "ZeroDivisionError" in str(compared(grid, broken, by=bfs()).result)
 
 
-@pytest.mark.slow
 def test_a_step_out_of_the_bound_is_checked_and_not_counted(compared: Compare) -> None:
     short = step_always(grid)(lambda old, new: new["grid"].x < 3)
     within = lambda world: max(world["grid"].x, world["grid"].y, world["grid"].z) < 3  # noqa: E731
@@ -268,7 +264,6 @@ def test_a_step_out_of_the_bound_is_checked_and_not_counted(compared: Compare) -
     ]
 
 
-@pytest.mark.slow
 def test_growth_is_seen_in_the_states_that_the_kernel_keeps() -> None:
     class Late(Node):
         warm: int = 0

@@ -53,7 +53,7 @@ def with_arguments(trace, **arguments):
     )
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("False")
 @pytest.mark.parametrize("reads_clock", [False, True])
 def test_a_restart_that_forgets_to_end_the_lease_is_stuck(reads_clock):
     prop = models.is_granted.over(lending, forgets=True, reads_clock=reads_clock)
@@ -124,7 +124,6 @@ def test_an_answer_that_comes_too_late_by_the_clock_is_found(stated):
     assert checked(stated(asking, patience=0.25)(models.is_done), max_worlds=100).unknown
 
 
-@pytest.mark.slow
 def test_a_recovery_that_ignores_time_proves_nothing():
     assert (
         "time may rule out"
@@ -134,7 +133,6 @@ def test_a_recovery_that_ignores_time_proves_nothing():
     assert checked(recovers(asking, latency=None)(models.is_done)).holds
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "latency", [(0.6, 0.7), None][: sized(1, None)], ids=["timed", "untimed"][: sized(1, None)]
 )

@@ -106,7 +106,6 @@ def test_nothing_is_proved_once_another_search_has_seen_a_handler_raise():
     assert "a handler raised" in report.verdicts[prop].reason
 
 
-@pytest.mark.slow
 def test_a_model_that_reads_its_clock_is_only_sampled():
     assert check(one_holder.over(clock_lease, skew=3)).broken
     sampled = check(one_holder.over(clock_lease, skew=0.9), max_worlds=300)
@@ -430,13 +429,11 @@ class Forgetful(Node):
         self.is_forgotten = host.now_seconds > self.since + 864_000
 
 
-@pytest.mark.slow
 def test_an_action_waits_for_a_long_constant_of_the_code():
     prop = always(lambda: World.of(Forgetful("a"), timing=Timing(offset=(0, 1))))
     assert check(prop(lambda world: not world["a"].is_forgotten), by=guided(runs=200)).broken
 
 
-@pytest.mark.slow
 def test_the_margin_of_an_unknown_timer_is_an_error():
     with pytest.raises(ScenarioError, match="has no timer 'trst'; it has 'lease', 'trust'"):
         margin(one_holder, "timer trst")
