@@ -25,9 +25,11 @@ from happysim import (
     shrink_in_time,
     simulated,
 )
+from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import NoClock
 from happysim.faults import Drift, Jump, Pause
 from happysim.model.choice import Choice
+from happysim.model.connected_clock import may_read_clock
 from happysim.sans_io import connect
 from happysim.trace.file.parser import loads
 from happysim.trace.replay import replay as replay_trace
@@ -218,3 +220,24 @@ deliver a -> b Foreign(1704067200.100001) @ 0ea1c2db
     b.impl.seen = [1704067200.0, 1704067200.100001]
 end
 """
+
+
+class Calling:
+    def __init__(self, name):
+        self.function = None
+
+    def poll(self):
+        self.function()
+
+
+def read_the_time():
+    return time.monotonic()
+
+
+@pytest.mark.parametrize(
+    ("function", "may_read"), [(read_the_time, True), (Stopwatch.nothing, False), (None, False)]
+)
+def test_a_function_that_the_object_only_holds_may_read_its_clock(function, may_read):
+    made = Calling("n")
+    made.function = function
+    assert may_read_clock(connect(Calling, tick="poll"), Snapshot.of(made)) == may_read

@@ -54,6 +54,8 @@ def test_the_same_code_gets_the_same_journal():
     entries, digests = journal_of(served(crashes=1))
     assert {entry[0] for entry in entries} == {journal.DELIVER, journal.OWN, journal.RECORD}
     assert len(set(digests)) == len(digests)
+    # Digests cover whole entries, so older checkpoints need the unused part to stay 0.
+    assert {entry[3] for entry in entries if entry[0] != journal.DELIVER} == {0}
     again = served(crashes=1)
     journal.redo(again.tables, entries, digests)
     assert again.tables.journal == entries

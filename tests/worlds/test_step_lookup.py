@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from happysim import Faults, Node, Script, World, action, call, on, ordered
+from happysim import Faults, Node, Script, World, action, call, durable, on, ordered
 from happysim.errors import ScheduleError
 from happysim.model.choice import Choice
 from happysim.worlds.schedule_steps import (
@@ -13,7 +13,7 @@ from happysim.worlds.schedule_steps import (
     schedule_steps,
     timer_spans,
 )
-from happysim.worlds.step_lookup import find_by_prefix, not_enabled, why_not
+from happysim.worlds.step_lookup import find, find_by_prefix, not_enabled, why_not
 from tests.support.nodes import Ping, chain
 
 
@@ -133,3 +133,24 @@ def test_a_delivery_that_only_resets_a_timer_is_found_where_it_could_arrive():
     assert hidden_timer_resets(watchers(), together) == {("b", "silence")}
     assert hidden_timer_resets(watchers(), apart) == set()
     assert hidden_timer_resets(watchers(), apart, in_any_order=True) == {("b", "silence")}
+
+
+class Saver(Node):
+    count: int = durable(0)
+
+    @action
+    def save(self, host):
+        self.count += 1
+        host.sync()
+        self.count += 1
+        host.sync()
+
+
+@pytest.mark.parametrize(
+    ("point", "count"),
+    [("at sync 1", 1), ("at sync 2", 2), ("at sync 9", None), ("at sync 1 without send 1", None)],
+)
+def test_a_handler_crashes_only_at_a_point_that_it_has(point, count):
+    world = World.of(Saver("n"), faults=Faults(crashes=1))
+    found = find(world, f"act n save crashing {point}")
+    assert (found and world.take(*found)["n"].count) == count
