@@ -51,7 +51,10 @@ def test_steps_are_offered_and_accepted_at_the_times_of_the_enumeration(seed: in
         waits = {(str(choice), at - moment.now) for choice, at in offered}
         assert {(step, min(wait, LONGEST)) for step, wait in waits} <= possible.keys(), schedule
         # With several moments, the enumeration has not decided which of equal messages is meant.
-        if len(moments) == 1:
+        # On a duplicating network it lets one delivery stand for several, where `Steps` takes each.
+        messages = [flight.number for flight in moment.flights]
+        has_copies = follower.steps.is_duplicating and len(set(messages)) < len(messages)
+        if len(moments) == 1 and not has_copies:
             earliest = dict(sorted(possible, reverse=True))
             assert set(earliest.items()) <= waits, schedule
 
