@@ -93,7 +93,6 @@ def test_an_invariant_is_a_vacuous_case() -> None:
     assert [note.kind for note in verdict.notes] == [NoteKind.VACUOUS]
 
 
-@pytest.mark.slow
 def test_a_bound_that_no_run_converges_in_gives_unknown() -> None:
     prop = eventually_always(lamp, blinks=1)(is_on)
     assert check(prop, by=bfs(), within=lambda world: not world["lamp"].is_on).unknown

@@ -144,7 +144,6 @@ def test_fairness_forces_no_draw_but_an_outcome_without_effect_does_not_take_the
     assert (verdict.broken, verdict.holds) == (counts, not counts)
 
 
-@pytest.mark.slow_except("network0")
 @pytest.mark.parametrize("network", [unordered(), ordered(), duplicating()])
 def test_a_message_that_came_too_early_is_gone(network: Any) -> None:
     assert check(heard(network=network)).holds
@@ -179,7 +178,6 @@ def test_a_partition_must_heal_only_if_that_is_declared() -> None:
     assert check(prop.assuming(weakly_fair("heal"))).holds
 
 
-@pytest.mark.slow
 def test_progress_that_a_fault_undoes_must_be_made_again() -> None:
     how: Any = {"faults": Faults(crashes=1, crashable=("b",))}
     fair = weakly_fair("restart"), patient()
@@ -354,7 +352,6 @@ def calls(wants: int, timeout: float | None = None) -> World:
     return World.of(Hearer("b", wants), Script("c", client))
 
 
-@pytest.mark.slow
 def test_every_call_is_answered_and_giving_up_does_not_count() -> None:
     assert check(every_call_is_answered(calls, wants=2)).holds
     forgotten = every_call_is_answered(calls, wants=1)
@@ -377,7 +374,6 @@ def test_recovers_tolerates_bad_luck_but_not_permanent_loss() -> None:
     assert [check(recovers(calls, wants=n)(answered)).holds for n in (1, 2)] == [False, True]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("by", [bfs(), uniform(1)])
 def test_a_handler_that_raises_is_the_verdict(by: Any) -> None:
     class Clumsy(Blinker):
@@ -387,7 +383,6 @@ def test_a_handler_that_raises_is_the_verdict(by: Any) -> None:
     assert "dropped it" in check(done(Clumsy("n"), fair="strong"), by=by).reason
 
 
-@pytest.mark.slow
 def test_other_properties_keep_their_counts() -> None:
     safe = always(livelocks.transactions)(lambda world: True)
     alone, both = explore(safe.scenario, safe), explore(safe.scenario, livelocks.one_commits, safe)
@@ -400,7 +395,6 @@ def test_a_scenario_keeps_its_own_parameters_fair_and_view() -> None:
     assert prop.scenario.arguments == (("fair", True), ("view", 3))
 
 
-@pytest.mark.slow_except("write 'weak', 'strong', or a list", "how1", "give a function of a world")
 @pytest.mark.parametrize(
     ("how", "said"),
     [
@@ -416,7 +410,6 @@ def test_bad_input_gets_an_error_with_the_remedy(how: Any, said: str) -> None:
         check(done(Blinker("n"), **how))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("prop", [broken.overtaken, broken.token_lost_for_good])
 def test_search_only_properties_are_rejected_in_a_simulation(prop: Property) -> None:
     with pytest.raises(PropertyError, match="a search"):

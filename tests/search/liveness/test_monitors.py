@@ -210,7 +210,6 @@ def test_monitor_state_in_a_class_attribute_is_rejected() -> None:
         check(monitor(workers)(Shared))
 
 
-@pytest.mark.slow
 def test_a_simulation_says_that_it_does_not_check_hot_states() -> None:
     class Hot(Moves):
         def is_hot(self) -> bool:

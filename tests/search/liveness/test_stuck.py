@@ -128,7 +128,6 @@ def test_no_message_is_lost_without_a_budget():
     assert not check(prop, **FEW).broken
 
 
-@pytest.mark.slow
 def test_a_run_that_leaves_the_constraint_is_not_evidence():
     verdict = check(
         KINDS["eventually"](), within=lambda world: world["client"].attempt < 4, by=guided(runs=20)
@@ -169,7 +168,6 @@ def test_timed_runs_that_decide_little_get_a_warning():
     assert any("too long to decide" in each for each in verdict.notes)
 
 
-@pytest.mark.slow
 def test_a_delay_that_doubles_for_ever_is_no_excuse():
     assert check(KINDS["eventually"](growth=2), **FEW).stall is not None
 
@@ -242,7 +240,6 @@ def replicas(restarts):
     return World.of(Replica("a"), Replica("b"), faults=Faults(crashes=2, restarts=restarts))
 
 
-@pytest.mark.slow
 def test_the_goal_must_be_reached_whichever_faults_end():
     needs_a = eventually(replicas, fair=TIMELY, restarts=2)(lambda world: world["a"].is_ready)
     assert check(needs_a).holds
@@ -296,7 +293,6 @@ def calls(ignored):
     return World.of(Ignoring("server", ignored=ignored), *clients)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("ignored", ["", "c1", "c2"])
 def test_one_client_may_starve_while_another_is_served(ignored):
     prop = every_call_is_answered(calls, fair=TIMELY, ignored=ignored)
@@ -320,7 +316,6 @@ class Overflowing(m.Client):
         super().ask(host)
 
 
-@pytest.mark.slow
 def test_an_exception_in_a_timed_run_is_reported_with_its_steps():
     def world():
         server = m.Server("server", forgets_retries=True, has_granted=True)
@@ -482,7 +477,6 @@ class Idler:
         self.pending[:] = ["first"]
 
 
-@pytest.mark.slow
 def test_the_report_has_only_real_changes_of_an_adopted_object():
     server = connect(Idler, tick="tick")
     prop = eventually(lambda: World.of(server("n")), fair=TIMELY)(lambda world: False)

@@ -122,7 +122,6 @@ class Holder(Node):
         self.is_done |= lease == 0
 
 
-@pytest.mark.slow
 def test_a_timer_with_other_data_is_not_postponed() -> None:
     assert check(is_done(World.of(Holder("b", 0)), fair=patient())).broken
     assert check(is_done(World.of(Holder("b", 1)), fair=patient())).holds
