@@ -58,7 +58,6 @@ class _stays_shut:
         return self.keys != (-1, *CODE, 7)
 
 
-@pytest.mark.slow
 def test_a_monitor_remembers_the_steps_before_the_start_of_a_guided_run() -> None:
     steps = [f"act pad press({key})" for key in CODE]
     verdict = check(_short, by=replay(steps))

@@ -5,9 +5,10 @@ from pathlib import PurePosixPath
 
 import pytest
 
-from happysim import Node, World, action, adopt, on
+from happysim import Node, World, action, adopt, always, on
 from happysim.search.schedule import follow
 from happysim.trace.file.record import record
+from happysim.trace.render.dependencies import fields_read, last_inputs
 from happysim.trace.render.diagram import diagram
 
 
@@ -90,3 +91,46 @@ def test_a_long_message_is_drawn_whole_and_saved_by_its_digest(sent):
     saved = repr(record(run, prop="m:p", scenario="m:s").steps)
     assert "... #" in saved
     assert "xxx" not in saved
+
+
+class Tally:
+    def __init__(self):
+        self.big = self.small = self.still = 0
+
+    def is_empty(self):
+        return not self.small
+
+
+class Tallier(Node):
+    impl: Tally = adopt(Tally())
+
+    @action
+    def much(self, host):
+        self.impl.big += 100
+
+    @action
+    def little(self, host):
+        self.impl.small += 1
+
+
+def is_still(node):
+    return node.impl.still == 0
+
+
+def talliers():
+    return World.of(Tallier("a"), Tallier("b"))
+
+
+@pytest.mark.parametrize(
+    ("holds", "values"),
+    [
+        (lambda world: world["a"].impl.still == 0, ["a.impl.still = 0"]),
+        (lambda world: is_still(world["a"]), ["a.impl.still = 0"]),
+        (lambda world: world["a"].impl.is_empty(), ["a.impl.small = 1", "a.impl.big = 100"]),
+        (lambda world: world["b"].impl.is_empty(), ["b.impl.big = 100"]),
+    ],
+)
+def test_a_property_reads_the_attributes_that_it_names_or_else_the_changed_ones(holds, values):
+    run = follow(talliers(), ["act b much", "act a much", "act a little"])
+    assert list(fields_read(run, always(talliers)(holds))) == values
+    assert list(last_inputs(run)) == ["impl.big = 100"]

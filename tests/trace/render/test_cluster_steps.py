@@ -6,9 +6,11 @@ import asyncio
 import copy
 import re
 import socket
+import textwrap
 import time
 import xmlrpc.client
 import xmlrpc.server
+from dataclasses import replace
 
 import pytest
 
@@ -28,6 +30,10 @@ from happysim import (
 )
 from happysim.faults import Degrade
 from happysim.invariants import single_leader_per_term
+from happysim.search.liveness.lassos import run_of
+from happysim.trace.render.diagram import diagram
+from happysim.trace.render.outline import outline_of
+from tests.support.golden import assert_golden
 
 NAMES = ("a", "b")
 
@@ -57,8 +63,8 @@ class Voter:
         return False
 
 
-def voters():
-    return World.of(program("a", Voter("b", 6)), program("b", Voter("a", 9)))
+def voters(patience=6):
+    return World.of(program("a", Voter("b", patience)), program("b", Voter("a", patience + 3)))
 
 
 def report(prop):
@@ -77,6 +83,18 @@ def test_a_long_run_shows_the_calls_timeouts_and_values_that_matter() -> None:
     assert "vote(term=1)" in text
     assert "vote() to b times out after 0.5 s" in text
     assert "vote() to a times out after 0.5 s" in text
+
+
+def test_the_changes_that_a_property_reads_and_their_causes_rank_first() -> None:
+    prop = single_leader_per_term(voters, term="app.term", leads="app.leads")
+    run = run_of(check(prop.over(voters, patience=1), by=simulated(until=8, runs=1)))
+    lines = []
+    # Without a property that reads values, as for one of the history, any change may be the cause.
+    for known in (run, replace(run, judged=None)):
+        ranked = outline_of(known, prop).ranked
+        lines += textwrap.wrap(f"ranked: {ranked}", 80)
+        lines.append(diagram(known, width=80, shown=set(ranked[:12]), brief=()))
+    assert_golden("cluster", "\n".join(lines))
 
 
 @pytest.mark.slow

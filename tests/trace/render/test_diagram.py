@@ -5,10 +5,8 @@
 
 from __future__ import annotations
 
-import os
 import re
 from itertools import pairwise
-from pathlib import Path
 
 import pytest
 from hypothesis import given, settings
@@ -48,8 +46,7 @@ from happysim.worlds.tables.renumber import renumber
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world_lines import facts_of
 from properties.support.sizes import sized
-
-GOLDEN = Path(__file__).parent / "golden"
+from tests.support.golden import assert_golden
 
 # -- a lock without fencing: its shortest counterexample -------------------------------------------
 
@@ -378,6 +375,12 @@ PICTURES = {
     "everything": lambda: diagram(everything_run(), width=100),
     "everything-ascii": lambda: diagram(everything_run(), width=100, ascii=True),
     "everything-table": lambda: table(everything_run()),
+    "everything-abridged": lambda: diagram(
+        everything_run(), width=60, brief={"log"}, shown={1, 3, 4, 9, 10, 14, 15}, detailed={3}
+    ),
+    "lock-colored": lambda: diagram(
+        lock_run(), title="colors", width=70, color=True, below={0: ["a\tb"], 2: ["one\ntwo"]}
+    ).replace("\x1b", "^"),
     "impatient": lambda: diagram(impatient_run(), width=80),
     "raises": lambda: diagram(raising_run(), width=80),
     "raises-table": lambda: table(raising_run()),
@@ -386,12 +389,7 @@ PICTURES = {
 
 @pytest.mark.parametrize("name", PICTURES)
 def test_a_run_looks_like_its_golden_file(name: str) -> None:
-    # The line at which a handler raises changes with every edit of this file.
-    seen = re.sub(r"line \d+", "line ...", PICTURES[name]()) + "\n"
-    file = GOLDEN / f"{name}.txt"
-    if os.environ.get("GOLDEN") == "write":
-        file.write_text(seen, encoding="utf-8")
-    assert seen == file.read_text(encoding="utf-8")
+    assert_golden(name, PICTURES[name]())
 
 
 # -- every picture ---------------------------------------------------------------------------------

@@ -122,7 +122,6 @@ class Proxy:
         raise RuntimeError("outside of a request")
 
 
-@pytest.mark.slow
 def test_a_proxy_is_not_asked_and_a_crowded_step_keeps_its_end():
     async def count(number):
         shop.sold.append(number)

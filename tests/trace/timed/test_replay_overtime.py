@@ -120,7 +120,6 @@ def test_a_deadline_of_the_user_stays_hard(calm, is_old, monkeypatch):
     assert fails(text)
 
 
-@pytest.mark.slow
 def test_a_shrunk_run_says_how_long_it_waited():
     assert "the run waited" in shrink_in_time(check(node_ends, by=by())).reason
 

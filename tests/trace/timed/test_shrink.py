@@ -114,7 +114,6 @@ def test_progress_is_called_with_each_better_run() -> None:
     assert shrink_in_time(broken, progress=heard.append).schedule == heard[-1]
 
 
-@pytest.mark.slow
 def test_known_limit_a_run_with_a_slow_disk_of_unknown_speed_stays_as_it_is() -> None:
     """No schedule says how long each sync took."""
     broken = found(a_slow_disk_falls_behind)

@@ -133,7 +133,7 @@ def faults_in(broken: Broken) -> list[tuple[str, int | None]]:
     return [(str(each), each.at) for each in broken.schedule or () if each.kind in FAULT_KINDS]
 
 
-@pytest.mark.slow_except("Pause")
+@pytest.mark.slow_except("Pause", "FillDisk")
 @pytest.mark.parametrize(
     "fault",
     [
@@ -167,7 +167,6 @@ def test_random_losses_move_earlier() -> None:
     assert kinds == ["fire", "deliver", "fire", "drop", "fire", "drop", "fire"]
 
 
-@pytest.mark.slow
 def test_two_faults_come_closer_but_leave_room_for_what_must_happen_between(tmp_path: Path) -> None:
     broken = found(silent_once_at_most, randomly(f.Crash("sender"), every=40, lasting=20))
     small = shrunk(broken)
@@ -190,7 +189,6 @@ def test_a_scheduled_fault_keeps_its_times() -> None:
     assert [each.at for each in small.course.ends] == [34_500_000_000]
 
 
-@pytest.mark.slow
 def test_a_random_fault_moves_up_to_a_scheduled_one() -> None:
     faults = at(3.5, f.Pause("sender"), lasting=4), randomly(f.Crash("sender"), every=60, lasting=9)
     broken = found(silent_once_at_most, *faults, seed=2)
@@ -212,7 +210,6 @@ def test_a_user_defined_fault_stays_inside_its_window() -> None:
     assert (faults_in(small)[0][1] or 0) > 30 * SECOND
 
 
-@pytest.mark.slow
 def test_a_fault_at_work_still_follows_a_step() -> None:
     broken = found(never_silent, randomly(f.Pause("sender"), every=60, lasting=9, at_work=True))
     schedule = shrunk(broken).schedule or ()
