@@ -8,6 +8,7 @@ import pytest
 
 from happysim import Holds, ScenarioError, Unknown, bfs, uniform
 from happysim.cluster.errors import ClusterError
+from happysim.cluster.job_pool import Interrupted
 from happysim.cluster.worker import PATIENCE
 from happysim.runner import long_check, running_jobs
 from happysim.runner.long_check import LongCheck, progress_text, seconds_of
@@ -279,3 +280,22 @@ def test_a_search_that_is_proved_or_fails_meanwhile_gets_no_jobs(pool):
     queue[0].report, queue[1].error = report_of(Holds(A)), ValueError()
     running.finish(is_interrupted=False)
     assert (pool.jobs, [series.report[A].holds for series in running.series]) == ([], [True])
+
+
+def test_the_jobs_that_had_ended_before_ctrl_c_count(pool):
+    series, interrupt = undecided(A), Interrupted.__new__(Interrupted)
+    interrupt.results = [(Job(series.search, 1, 4), result_of(violation(A)))]
+
+    def interrupted(jobs, wait):
+        yield next(jobs), result_of(Unknown(A))
+        raise interrupt
+
+    pool.results_and_pauses, long = interrupted, LongCheck(inf, 1)
+    assert (run(long, [series], pool), long.is_interrupted) == (["a1", "a4!"], True)
+
+
+def test_no_running_job_is_awaited_once_all_searches_are_decided(pool):
+    results = pool.results_and_pauses
+    pool.results_and_pauses = lambda jobs, wait: results([next(jobs), next(jobs)], wait)
+    pool.results = {"a1": result_of(violation(A))}
+    assert run(LongCheck(inf, 1), [undecided(A)], pool) == ["a1!"]

@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 
@@ -139,3 +140,31 @@ def test_workers_start_only_if_there_is_enough_to_do(
         True,
     )
     assert (ahead.report(searches[1:], job_of).runs, started) == (1, searches)
+
+
+def test_ctrl_c_stops_the_workers_and_keeps_the_reports_that_they_have_made(monkeypatch):
+    pool, searches = mock.Mock(), [search_of(A), search_of(B)]
+    report, interrupt = report_of(Holds(B)), KeyboardInterrupt()
+
+    def results(jobs, tick):
+        _, second = jobs
+        interrupt.results = [(second, report)]
+        return ended
+
+    ended, pool.results = mock.MagicMock(), results
+    ended.__next__.side_effect = interrupt
+    monkeypatch.setattr(job_pool, "JobPool", mock.Mock(return_value=pool))
+    ahead = SearchesAhead(None, "an executor")
+    ahead.deadline = 7
+    with pytest.raises(KeyboardInterrupt):
+        ahead.report(searches, lambda search: object())
+    ahead.close()
+    ended.close.assert_called_once_with()
+    assert (pool.deadline, pool.warnings is ahead.warnings) == (7, True)
+    assert [*map(ahead.so_far, searches)] == [None, report]
+
+
+def test_each_turn_has_its_own_record_of_errors_if_there_is_one():
+    recording = A.over(replace(A.scenario, errors={"it raised": None}))
+    assert search_of(A).scenario_copy() is A.scenario
+    assert search_of(recording).scenario_copy().errors == {}

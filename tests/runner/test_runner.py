@@ -296,3 +296,29 @@ def test_workers_get_the_later_searches_that_suit_them(monkeypatch):
         f"on a worker, {done} of 4 searches done, 2 s" for done in (1, 3, 4)
     ]
     assert rig.queue[0].report.warnings == ("a worker was lost",)
+
+
+def test_after_ctrl_c_a_report_that_a_worker_has_made_in_advance_counts(monkeypatch):
+    ahead = mock.Mock()
+    monkeypatch.setattr(runner, "SearchesAhead", lambda workers, executor: ahead)
+    rig = Rig(monkeypatch)
+    report = report_of(violation(rig.properties[1]))
+    rig.observer.is_interrupted, ahead.so_far.side_effect = True, [None, report]
+    assert (rig.run(), [queued.report for queued in rig.queue]) == ([], [None, report])
+    rig.runner.close()
+    ahead.close.assert_called_once_with()
+
+
+def test_in_a_long_check_a_worker_gets_its_deadline_but_no_search_with_a_known_violation(
+    monkeypatch,
+):
+    ahead = mock.Mock(warnings=[], report=mock.Mock(return_value=None))
+    monkeypatch.setattr(runner, "SearchesAhead", lambda workers, executor: ahead)
+    rig = Rig(monkeypatch, seconds=60)
+    known, other = rig.properties
+    rig.queue[0] = QueuedSearch(search_of(known, other))
+    rig.observer.suits_workers.return_value = True
+    rig.observer.known_violations.side_effect = [{known: violation(known)}, {}]
+    rig.run()
+    assert [call.args[0] for call in ahead.report.call_args_list] == [rig.queue[1:]]
+    assert ahead.deadline == 160

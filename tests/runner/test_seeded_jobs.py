@@ -250,3 +250,20 @@ IDLE = Note(NoteKind.VACUOUS, "a and b never ran", detail=Idle(("a", "b"), objec
 def test_a_job_lifts_the_warnings_that_it_refutes_and_adds_a_few(before, of_job, after):
     first = report_of(Unknown(SAFE), warnings=tuple(before))
     assert [*with_job(first, report_of(Unknown(SAFE), **of_job)).warnings] == after
+
+
+def test_the_start_of_each_run_counts_as_work(monkeypatch):
+    job = Job(search_of(SAFE, policy=Sampler(runs=1)), 1, 1)
+    report = report_of(Unknown(SAFE), stopped="runs", steps=1, runs=ENOUGH // 30)
+    parts, _ = parts_of(monkeypatch, job, report)
+    assert len(parts) == 1
+
+
+def test_a_strategy_that_samples_beyond_its_bound_gives_the_jobs_only_that_sample(monkeypatch):
+    class Prover(Seeded):
+        def sample_beyond_bound(self):
+            return Sampler(runs=3)
+
+    job = Job(search_of(SAFE, policy=Prover()), 1, 2)
+    (part,), _ = parts_of(monkeypatch, job, report_of(Unknown(SAFE)))
+    assert part.by == Sampler(part.by.seed, runs=6)

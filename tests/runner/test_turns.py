@@ -244,3 +244,18 @@ def test_a_pause_follows_each_report_of_progress_and_findings_still_arrive():
         mock.call.pause(),
         mock.call.found("a verdict"),
     ]
+
+
+@pytest.mark.parametrize(
+    ("has_yielded", "ended_by", "stopped"),
+    [(True, "budget", "turn"), (False, "budget", "budget"), (True, "memory", "memory")],
+)
+def test_a_budget_ends_only_the_turn_if_the_search_has_yielded(has_yielded, ended_by, stopped):
+    def explore(scenario, *properties, budget, **options):
+        assert (budget.seconds, budget.must_yield, budget.wants_proof) == (3, True, False)
+        budget.has_yielded = has_yielded
+        return report(ended_by)
+
+    search = replace(search_of(invariant()), budget=3)
+    with mock.patch.object(turns, "explore", explore):
+        assert take_turn(search, TurnLimits(must_yield=True)).stopped == stopped

@@ -108,3 +108,20 @@ def test_a_property_that_a_function_declares_and_drops_warns():
 def test_a_complete_property_may_be_dropped(recwarn):
     no_deadlock(lamp, done=lambda world: world["a"].lit)
     assert not [each for each in recwarn if "`@` missing" in str(each.message)]
+
+
+def test_a_violation_that_is_used_does_not_warn(recwarn):
+    def kept_in_locals():
+        verdict = check(_dark)
+        return locals()
+
+    verdict = check(_dark)
+    is_broken = check(_dark).broken
+    assert (verdict.broken, is_broken, kept_in_locals()["verdict"].broken) == (True, True, True)
+    assert not recwarn
+
+
+def test_a_dropped_violation_warns_if_the_arguments_are_unpacked():
+    arguments = [_dark]
+    with pytest.warns(UserWarning, match="is violated"):
+        check(*arguments)

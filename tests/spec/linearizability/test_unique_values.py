@@ -58,3 +58,14 @@ def test_it_gives_a_valid_order_or_a_few_calls_that_have_none() -> None:
             assert result == expected, timed
             assert all(later[3] is None or later[3] >= begin for later in order[at:]), timed
     assert min(sizes[size] for size in range(5)) > 3, sizes
+
+
+def test_a_slow_read_of_a_value_does_not_hide_a_stale_one() -> None:
+    timed = [
+        ("a", Write(1), 0, 1, None),
+        ("a", Write(2), 3, 4, None),
+        ("a", Read(), 6, 7, 1),
+        ("slow", Read(), 2, 20, 1),
+    ]
+    calls = numbered(History.timed(timed).events, Register(0), None, range(4)).calls
+    assert unique_values(calls) == ([0, 2, 1], [])

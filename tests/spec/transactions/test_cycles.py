@@ -13,6 +13,7 @@ from happysim import Transaction, isolation
 from happysim.spec.transactions.cycles import CycleFinder, Times
 from happysim.spec.transactions.dependencies import ON, REAL, RW, WR, WW, kind_of, redirected
 from tests.spec.transactions import brute_force
+from tests.spec.transactions.histories import transactions
 
 Edge = tuple[int, int, int]  # source, target, kind
 
@@ -126,3 +127,24 @@ def test_all_orders_of_blind_writes_are_tried_however_bad_the_guess(
         assert (found.holds, found.broken) == (expected, not expected), history
         verdicts[expected] += 1
     assert min(verdicts[True], verdicts[False]) > 5
+
+
+@pytest.mark.parametrize("level", ["strict serializable", "strong snapshot isolation"])
+@pytest.mark.parametrize("stale", [1, 2, 3])
+def test_real_time_orders_blind_writes_without_trying_any_order(level: str, stale: int) -> None:
+    writes = [Transaction("a", [("w", "x", at)], 2 * at, 2 * at + 1) for at in range(1, 5)]
+    found = isolation([*writes, Transaction("b", [("r", "x", stale)], 20, 21)], level, budget=0)
+    assert found.broken
+
+
+@pytest.mark.parametrize(
+    ("texts", "level"),
+    [
+        (["w x 1", "w x 2", "w x 3"], "serializable"),
+        (["w x 1", "w x 2", "r x = 1"], "read committed"),
+        (["w x 1", "r x = 1; w x 2", "r x = 2; w x 3"], "snapshot isolation"),
+        (["r x = 2; w x 3", "r x = 1; w x 2", "w x 1"], "serializable"),
+    ],
+)
+def test_no_order_is_tried_if_none_matters_or_the_reads_fix_it(texts, level) -> None:
+    assert isolation(transactions(*texts), level, budget=0).holds

@@ -90,3 +90,15 @@ def test_a_limit_ends_the_guess() -> None:
     seen = Observed(checked(transactions("w x 1")), Limits())
     with pytest.raises(LimitReached):
         guessed_positions(seen, Limits(seconds=0))
+
+
+def test_a_dead_end_that_no_other_order_avoids_keeps_the_first_order_that_led_to_it() -> None:
+    free = [f"w {key} 1" for key in "abc"]
+    cycle = ["w x 1; r y = 1", "w y 1; r x = 1"]
+    assert guess(transactions(*free, *cycle, "w z 1; r y = 1")) == [0, 1, 2, 3, 4, 5]
+
+
+def test_a_dead_end_that_uses_up_the_tries_is_undone_before_the_first_order_is_restored() -> None:
+    free = [f"w {key} 1" for key in "abcdefg"]
+    cycle = ["w x 1; r y = 1", "w y 1; r x = 1"]
+    assert guess(transactions(*free, *cycle)) == [*range(9)]
