@@ -26,6 +26,7 @@ def run(code: str) -> str:
 LOADED = "\nimport sys; print(*sys.modules)"
 
 
+@pytest.mark.slow
 def test_the_pytest_plugin_imports_almost_nothing() -> None:
     loaded = {*run(f"import happysim.front.pytest_plugin{LOADED}").split()}
     assert {name for name in loaded if name.startswith("happysim")} == {
@@ -120,6 +121,7 @@ def test_a_replay_logs_clock_readings_before_programs_are_imported(tmp_path: Pat
     run(f"{start}; import pytest; assert pytest.main(['traces']) == 1")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "code",
     [

@@ -298,6 +298,7 @@ def test_every_reason_is_about_an_existing_mutant_and_admits_no_harm() -> None:
             assert why.startswith(("Equivalent: ", "Harmless: ")), "write a property for it"
 
 
+@pytest.mark.slow
 def test_every_planted_bug_can_be_applied() -> None:
     for file, listed in listed_bugs(mutation.LISTED_BUGS, ROOT).items():
         source = (ROOT / file).read_text()

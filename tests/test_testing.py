@@ -61,6 +61,7 @@ def test_a_violation_is_drawn_and_saved(project: Project, model: ModuleType) -> 
     assert "as recorded" in project.run("replay", ".happysim").flat
 
 
+@pytest.mark.slow
 def test_a_property_without_a_name_is_drawn_but_not_saved(model: ModuleType) -> None:
     with pytest.raises(AssertionError, match=r"(?s)act go.*not saved"):
         verify(model.below(1))

@@ -47,6 +47,7 @@ def on_worker(job):
         return shipment.job()
 
 
+@pytest.mark.slow_except("deleted")
 @pytest.mark.parametrize("edit", EDITS)
 def test_an_edit_after_the_start_of_a_check_is_not_sent(dice, tmp_path, edit):
     def sides_and_source():
@@ -62,12 +63,14 @@ def test_an_edit_after_the_start_of_a_check_is_not_sent(dice, tmp_path, edit):
     assert "randrange(SIDES)" in source
 
 
+@pytest.mark.slow
 def test_a_module_that_the_scenario_imports_is_kept_too(dice, tmp_path):
     explore(dice.late_table, max_worlds=1)
     (tmp_path / "edited_rules.py").write_text("SIDES = 6")
     assert on_worker(dice.sides) == 20
 
 
+@pytest.mark.slow
 def test_a_reloaded_module_is_sent_as_it_is_now(dice, tmp_path):
     explore(dice.late_table, max_worlds=1)
     (tmp_path / "edited_rules.py").write_text("SIDES = 6")

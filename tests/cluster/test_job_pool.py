@@ -56,6 +56,7 @@ def die_unless(path):
     return "second try"
 
 
+@pytest.mark.slow
 def test_a_worker_that_dies_costs_only_time(tmp_path):
     jobs = partial(die_unless, tmp_path / "tried"), partial(os._exit, 1), lambda: 3
     assert results_of(*jobs) == ["second try", DIED, 3]
@@ -88,6 +89,7 @@ def test_a_process_that_cannot_fork_keeps_its_jobs(monkeypatch):
     assert results_of(os.getpid, os.getpid) == [None, None]
 
 
+@pytest.mark.slow
 def test_threads_of_this_process_run_no_job():
     pytest.importorskip("cloudpickle")
     with ThreadPoolExecutor(1) as threads:

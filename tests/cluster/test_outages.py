@@ -81,6 +81,7 @@ def never_negative(world):
     return world["d0"].at > -(10**9)
 
 
+@pytest.mark.slow_except("shut_down")
 @pytest.mark.parametrize(
     ("make", "problem"),
     [(Failing, Problem.NO_TASK), (shut_down, Problem.BROKEN), (breaking, Problem.BROKEN)],
@@ -94,6 +95,7 @@ def test_this_process_makes_the_runs_that_an_executor_does_not(make, problem):
     assert not has_warning(here.notes, problem)
 
 
+@pytest.mark.slow
 def test_a_search_ends_at_its_limit_if_the_executor_stops_answering():
     report = explore(dials, never_negative, by=guided(executor=Failing(good=1)), seconds=1)
     assert report.stopped == "seconds"
@@ -141,6 +143,7 @@ def results_of(executor, *jobs, **options):
     return results, " ".join(pool.warnings)
 
 
+@pytest.mark.slow_except("Failing")
 @needs_fork
 @pytest.mark.parametrize(
     ("make", "problem"),
@@ -157,6 +160,7 @@ def test_only_a_job_that_kills_local_workers_has_died(make, problem):
     assert problem.value in warnings
 
 
+@pytest.mark.slow
 @needs_fork
 def test_a_late_job_is_repeated_here_and_the_executor_gets_no_more():
     executor = Failing(good=1)
@@ -185,6 +189,7 @@ def test_an_executor_is_used_again_when_it_is_back(monkeypatch):
     assert last is None  # An executor in this process leaves each job to the caller.
 
 
+@pytest.mark.slow
 @needs_fork
 def test_a_repeated_job_ends_by_the_deadline():
     (seconds,), _ = results_of(breaking(), Timed(1000), deadline=time.perf_counter() + 20)

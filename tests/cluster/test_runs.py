@@ -76,6 +76,7 @@ def test_a_worker_runs_the_current_code_without_having_its_file(pool, load):
     assert [each[2][:6] for each in found] == ["Broken", "Unknow"]
 
 
+@pytest.mark.slow
 def test_a_failure_is_reported_while_the_runs_continue(load):
     class Listener(list):
         def __call__(self, so_far):

@@ -64,7 +64,7 @@ def two_commit(world):
     return sum(each.state == "committed" for each in world.nodes()) == 3
 
 
-@pytest.mark.slow_except("<lambda>")
+@pytest.mark.slow
 @pytest.mark.parametrize("max_worlds", [None, 100][:: sized(2, 1)])
 @pytest.mark.parametrize(
     "within",

@@ -54,6 +54,7 @@ def test_a_small_suite_starts_no_worker(forks, monkeypatch):
     assert not forks
 
 
+@pytest.mark.slow
 def test_the_first_violation_in_order_wins(forks, large):
     members = suite(10**6, 5, 2)
     alone = check(members, workers=1)

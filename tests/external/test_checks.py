@@ -56,6 +56,7 @@ def test_a_random_run_is_shrunk() -> None:
     assert len(shrink(found).schedule) == 5 <= len(found.schedule)
 
 
+@pytest.mark.slow
 def test_a_verdict_says_that_it_rests_on_keys() -> None:
     verdict = check(always(alone, arguments=("bell", 3, "whole"))(lambda world: True))
     assert str(verdict) == "Holds (exhaustive, assuming that the audited state keys are complete)"
@@ -96,7 +97,7 @@ def test_an_interrupted_audit_does_not_hold(monkeypatch: pytest.MonkeyPatch) -> 
     assert str(verdict) == "Unknown (interrupted during the audit of external nodes)"
 
 
-@pytest.mark.slow_except("clock")
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("source", "by"),
     [("clock", bfs()), ("process", bfs()), ("process", simulated())][:: sized(2, 1)],
@@ -106,6 +107,7 @@ def test_a_nondeterministic_child_is_rejected(source: str, by: Any) -> None:
         check(is_quiet.over(alone, arguments=("unsteady", source)), by=by)
 
 
+@pytest.mark.slow
 def test_each_answer_to_a_choice_is_a_step_and_a_failed_assertion_is_a_violation() -> None:
     totals = [world["n"].view["total"] for _, world in alone().steps()]
     assert totals == [11, 21, 12, 22, 23]
@@ -144,7 +146,7 @@ def test_fairness_rules_name_the_timers_of_the_child() -> None:
     assert (list(map(str, verdict.schedule)), verdict.cycle) == (["fire n idle"], 1)
 
 
-@pytest.mark.slow_except("durable")
+@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "holds"), [("durable", True), ("volatile", False)])
 def test_scripts_call_an_external_node(kind: str, holds: bool) -> None:
     def client() -> Any:
@@ -197,6 +199,7 @@ def test_python_nodes_exchange_json_values_with_it() -> None:
     assert world["asker"].got == {"got": {"a": "é", "b": [1.5, None]}}
 
 
+@pytest.mark.slow
 def test_the_initial_states_of_a_scenario_share_a_node() -> None:
     def two() -> dict[str, World]:
         bells = [alone(("bell", 3, "whole")) for _ in range(2)]

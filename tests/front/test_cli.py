@@ -44,6 +44,7 @@ def agrees_with_golden(name: str, text: str) -> None:
 # -- the first minute ----------------------------------------------------------------------------
 
 
+@pytest.mark.slow_except("0", "replay.txt")
 @pytest.mark.parametrize(
     ("name", "command", "code"),
     [
@@ -75,6 +76,7 @@ def test_a_saved_trace_is_in_its_golden_file(lock: Project) -> None:
     agrees_with_golden("trace.txt", lock.trace().read_text())
 
 
+@pytest.mark.slow
 def test_a_replay_of_a_fixed_bug_says_what_has_changed_if_asked(lock: Project) -> None:
     trace = lock.trace()
     lock.edit("properties/lock.py", ("not self.fenced or ", ""))
@@ -117,6 +119,7 @@ def test_the_exit_code_says_how_it_went(
     assert project.run("check", "p.py", *options).code == code
 
 
+@pytest.mark.slow
 def test_replay_distinguishes_broken_from_fixed_and_witness_from_counterexample(
     project: Project,
 ) -> None:
@@ -378,6 +381,7 @@ def test_one_file_that_cannot_be_imported_does_not_hide_the_others(project: Proj
     assert "happysim: properties/wrong.py: cannot be imported: SyntaxError: " in said.err
 
 
+@pytest.mark.slow
 def test_a_liveness_property_is_searched_beside_the_others(project: Project) -> None:
     again = "\n@eventually(counting)\ndef never(world):\n    return False\n"
     project.count("p.py", f"from happysim import eventually\n{HOLDS}{again}")
@@ -424,6 +428,7 @@ def test_an_allowed_unknown_is_not_reported_to_hold(project: Project) -> None:
     assert "\n1 passed, 0 failed, 1 inconclusive (1 allowed)\n" in said.out
 
 
+@pytest.mark.slow
 def test_a_random_counterexample_is_shrunk_and_shows_its_original_length(lock: Project) -> None:
     said = lock.run("check", "properties/lock.py::unfenced", "--by", "uniform", "--seed", "3")
     found = re.search(r"unfenced: violated in (\d+) steps; shrinking.*: Broken \(in 7 ", said.flat)
@@ -590,6 +595,7 @@ def test_ctrl_c_while_shrinking_keeps_the_smallest_so_far(
     assert "8 steps before, 7 now; saved: lock/" in said.out
 
 
+@pytest.mark.slow
 def test_ctrl_c_while_shrinking_in_a_check_loses_no_counterexample(
     lock: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -657,6 +663,7 @@ def test_a_scenario_that_exits_does_not_pass(project: Project) -> None:
     assert "SystemExit" in said.err
 
 
+@pytest.mark.slow_except("by0")
 @pytest.mark.parametrize("by", [(), ("--by", "bfs")])
 def test_one_worker_fits_a_policy_without_workers(project: Project, by: tuple[str, ...]) -> None:
     source = "from happysim import bfs\nfine = always(bounded(by=bfs())(counting))(lambda w: True)"

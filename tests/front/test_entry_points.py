@@ -143,7 +143,7 @@ def test_the_library(ballot):
             assert not check(claims.one_leader, by=by).holds, name
 
 
-@pytest.mark.slow_except("src-")
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("ballot", "by"), [*zip(cycle(LAYOUTS), ["", *BUILT_IN])][:: sized(5, 1)], indirect=["ballot"]
 )

@@ -40,6 +40,7 @@ def positive(world):
 """
 
 
+@pytest.mark.slow_except("sim")
 @pytest.mark.parametrize(
     "by",
     [guided(runs=50, workers=1), simulated(runs=5, until=20, workers=1)],

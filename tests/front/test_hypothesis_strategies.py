@@ -67,6 +67,7 @@ def adding(adders: int = 2, times: int = 1) -> World:
     return World.of(Total("total"), *(Adder(f"a{number}", times) for number in range(adders)))
 
 
+@pytest.mark.slow
 @settings(DRAWN, max_examples=50)
 @given(runs(adding, steps=6, adders=st.integers(1, 3)))
 def test_a_drawn_run_is_one_of_the_scenario(run: Run) -> None:
@@ -90,6 +91,7 @@ def test_every_run_is_drawn() -> None:
     assert {run for run in met if len(run) == 2} == wanted
 
 
+@pytest.mark.slow
 def test_a_run_is_shrunk_to_what_matters() -> None:
     def loses(run: Run) -> bool:
         return run.world.is_quiescent and run.world["total"].sum < 2

@@ -26,7 +26,7 @@ CASES = {
 }
 
 
-@pytest.mark.slow_except("timed")
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CASES)
 def test_the_command_saves_both_and_each_replays(project, name):
     world, by = CASES[name]
@@ -71,6 +71,7 @@ def low(world):
 FIX_OF_SLIP, FIX_OF_COUNT = ('raise KeyError("the slip")', "return"), ("count < 5", "count < 2")
 
 
+@pytest.mark.slow_except("slip")
 @pytest.mark.parametrize(
     ("fixes", "code"), [([FIX_OF_SLIP], 1), ([FIX_OF_SLIP, FIX_OF_COUNT], 0)], ids=["slip", "both"]
 )
@@ -83,6 +84,7 @@ def test_the_trace_through_an_exception_passes_only_once_its_own_bug_is_fixed(pr
     assert project.run("replay", str(path)).code == code
 
 
+@pytest.mark.slow
 def test_verify_shows_both(project):
     _, message = verify_alone([always(nodes, timed=True)(below_three)], {})
     assert "below_three: Broken" in message

@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
+import pytest
+
 from tests.test_docs import ROOT, links_of, python
 
 DOCS = ROOT / "docs"
@@ -16,6 +18,7 @@ def test_the_readme_links_to_a_dozen_pages_at_most() -> None:
     assert len(pages) <= 12, "list a new page in docs/index.md instead"
 
 
+@pytest.mark.slow
 def test_the_picture_shows_the_counterexample_that_the_tutorial_gives_today(tmp_path: Path) -> None:
     code, output = python(tmp_path, [str(DOCS / "picture.py"), "drawn.svg"])
     assert code == 0, output

@@ -225,7 +225,7 @@ FAULTS = [
 ]
 
 
-@pytest.mark.slow_except("faults0")
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("faults", "kind"), combinations(FAULTS, sized([RandomPeer, Ring, Busy], [*STYLES, Busy]))
 )

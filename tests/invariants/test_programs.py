@@ -78,7 +78,7 @@ STRATEGIES = sized([bfs()], [bfs(), SIMULATED])
 SAMPLING = sized([], [uniform(1, 3), guided(1, runs=3, workers=1)])
 
 
-@pytest.mark.slow_except("Bfs")
+@pytest.mark.slow
 @pytest.mark.parametrize("has_node", [False, True][:: sized(2, 1)])
 @pytest.mark.parametrize("by", [bfs(), SIMULATED, *SAMPLING], ids=repr)
 def test_two_programs_that_lead_one_after_the_other_need_different_terms(by, has_node):

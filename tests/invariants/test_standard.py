@@ -143,7 +143,7 @@ def test_ordered_dicts_that_differ_only_in_order_are_shown_whole():
     assert re.fullmatch("a ends with .*'k'.*'l'.*, but b with .*'l'.*'k'.*", verdict.reason)
 
 
-@pytest.mark.slow_except("guided")
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "by", [guided(runs=30), simulated(runs=1, until=30)], ids=["guided", "sim"]
 )

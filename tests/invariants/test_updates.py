@@ -243,7 +243,7 @@ GOSSIP = {
 }
 
 
-@pytest.mark.slow_except("ring")
+@pytest.mark.slow
 @pytest.mark.parametrize(("style", "faults"), combinations(GOSSIP, FAULTS))
 def test_correct_gossip_is_not_accused(style, faults):
     kind, updates = GOSSIP[style]
@@ -286,6 +286,7 @@ class Resending(Eager):
         host.broadcast(State(self.entry))
 
 
+@pytest.mark.slow_except("0")
 @pytest.mark.parametrize("restarts", [0, 1])
 def test_a_node_that_is_down_is_given_up_only_if_it_cannot_restart(restarts):
     def world():
@@ -321,6 +322,7 @@ def test_there_is_no_warning_if_it_could_have_failed(strategy):
     assert not vacuity(check(agree(None, writes=1), **STRATEGIES[strategy]))
 
 
+@pytest.mark.slow
 def test_a_search_that_cannot_check_it_says_that_instead(tmp_path):
     verdict = check(agree(), by=bfs(checkpoint=tmp_path / "saved"), max_worlds=50)
     assert [note.kind for note in verdict.notes if note.fails_strict] == [NoteKind.UNEXPLORED]
@@ -375,6 +377,7 @@ def programs():
     return World.of(*(program(name, App()) for name in "ab"))
 
 
+@pytest.mark.slow
 def test_programs_do_not_take_updates():
     with pytest.raises(ScenarioError, match="does not work with programs"):
         check(converges(programs, value="app.entry", updates="run"), max_worlds=20)

@@ -456,6 +456,7 @@ def protocol(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Callab
     sys.modules.pop("counting_up", None)
 
 
+@pytest.mark.slow
 def test_a_changed_handler_is_rejected_by_name(
     protocol: Callable[[str], Path],
     capsys: pytest.CaptureFixture[str],
@@ -472,6 +473,7 @@ def test_a_changed_handler_is_rejected_by_name(
     assert "a behaves differently than when" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_the_command_line_resumes_from_a_checkpoint(
     protocol: Callable[[str], Path], capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -481,6 +483,7 @@ def test_the_command_line_resumes_from_a_checkpoint(
     assert f"{41**3:,}" in capsys.readouterr().out
 
 
+@pytest.mark.slow_except("written")
 @pytest.mark.parametrize("slow", ["head", "written"])
 @pytest.mark.usefixtures("_same_code")
 def test_the_time_limit_does_not_interrupt_a_slow_checkpoint(slow, tmp_path, monkeypatch) -> None:
@@ -510,6 +513,7 @@ async def arrivals():
     return order
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("_same_code")
 def test_a_search_of_a_program_resumes_to_the_same_states(tmp_path: Path) -> None:
     file = tmp_path / "c"

@@ -165,6 +165,7 @@ def some_runs() -> st.SearchStrategy[Policy]:
     return st.one_of(st.builds(uniform, seeds, few, steps), *deep)
 
 
+@pytest.mark.slow
 def test_random_runs_are_the_same_choice_by_choice(monkeypatch: pytest.MonkeyPatch) -> None:
     @drawn(sized(6, 70))
     @given(cases(), some_options(), some_runs())
@@ -316,6 +317,7 @@ def test_the_built_kernel_is_of_this_version() -> None:
     assert kernel_named("native").CONTRACT == contract.VERSION
 
 
+@pytest.mark.slow
 @settings(max_examples=sized(5, 20), suppress_health_check=list(HealthCheck))
 @given(cases(), st.booleans(), st.none() | st.integers(1, 9))
 def test_both_kernels_leave_out_the_same_dead_messages(

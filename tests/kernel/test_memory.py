@@ -33,6 +33,7 @@ def policies(memory: Memory) -> list[Policy]:
     return [bfs(memory), dfs(memory)]
 
 
+@pytest.mark.slow
 @needs_native
 @pytest.mark.parametrize("memory", [*FINGERPRINTS][:: sized(2, 1)])
 def test_the_counts_are_the_same(native: None, memory: Memory) -> None:

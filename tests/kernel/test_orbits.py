@@ -130,6 +130,7 @@ def test_a_search_from_an_asymmetric_state_reaches_the_same_depth() -> None:
     assert reduced.worlds < full.worlds
 
 
+@pytest.mark.slow_except("native")
 def test_a_counterexample_is_found_shrunk_and_replayed_under_symmetry() -> None:
     def commit(managers: int = 4) -> World:
         return two_phase_commit(managers)

@@ -146,7 +146,7 @@ QUICK = [each for each in SEARCHES if each != "symmetric"]
 SYMMETRIC = pytest.param("symmetric", marks=pytest.mark.slow)
 
 
-@pytest.mark.slow_except("bounded")
+@pytest.mark.slow
 @pytest.mark.parametrize("search", [*QUICK, SYMMETRIC][:: sized(8, 1)])
 def test_any_number_of_threads_matches_the_reference_kernel(search):
     planned, judged = SEARCHES[search]

@@ -121,6 +121,7 @@ def test_a_handler_that_raises_on_a_thread_is_a_violation(
     assert len(reports) == len(threads)
 
 
+@pytest.mark.slow
 @needs_native
 @pytest.mark.parametrize(
     "how",

@@ -210,6 +210,7 @@ def test_a_fairness_rule_can_name_a_choice() -> None:
     assert check(eventually(dreaming, fair=rule)(lambda world: world["b"].values != [])).holds
 
 
+@pytest.mark.slow
 def test_simulations_draw_every_option() -> None:
     runs = [simulate(lambda: logs(1), seed=seed, until=1, trace=True) for seed in range(60)]
     assert {written(run.world) for run in runs} == outcomes_of(1)

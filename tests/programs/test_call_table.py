@@ -135,6 +135,7 @@ SYNCS = {
 }
 
 
+@pytest.mark.slow_except("RWF_DSYNC")
 @pytest.mark.parametrize("how", SYNCS)
 def test_only_a_synced_write_survives_a_crash(how, tmp_path):
     if how.isupper() and not hasattr(os, how):
@@ -187,6 +188,7 @@ def counts(lock):
     return total[0]
 
 
+@pytest.mark.slow
 def test_an_older_lock_excludes_threads_and_each_run_has_its_own():
     lock, event = multiprocessing.Lock(), multiprocessing.Event()
 

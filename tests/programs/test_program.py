@@ -230,6 +230,7 @@ async def two_jobs():
     assert done == ["a", "b"], done
 
 
+@pytest.mark.slow
 def test_jobs_in_threads_end_in_any_order() -> None:
     assert isinstance(judged(two_jobs), Broken)
 
@@ -506,6 +507,7 @@ async def borrows(is_careful):
     assert free == 1
 
 
+@pytest.mark.slow
 def test_a_task_is_cancelled_at_each_await_by_budget() -> None:
     assert judged(borrows, False).holds
     assert "request is cancelled in sleep()" in str(judged(borrows, False, cancels=1).schedule)

@@ -33,7 +33,7 @@ def test_every_bug_has_a_length() -> None:
     assert listed(flexible_paxos) == list(STEPS), ADD_LENGTH
 
 
-@pytest.mark.slow_except("chosen_is_not_found")
+@pytest.mark.slow
 @pytest.mark.parametrize("bug", [*STEPS][:: sized(10, 1)], ids=name_of)
 def test_the_bug_is_caught_and_shrinks(bug: Property) -> None:
     found = steps(counterexample(bug))

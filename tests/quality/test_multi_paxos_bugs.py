@@ -73,7 +73,7 @@ def test_the_bug_is_caught_and_shrinks(bug: Property) -> None:
     assert len(found) <= STEPS[bug], found
 
 
-@pytest.mark.slow_except("leader_deposes_itself")
+@pytest.mark.slow
 @pytest.mark.parametrize("bug", [*KEPT][:: sized(3, 1)], ids=name_of)
 def test_the_variant_has_no_other_bug(bug: Property) -> None:
     assert_keeps(bug, KEPT[bug])

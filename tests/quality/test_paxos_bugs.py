@@ -39,7 +39,7 @@ def test_every_bug_has_a_length() -> None:
     assert listed(paxos) == list(STEPS), ADD_LENGTH
 
 
-@pytest.mark.slow_except("two_values_in_a_ballot")
+@pytest.mark.slow
 @pytest.mark.parametrize("bug", [*STEPS][:: sized(12, 1)], ids=name_of)
 def test_the_bug_is_caught_and_shrinks(bug: Property) -> None:
     found = steps(counterexample(bug))

@@ -132,6 +132,7 @@ asyncio.run(main())
 """
 
 
+@pytest.mark.slow
 @really
 async def test_acknowledged_writes_survive_a_kill(tmp_path):
     server = await asyncio.create_subprocess_exec(

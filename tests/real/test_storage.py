@@ -162,7 +162,7 @@ def test_a_start_without_room_is_not_damage_and_loses_nothing(age, room, crashed
     assert read(folder) == expected
 
 
-@pytest.mark.slow_except("True")
+@pytest.mark.slow
 @pytest.mark.parametrize("is_new", [True, False])
 def test_a_kill_at_any_line_of_a_start_a_migration_or_a_write_is_harmless(is_new, tmp_path):
     """A killed process leaves the files as they are, so a copy stands for each kill."""

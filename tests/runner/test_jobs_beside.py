@@ -87,6 +87,7 @@ def long_check(going_on, events, **options):
     return runner, queue[1].report[properties[1]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "going_on",
     [

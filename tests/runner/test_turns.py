@@ -56,6 +56,7 @@ class Clock(Node):
         self.ticks += 1
 
 
+@pytest.mark.slow
 def test_a_policy_gets_turns_by_declaring_that_it_can_pause() -> None:
     prop = always(lambda: World.of(Clock("c")))(lambda world: True)
 
@@ -88,6 +89,7 @@ def test_a_turn_shortens_only_a_search_that_will_have_another(policy, own, turn,
     assert [call.kwargs["seconds"] for call in explore.call_args_list] == [given]
 
 
+@pytest.mark.slow
 def test_simulated_runs_go_on_after_a_violation_instead_of_starting_over(monkeypatch):
     class Die(Node):
         face: int = 0

@@ -51,6 +51,7 @@ def in_scenario() -> World:
     return spin()
 
 
+@pytest.mark.slow_except("property")
 @pytest.mark.parametrize(
     ("asked", "call"),
     [
@@ -71,6 +72,7 @@ def test_a_call_that_never_returns_ends_the_search(asked: Any, call: str) -> Non
     assert all(verdict.unknown for verdict in report.verdicts.values())
 
 
+@pytest.mark.slow
 def test_the_limit_on_calls_holds_on_workers() -> None:
     def limits_on_worker(number: int) -> watchdog.Limits:
         return watchdog.budget_left()
@@ -79,6 +81,7 @@ def test_the_limit_on_calls_holds_on_workers() -> None:
         assert {each.call_seconds for each in made} == {600.0}
 
 
+@pytest.mark.slow
 def test_a_worker_reports_the_call_that_never_returns() -> None:
     watch = Watchdog(None, None, 0.1)
     with pytest.raises(OutOfBudget), watch, interruptible(), results(spin, 4, 2) as made:

@@ -114,7 +114,7 @@ MISUSES = [
 ]
 
 
-@pytest.mark.slow_except("Bfs")
+@pytest.mark.slow
 @pytest.mark.parametrize("by", [bfs(), simulated(1, 1, workers=1)], ids=repr)
 def test_a_misuse_in_a_handler_is_the_users(by):
     for misuse in MISUSES:

@@ -157,6 +157,7 @@ def test_a_thread_that_shares_data_is_named_and_sees_no_run(run, way) -> None:
     assert "run" not in app.seen
 
 
+@pytest.mark.slow
 def test_so_is_a_thread_that_an_import_starts_during_a_run(tmp_path, monkeypatch) -> None:
     start = "stop = threading.Event()\nthreading.Thread(None, loop, 'older', [stop]).start()"
     (tmp_path / "late_app.py").write_text(f"{HEAD}\ndef work(): seen.extend(items)\n{start}")
@@ -234,6 +235,7 @@ def test_a_thread_with_its_own_data_beside_the_programs_loses_no_update() -> Non
     assert (app.mode, app.service.requests, app.slotted.requests) == ("real", 0, 0)
 
 
+@pytest.mark.slow
 def test_an_import_does_not_rewind_a_thread_to_the_time_of_an_earlier_check(tmp_path, monkeypatch):
     (tmp_path / "late_helper.py").write_text("")
     monkeypatch.syspath_prepend(tmp_path)

@@ -87,7 +87,7 @@ def test_an_installed_library_may_keep_a_cache(package) -> None:
             check(prop)
 
 
-@pytest.mark.slow_except("site")
+@pytest.mark.slow
 def test_coverage_includes_the_helpers_of_a_node(package) -> None:
     helper = "def claim(name):\n    if name == 'z':\n        return True\n    return False"
     prop = b_never_owns(package("covered", registry=helper, nodes=WORKER.format("covered")))

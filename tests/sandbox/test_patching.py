@@ -235,6 +235,7 @@ def test_a_program_may_not_use_the_files_of_pyfakefs(tmp_path: Path) -> None:
     subprocess.run([sys.executable, "faked.py"], cwd=tmp_path, check=True)
 
 
+@pytest.mark.slow_except("time")
 @pytest.mark.parametrize("tool", ["time-machine", "freezegun"])
 def test_a_tool_works_while_a_single_step_has_left_its_patches(tool: str) -> None:
     world = World.of(Counter("a"))
@@ -316,6 +317,7 @@ def test_a_time_that_a_test_reads_before_its_check_is_made_virtual() -> None:
     assert holds(program("p", main))
 
 
+@pytest.mark.slow
 def test_the_clocks_may_be_logged_before_the_engine_is_loaded() -> None:
     code = "from happysim.sandbox.intercept import log_clocks; log_clocks(); import resource"
     assert run_python(code) == ""

@@ -218,6 +218,7 @@ def test_the_users_hooks_apply_during_and_after_a_check(db) -> None:
     assert statements[-1] == INSERT
 
 
+@pytest.mark.slow
 def test_a_handler_cannot_delete_from_an_older_shelf(tmp_path) -> None:
     with shelve.Shelf(dbm.dumb.open(str(tmp_path / "shelf"))) as shelf:
         shelf["key"] = 1

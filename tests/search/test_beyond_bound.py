@@ -80,6 +80,7 @@ def test_a_violation_one_step_beyond_has_one_warning_which_fails_strict_mode() -
     assert note.fails_strict
 
 
+@pytest.mark.slow_except("2")
 @pytest.mark.parametrize("seed", range(3))
 def test_runs_find_what_is_too_deep_for_a_breadth_first_search(seed: int) -> None:
     # Ten counters have 30 million states within 20 steps.
@@ -139,6 +140,7 @@ def test_a_monitor_is_checked() -> None:
     assert note.detail == ("act a add",) * 6
 
 
+@pytest.mark.slow
 def test_a_timed_run_obeys_the_timing() -> None:
     class Ticker(Node):
         count: int = 0
@@ -216,6 +218,7 @@ def at_five(what: Any) -> Property:
     return always(counters, names="a", kind=Odd)(lambda world: world["a"].count >= 0)
 
 
+@pytest.mark.slow
 def test_an_exception_in_a_handler_is_a_warning_that_strict_mode_accepts() -> None:
     (note,) = warnings_on(at_five(lambda node: 1 / 0))
     assert "ZeroDivisionError" in note
@@ -227,6 +230,7 @@ def loops(node: Any) -> None:
         pass
 
 
+@pytest.mark.slow_except("happysim error")
 @pytest.mark.parametrize(
     "what", [loops, lambda node: setattr(node, "count", object())], ids=["hang", "happysim error"]
 )

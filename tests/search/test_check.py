@@ -570,6 +570,7 @@ def test_a_property_that_had_nothing_to_check_is_reported(prop: Property, warnin
     assert warning in check(prop).notes[0]
 
 
+@pytest.mark.slow_except("reference")
 def test_a_search_without_a_budget_ends_before_the_memory_and_says_how_to_bound_it(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -209,6 +209,7 @@ def test_a_search_frees_its_states(subject, kind, name):
     assert alive() <= before
 
 
+@pytest.mark.slow_except("simulated", "timed_programs")
 @one_kernel
 @pytest.mark.parametrize("name", ["guided", "simulated"])
 @pytest.mark.parametrize("kind", ["safety", pytest.param("liveness", marks=pytest.mark.slow)])

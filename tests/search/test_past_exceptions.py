@@ -87,6 +87,7 @@ def test_a_violation_behind_an_exception_is_found_shrunk_and_drawn(name):
     assert "b has counted to three" in show(shrunk)
 
 
+@pytest.mark.slow_except("timed nodes, portfolio")
 @pytest.mark.parametrize("name", ["timed nodes, portfolio", "programs, bfs", "timed programs"])
 def test_the_diagram_names_the_exception_that_its_run_goes_through(name):
     verdict, raised = checked(name, below_three)
@@ -110,6 +111,7 @@ def test_an_invariant_is_not_blamed_for_the_lost_fields_of_a_dead_node(name):
     assert verdict.unknown
 
 
+@pytest.mark.slow_except("programs, bfs", "programs, simulated")
 @pytest.mark.parametrize("name", [each for each in CASES if "programs" in each])
 def test_nor_is_it_blamed_for_those_of_a_dead_program(name):
     def grows(before, after):

@@ -126,7 +126,7 @@ def found(report: Report) -> Any:
     return verdicts, report.worlds, report.steps, report.depth, report.stopped
 
 
-@pytest.mark.slow_except("a handler")
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "old", "new", "said"),
     [
@@ -236,6 +236,7 @@ def test_a_search_starts_over_from_a_checkpoint_that_lacks_crash_points(tmp_path
     assert any("the search started over" in note for note in verdict.notes)
 
 
+@pytest.mark.slow
 def test_a_search_starts_over_from_a_checkpoint_with_the_old_monotonic_clock(tmp_path, monkeypatch):
     file = shutil.copy(CHECKPOINTS / "stamping.checkpoint", tmp_path)
     with monkeypatch.context() as patch:

@@ -166,7 +166,7 @@ def test_lies_are_drawn_in_a_simulation_and_the_run_replays_without_time(seed: i
     assert any(each.choosing.count("'") > 2 for each in run.schedule)
 
 
-@pytest.mark.slow_except("two_values_are_delivered_as_the_source_said")
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("prop", "correct"),
     [

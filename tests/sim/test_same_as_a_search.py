@@ -95,6 +95,7 @@ SAID = {
 }
 
 
+@pytest.mark.slow
 @settings(
     max_examples=sized(6, 30), suppress_health_check=list(HealthCheck), phases=[Phase.generate]
 )

@@ -95,6 +95,7 @@ def timed_steps(simulation: Simulation) -> list[str]:
     return [f"{choice.at} {choice}" for choice in simulation.schedule]
 
 
+@pytest.mark.slow
 @settings(
     max_examples=sized(6, 80),
     suppress_health_check=list(HealthCheck),

@@ -56,6 +56,7 @@ class Nothing(Fault):
         return lambda: None
 
 
+@pytest.mark.slow
 def test_a_replay_also_makes_the_runs_of_earlier_releases():
     def is_violated(by):
         return check(no_seven, by=by).broken

@@ -48,6 +48,7 @@ def outcome_of(workers: int) -> list[Any]:
     return [*steps, verdict.reason, *verdict.notes, str(report[other]), *counts]
 
 
+@pytest.mark.slow
 def test_the_number_of_workers_changes_no_result() -> None:
     alone = outcome_of(1)
     for workers in sized([2], [2, 4]):
@@ -120,6 +121,7 @@ def test_keep_going_reports_the_first_failing_run_of_each_property(workers: int)
         assert verdict.notes[0].startswith("run 0, seed 0")
 
 
+@pytest.mark.slow_except("1")
 @pytest.mark.parametrize("workers", [1, 2])
 def test_an_interrupt_gives_the_verdict_of_the_runs_so_far(workers: int) -> None:
     def interrupt(so_far: Any) -> None:

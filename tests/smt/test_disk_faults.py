@@ -25,7 +25,7 @@ PROPERTIES = [
 ]
 
 
-@pytest.mark.slow_except("a_torn_entry_is_accepted")
+@pytest.mark.slow
 @pytest.mark.parametrize("prop", [*PROPERTIES][:: sized(6, 1)], ids=lambda prop: prop.name)
 def test_solver_and_search_agree_on_disk_faults(prop: Property) -> None:
     proved, searched = check(prop, by=smt()), check(prop, by=bfs())

@@ -152,6 +152,7 @@ def two_tokens(world: World) -> bool:
     return world["lock"].token <= 2
 
 
+@pytest.mark.slow
 def test_fencing_is_proved_and_a_store_without_it_refuted() -> None:
     fenced = lock.the_store_is_written_in_order_of_tokens
     assert check(fenced.over(lock.two_workers), by=smt(), within=two_tokens).holds

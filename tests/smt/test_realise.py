@@ -86,6 +86,7 @@ def keeps(run: Realised, timing: Timing, delays: dict[str, tuple[Any, Any]]) -> 
 ELECTION = {"election": ("0.15", "0.3")}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "timing",
     [
@@ -420,6 +421,7 @@ def test_without_a_solver_or_time_nothing_is_decided(monkeypatch: pytest.MonkeyP
     assert str(said) == "undecided: z3 cannot be loaded; install the package z3-solver"
 
 
+@pytest.mark.slow
 def test_an_interrupted_solve_is_undecided(monkeypatch: pytest.MonkeyPatch) -> None:
     def stopped(*_: object) -> Any:
         raise KeyboardInterrupt

@@ -57,6 +57,7 @@ def happens(made: RealisedTrace, folder: Path, **options: Any) -> None:
     assert replay(kept, ROOT).exact
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "timing"),
     [

@@ -133,6 +133,7 @@ def test_a_portion_is_charged_to_the_whole_budget() -> None:
     assert Effort().portion(1_000).check(pigeons(9), 60) == "the effort limit was reached"
 
 
+@pytest.mark.slow
 @without_interrupt
 def test_a_timeout_is_not_treated_as_an_interrupt() -> None:
     """z3 may call both "canceled"."""

@@ -71,6 +71,7 @@ def is_up(world):
 """
 
 
+@pytest.mark.slow
 def test_an_option_of_pytest_sets_the_seed(pytester: pytest.Pytester) -> None:
     pytester.makepyfile(test_seeded=SEEDED)
     result = pytester.runpytest("-s", "--happysim-seed=77", "-o", "happysim_seed=5")

@@ -115,6 +115,7 @@ class Ticking(own.GCounter):
         self.clock = max(self.clock, other.clock) + 1
 
 
+@pytest.mark.slow
 def test_a_clock_that_ticks_at_each_merge_is_proved():
     suite = suites.state_crdt(Ticking, updates=Ticking.increment, operations=2)
     assert check(suite.without("associative"), by=CrdtSearch(runs=1)).holds

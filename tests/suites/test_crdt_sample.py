@@ -87,6 +87,7 @@ def counter(kind, **arguments):
 three_bits = counter(ThreeBits, replicas=2)
 
 
+@pytest.mark.slow
 def test_a_bug_beyond_the_bound_is_shrunk_to_the_fewest_updates_and_merges():
     found = violations(search(three_bits))
     assert kinds_of(found["strong_eventual_consistency"]) == (4, 1)
@@ -95,6 +96,7 @@ def test_a_bug_beyond_the_bound_is_shrunk_to_the_fewest_updates_and_merges():
     assert all(each.minimal for each in found.values())
 
 
+@pytest.mark.slow
 def test_a_law_is_sampled_alone_too():
     assert kinds_of(check(three_bits.commutative)) == (4, 0)
 
@@ -125,6 +127,7 @@ def test_beyond_the_users_own_bound_a_find_is_a_warning():
     assert not warning.fails_strict
 
 
+@pytest.mark.slow
 def test_further_replicas_are_tried_unless_the_user_gave_their_number():
     verdict = check(counter(Crowded).strong_eventual_consistency, max_worlds=10)
     assert kinds_of(verdict)[0] == 4
@@ -166,6 +169,7 @@ class Appending(own.GCounter):
         return set(self.log)
 
 
+@pytest.mark.slow_except("Appending")
 @pytest.mark.parametrize("kind", [Slots, Indexed, Bounded, Appending])
 def test_a_class_with_limits_of_its_own_is_not_accused(kind):
     report = search(counter(kind), only_samples=True)
@@ -185,6 +189,7 @@ def test_an_exception_in_a_long_run_is_a_violation():
     assert kinds_of(verdict) == (5, 0)
 
 
+@pytest.mark.slow
 def test_a_clean_sample_leaves_holds_with_its_evidence():
     report = search(counter(own.GCounter, replicas=2))
     assert all(each.holds for each in report.verdicts.values())
@@ -212,6 +217,7 @@ class Window(own.OpCounter):
             self.value.add(operation)
 
 
+@pytest.mark.slow_except("any")
 @pytest.mark.parametrize(("delivery", "is_broken"), [("fifo", False), ("any", True)])
 def test_the_sample_obeys_the_delivery(delivery, is_broken):
     suite = suites.op_crdt(Window, updates=Window.add, delivery=delivery)
@@ -274,6 +280,7 @@ def test_plain_objects_are_used_only_if_they_behave_as_saved_ones(kind, mode):
     assert Sampler.of(data_type_of(scenario.worlds[""]), 1, [], may_grow=True).mode is mode
 
 
+@pytest.mark.slow
 def test_a_proof_that_is_too_large_passes_as_a_sample(monkeypatch):
     monkeypatch.setattr(strategy, "_FIRST_WORK", 1000)
     monkeypatch.setattr(strategy, "_WORK_MAX", 20_000)
@@ -284,6 +291,7 @@ def test_a_proof_that_is_too_large_passes_as_a_sample(monkeypatch):
     assert check(suite.converges, seconds=100).holds
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", [1, 2])
 def test_a_long_check_goes_on_after_holds(workers, monkeypatch):
     monkeypatch.setattr(sample, "RUNS", 0)
@@ -294,6 +302,7 @@ def test_a_long_check_goes_on_after_holds(workers, monkeypatch):
     assert any("found by job" in note for note in verdict.notes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [own.GCounter, Crowded])
 def test_workers_change_no_result(kind, monkeypatch):
     monkeypatch.setattr(sample, "_RUNS_ALONE", 1)
@@ -329,6 +338,7 @@ def test_the_sample_tells_ordinary_crdts_from_their_bugs(name):
     assert bool(violations(report)) == (name in BUGGY)
 
 
+@pytest.mark.slow
 def test_some_executions_end_with_three_states_that_are_merged_in_two_ways():
     def merges(step):
         """Return the state after `step`, as the tree of the merges of the last five steps."""

@@ -66,6 +66,7 @@ def results(capsys, *arguments):
     return {each["name"]: each["verdict"]["kind"] for each in found}
 
 
+@pytest.mark.slow
 def test_the_command_checks_each_member_and_its_traces_replay(project, capsys):
     (project / "dial_suites.py").write_text(MODEL)
     found = results(capsys, "dial_suites.py", "--save", "saved")
@@ -80,6 +81,7 @@ def test_the_command_checks_each_member_and_its_traces_replay(project, capsys):
     assert main(["replay", str(traces[0])]) != 1
 
 
+@pytest.mark.slow
 def test_the_command_folds_a_suite_by_invariant_and_scenario(project, capsys):
     (project / "dial_suites.py").write_text(MODEL)
     main(["check", "dial_suites.py::good", "--summary"])
@@ -110,6 +112,7 @@ def test_an_imported_suite_is_checked_only_where_it_is_made(project, capsys):
     assert [*results(capsys, "dial_user.py")] == ["own.is_small[1_dial]", "own.is_small[sampled]"]
 
 
+@pytest.mark.slow
 def test_the_trace_of_a_handler_that_raises_names_its_own_suite(project, capsys):
     (project / "dial_suites.py").write_text(MODEL.replace("dials(3)", "dials(0)"))
     results(capsys, "dial_suites.py::wraps.grows[1_dial]", "--save", "saved")

@@ -165,12 +165,14 @@ def store_verdict(error, start=0, **options):
     return with_runs(made["linearizable[random_faults]"], 8)
 
 
+@pytest.mark.slow
 def test_a_bug_in_submit_is_one_warning_with_its_traceback():
     (warning,) = fails_strict(store_verdict(AttributeError))
     assert warning.startswith("AttributeError (test_general_rules.py")
     assert 'raise self.error("not here")' in warning
 
 
+@pytest.mark.slow_except("options1")
 @pytest.mark.parametrize(
     ("error", "options"), [(Busy, {}), (AttributeError, {"start": 2, "nodes": 1})]
 )
@@ -180,7 +182,7 @@ def test_an_exception_that_may_be_a_refusal_is_a_hint(error, options):
     assert f"submit= raised {error.__name__}" in texts(verdict, NoteKind.HINT)
 
 
-@pytest.mark.slow_except("unknown")
+@pytest.mark.slow
 @pytest.mark.parametrize("keyword", ["unknown", "no_effect"])
 def test_an_exception_that_the_user_has_named_is_not_mentioned(keyword):
     assert "KeyError" not in " ".join(store_verdict(KeyError, **{keyword: KeyError}).notes)
@@ -261,6 +263,7 @@ def test_a_server_that_ends_only_after_oversleeping_passes_the_first_run():
     assert check(made["never_stuck[steady_state]"]).broken
 
 
+@pytest.mark.slow
 def test_strict_mode_accepts_a_suite_without_a_place_for_its_faults():
     assert not fails_strict(store_verdict(Busy, nodes=1))
 
@@ -281,6 +284,7 @@ def test_strict_mode_accepts_that_a_suite_crashes_no_constructor():
     assert "first on_start" in texts(verdict, NoteKind.ASSUMPTION)
 
 
+@pytest.mark.slow
 def test_strict_mode_accepts_a_founder_that_leads_from_the_start():
     member = suite(ELECTION, servers.Founded, "nodes")["never_stuck[transient_faults]"]
     assert not fails_strict(check(member, max_worlds=200))
@@ -297,6 +301,7 @@ class Lone(Node):
         self.leads = True
 
 
+@pytest.mark.slow
 def test_strict_mode_accepts_that_one_server_has_no_links_for_the_suite_to_cut():
     made = suites.leader_election(Lone, leads="leads", nodes=1)
     verdict = check(made["never_stuck[transient_faults]"])

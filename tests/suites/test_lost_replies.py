@@ -75,6 +75,7 @@ def test_other_scenarios_lose_replies_in_some_runs(scenario, style):
     assert verdict.broken
 
 
+@pytest.mark.slow
 def test_a_store_without_exactly_once_need_not_detect_repeats():
     store = suite(STORE, servers.ForgetsSessions, "nodes")
     assert check(members_in("lost_replies", store)).unknown

@@ -144,6 +144,7 @@ def consensus(has_bug: bool, **options: Any) -> Suite:
     return suites.consensus(factory, request=partial(call, "propose"), decided="decided", **options)
 
 
+@pytest.mark.slow_except("True")
 @pytest.mark.parametrize("has_bug", [True, False])
 def test_a_vote_of_an_earlier_term_is_found_without_luck(has_bug: bool) -> None:
     suite = suites.leader_election(partial(Voter, has_bug=has_bug), leads="leads", term="term")
@@ -200,7 +201,7 @@ def test_an_acceptor_must_raise_its_promise_when_it_accepts(seed: int) -> None:
     assert report.runs < 100
 
 
-@pytest.mark.slow_except("options0")
+@pytest.mark.slow
 @pytest.mark.parametrize("options", [{}, {"network": ordered()}, {"nodes": 5}])
 def test_bare_quorums_pass_a_correct_acceptor_and_guided_runs_follow(options: Any) -> None:
     size = options.get("nodes", 3)

@@ -37,6 +37,7 @@ def violations(suite):
     return found
 
 
+@pytest.mark.slow_except("deltas", "merges_replicas")
 @pytest.mark.parametrize(
     ("kind", "arguments"),
     [
@@ -62,6 +63,7 @@ def test_a_correct_state_based_crdt_passes(kind, arguments):
     assert violations(suite) == {}
 
 
+@pytest.mark.slow
 def test_a_tie_breaks_commutativity():
     found = violations(suites.state_crdt(own.TiedRegister, updates=WRITES, **SMALL))
     assert found.keys() == {"commutative", *CONSISTENCY}
@@ -131,6 +133,7 @@ def test_an_exception_in_a_rare_merge_is_a_violation():
     assert "two writers" in found["no_handler_raises"]
 
 
+@pytest.mark.slow
 def test_an_exception_that_is_not_a_precondition_is_a_violation():
     def divide(counter):
         counter.increment()

@@ -73,7 +73,7 @@ def test_every_scenario_has_a_canary(style) -> None:
     assert {*suite.left_out} <= {each.scenario for each in CANARIES}
 
 
-@pytest.mark.slow_except("mutual_exclusion")
+@pytest.mark.slow
 @cases(("invariant", "scenario", "kind"))
 def test_a_canary_is_caught(invariant, scenario, kind, style) -> None:
     suite = locks.suite(kind, style, has_token=invariant.startswith("fencing"))
@@ -82,7 +82,7 @@ def test_a_canary_is_caught(invariant, scenario, kind, style) -> None:
     assert verdict.of.name == f"{invariant}[{scenario}]"
 
 
-@pytest.mark.slow_except("two_clients")
+@pytest.mark.slow
 @cases(("scenario", "twin"))
 def test_its_twin_passes_without_a_warning(scenario, twin, style) -> None:
     members = members_in(scenario, locks.suite(twin, style, twin is locks.Fenced))

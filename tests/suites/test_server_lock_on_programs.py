@@ -178,7 +178,7 @@ def members_in(scenario, whole):
     return Suite(whole.name, (each for each in whole if each.name.endswith(f"[{scenario}]")))
 
 
-@pytest.mark.slow_except("Calls")
+@pytest.mark.slow
 @pytest.mark.parametrize("delay", [0, 3])
 @pytest.mark.parametrize(
     ("server", "clients"), [(Calls, CALLS), (Threads, BLOCKING)], ids=["Calls", "Threads"]
@@ -188,6 +188,7 @@ def test_a_late_release_is_found_whenever_the_server_starts(server, clients, del
     assert check(lock["mutual_exclusion[late_release]"]).broken
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("delay", [0, pytest.param(3, marks=slow)])
 def test_an_idle_timeout_that_frees_a_held_lock_is_found(delay):
     clients = SESSIONS | {"acquire": partial(open_session, QuietSession)}
@@ -248,6 +249,7 @@ def test_the_default_latency_of_a_program_does_not_use_up_a_short_lease():
     assert check(lock["mutual_exclusion[contention]"], max_worlds=200).unknown
 
 
+@pytest.mark.slow
 def test_an_exception_that_outlasts_the_start_is_a_violation():
     async def acquire():
         await asyncio.open_connection("locks", PORT + 1)

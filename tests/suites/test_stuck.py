@@ -114,6 +114,7 @@ def test_swim_revives_a_member_across_a_link_that_stays_cut() -> None:
     assert check(prop, by=replay(verdict.schedule)).unknown
 
 
+@pytest.mark.slow
 def test_a_member_is_one_uninterrupted_sample() -> None:
     (member,) = fewer_runs(suites.multi_leader(), 10).never_stuck
     member = replace(member, is_in_suite=True)

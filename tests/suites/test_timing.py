@@ -31,6 +31,7 @@ def pausing(seconds):
     return Faults(pauses=1, pause_max=seconds)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "make",
     [
@@ -52,6 +53,7 @@ def test_a_correct_lease_is_checked_and_not_accused(make) -> None:
         assert report.runs
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("make", "invariant"),
     [

@@ -210,6 +210,7 @@ class RaisesWhenElected(MultiPaxosNode):
         raise KeyError("leader")
 
 
+@pytest.mark.slow
 def test_an_exception_in_the_first_election_is_a_counterexample_and_not_an_error() -> None:
     verdict = check(suites.multi_paxos(RaisesWhenElected)["leaders_fill_gaps[open_slots]"])
     assert verdict.broken

@@ -17,9 +17,9 @@ SCENARIOS = {
     "clients.retries": "a_node_counts_up",
     "crdt.partial_sends": "store_restart",
     "crdt.safety": "a_message_is_lost a_store_restarts by_digests three_increments",
-    "election.proofs": "five_voters three_voters",
+    "election.proofs": "bullies five_voters three_voters",
     "election.safety": "elections_and_a_crash first_days partial_broadcast votes",
-    "flexible_paxos.safety": "successor successor_with_weights",
+    "flexible_paxos.safety": "one_chooses rivals successor successor_with_weights",
     "lock.partial_sends": "lock_at_random lock_server",
     "lock.safety": "a_nested_hold a_new_leader random_faults two_clients",
     "lock.simulation": "lock_under_load",
@@ -31,12 +31,18 @@ SCENARIOS = {
     "multi_leader.safety": (
         "a_leader_restarts a_writer_has_read_elsewhere three_leaders two_keys two_writes_and_a_loss"
     ),
-    "multi_paxos.proofs": "five_servers two_clients two_rounds",
+    "multi_paxos.proofs": "five_servers three_writes two_clients two_rounds",
     "multi_paxos.regressions": "a_ballot_is_overtaken",
-    "multi_paxos.safety": "cluster_of_one gap in_order overtaken successor two_slots",
+    "multi_paxos.safety": (
+        "cluster_of_one elections_and_a_crash gap in_order leads_twice overtaken partial_broadcast "
+        "proposes_twice successor two_slots"
+    ),
     "paxos.proofs": "five_nodes four_nodes",
     "paxos.regressions": "two_propose_twice",
-    "paxos.safety": "acceptor_crashes one_proposer partial_broadcast second_attempt two_clients",
+    "paxos.safety": (
+        "acceptor_crashes one_proposer partial_broadcast second_attempt second_attempt_of_five "
+        "two_clients"
+    ),
     "phi_accrual.partial_sends": "watchers",
     "primary_backup.leader_churn": "many_views",
     "primary_backup.partial_sends": "failover",
@@ -47,9 +53,11 @@ SCENARIOS = {
     ),
     "raft.changes_under_load": "changes_under_load",
     "raft.elections": "a_follower_loses_touch leader_and_follower_lose_touch two_rivals",
-    "raft.membership": "a_joint_change_and_snapshots a_late_order the_leader_leaves two_changes",
+    "raft.membership": (
+        "a_joint_change_and_snapshots a_late_order one_joins the_leader_leaves two_changes"
+    ),
     "raft.partial_sends": "raft_at_random",
-    "raft.proofs": "five_candidates five_servers three_writes two_clients",
+    "raft.proofs": "five_candidates five_servers three_terms three_writes two_clients",
     "raft.reads": "a_new_leader_is_asked",
     "raft.regressions": (
         "a_log_is_overwritten a_raft_server_leads_again a_snapshot_is_late "
@@ -64,11 +72,12 @@ SCENARIOS = {
     "raft.transfer": "late_orders",
     "raft.under_load": "cluster_under_load",
     "swim.safety": (
-        "a_start_while_cut_off back_from_the_dead four_at_the_start hosts_are_watched one_prober "
-        "simulated_run soon_after_a_leave the_first_was_away the_seed_is_gone"
+        "a_member_leaves a_start_while_cut_off back_from_the_dead four_at_the_start "
+        "hosts_are_watched one_prober simulated_run soon_after_a_leave the_first_was_away "
+        "the_seed_is_gone"
     ),
     "tests.models.bad_disks": "electing",
-    "tests.models.byzantine": "the_source_speaks_for_others",
+    "tests.models.byzantine": "the_source_says_two_things the_source_speaks_for_others",
 }
 # The `must_break` properties, by module. Those of a shipped protocol have a trace in `make test`.
 BUGS = {

@@ -339,6 +339,7 @@ def test_a_delivery_that_has_become_harmless_is_taken_and_drifts(project: Projec
 # -- other kinds of runs -------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_a_handler_that_raises_replays_wherever_its_scenario_is_written(project: Project) -> None:
     project.change("self.values.append(request.value)", "self.values[7]")
     (project.root / "stated").mkdir()
@@ -432,6 +433,7 @@ reversed = in_order.over(one_client_of, kind=Careless)
 """
 
 
+@pytest.mark.slow
 def test_an_argument_may_be_a_class(project: Project) -> None:
     project.write(STORE + WITH_A_CLASS)
     with project.imported() as module:

@@ -190,7 +190,7 @@ def test_each_strategy_finds_cuts_and_shrinking_keeps_those_that_matter(by: Any)
     assert sum(each.is_fault for each in schedule) == 2
 
 
-@pytest.mark.slow_except("no_node_turns_deaf")
+@pytest.mark.slow
 @pytest.mark.parametrize("prop", [no_node_turns_deaf, all_hear], ids=lambda prop: prop.name)
 def test_a_trace_with_cuts_replays_and_exports(prop: Any) -> None:
     verdict = check(prop.over(greeters, mends=0), by=bfs())

@@ -36,12 +36,14 @@ def test_the_scenarios_beyond_the_limit_are_skipped_and_named(suites):
     assert said.code == 1
 
 
+@pytest.mark.slow_except("options0")
 @pytest.mark.parametrize("options", [["--full"], ["--for", "60s", "--workers", "1"]])
 def test_nothing_is_skipped_on_request(suites, options, monkeypatch):
     monkeypatch.setattr("happysim.runner.long_check.LongCheck._jobs", lambda *given: iter(()))
     assert "8 passed, 2 failed" in suites.run("check", "p.py", *options).out
 
 
+@pytest.mark.slow
 def test_a_quick_suite_is_checked_in_full(project):
     project.count("p.py", SUITE)
     assert "8 passed, 2 failed" in project.run("check", "p.py").out

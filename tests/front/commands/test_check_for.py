@@ -71,6 +71,7 @@ def test_a_suite_has_the_same_output_for_any_workers_and_a_short_command(project
     assert project.run(*words).code == 1
 
 
+@pytest.mark.slow
 def test_the_time_limit_gives_the_summary_and_the_drawn_seed(project):
     project.write("dice.py", DICE)
     said = project.run("check", "dice.py::in_range", "--for", "0.7s", "--json")

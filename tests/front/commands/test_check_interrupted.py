@@ -59,6 +59,7 @@ def forever(*_, **__):
         threading.Event().wait(0.01)
 
 
+@pytest.mark.slow
 def test_a_violation_counts_although_its_search_has_no_report(project, monkeypatch):
     monkeypatch.setattr(search_listener, "PATIENCE", 0.0)
     in_turns(monkeypatch, announces)
@@ -69,6 +70,7 @@ def test_a_violation_counts_although_its_search_has_no_report(project, monkeypat
     assert said.code == 1
 
 
+@pytest.mark.slow_except("interrupted")
 @pytest.mark.parametrize("second", [finds_nothing, interrupted])
 def test_a_violation_counts_although_the_next_turn_has_not_found_it_yet(
     project, monkeypatch, second
@@ -79,6 +81,7 @@ def test_a_violation_counts_although_the_next_turn_has_not_found_it_yet(
     assert "0 passed, 2 failed, 0 inconclusive; interrupted" in said.out
 
 
+@pytest.mark.slow_except("drawing")
 @pytest.mark.parametrize("name", ["drawing", "saved_trace"])
 def test_ctrl_c_while_a_counterexample_is_presented_does_not_lose_it(project, monkeypatch, name):
     monkeypatch.setattr(reporter, name, in_order(interrupted, getattr(reporter, name)))
@@ -113,6 +116,7 @@ def test_after_ctrl_c_no_work_on_a_long_run_delays_the_summary(project, monkeypa
     assert json.loads(said.out)["interrupted"]
 
 
+@pytest.mark.slow
 def test_after_ctrl_c_shrink_does_not_wait_for_a_slow_recording(lock, monkeypatch):
     path = lock.trace()
     monkeypatch.setattr(reporter, "shrink_and_prove", interrupted)

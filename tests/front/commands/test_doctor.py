@@ -18,6 +18,7 @@ def lines(capsys: pytest.CaptureFixture[str]) -> dict[str, str]:
     return {what.strip(): found.strip() for what, found in output if what.strip()}
 
 
+@pytest.mark.slow
 def test_a_healthy_installation_lists_its_components(capsys: pytest.CaptureFixture[str]) -> None:
     built = find_spec("happysim.kernel._native") is not None
     assert main(["doctor"]) == (0 if built else 2)

@@ -38,6 +38,7 @@ def test_it_warns_until_the_trace_accepts_as_few_steps(project: Project) -> None
     assert details(project, path) == (4, True)
 
 
+@pytest.mark.slow
 def test_accepting_hides_no_violation(project: Project) -> None:
     path = saved_trace(project)
     project.edit(str(path), ("scenario:", "accept: 0 steps\nscenario:"))

@@ -181,6 +181,7 @@ def test_the_size_does_not_depend_on_the_workers(project: Project, strategy: str
     assert len(texts) == 1
 
 
+@pytest.mark.slow_except("Unit.STATES")
 @pytest.mark.parametrize("unit", Unit)
 def test_a_smaller_search_warns(project: Project, unit: Unit) -> None:
     path = saved(project)
@@ -189,6 +190,7 @@ def test_a_smaller_search_warns(project: Project, unit: Unit) -> None:
     assert re.search(rf"smaller .*, against 10,000,000 {unit.value}s\)", warning(project, path))
 
 
+@pytest.mark.slow
 def test_a_trace_without_a_size_warns(project: Project) -> None:
     path = saved(project)
     set_size(path, None)
@@ -216,6 +218,7 @@ def test_that_larger_search_can_fail_the_trace(
     assert project.run("replay", str(path)).code == 1
 
 
+@pytest.mark.slow_except("bounds")
 @pytest.mark.parametrize(
     ("change", "part"),
     [
@@ -232,12 +235,14 @@ def test_a_changed_scenario_warns(project: Project, change: tuple[str, str], par
     assert f"the scenario has changed (its {part}" in warning(project, path)
 
 
+@pytest.mark.slow
 def test_a_scenario_that_hides_the_bug_warns(project: Project) -> None:
     path = saved(project)
     project.edit("shop.py", ('Shop("shop")', 'Shop("shop", stock=5)'))
     assert "the scenario has changed" in warning(project, path)
 
 
+@pytest.mark.slow
 def test_renames_comments_and_new_fields_leave_the_scenario_unchanged(project: Project) -> None:
     path = saved(project)
     comment = "def market():\n", 'def market():\n    """Two buyers."""\n    # One shop.\n'
@@ -246,6 +251,7 @@ def test_renames_comments_and_new_fields_leave_the_scenario_unchanged(project: P
     assert warning(project, path) == ""
 
 
+@pytest.mark.slow
 def test_a_run_is_saved_once_however_it_is_found(project: Project) -> None:
     path = saved(project)
     text = path.read_text()
@@ -274,6 +280,7 @@ def test_a_simulation_that_is_shrunk_without_its_times_saves_a_readable_trace(
     assert trace.search_size == shrunk.search_size
 
 
+@pytest.mark.slow
 def test_a_job_of_a_long_check_saves_its_number(project: Project) -> None:
     path = saved(project, by("uniform(runs=50, steps=20)"), options=("--job", "3", "--seed", "1"))
     assert read(path).search_size == SearchSize(3, Unit.JOBS)
@@ -301,6 +308,7 @@ def test_update_leaves_the_traces_of_a_folder_that_fail_as_recorded(project: Pro
     assert project.files() == before
 
 
+@pytest.mark.slow
 def test_every_python_writes_the_same_digests_of_a_scenario(project: Project) -> None:
     # Saved traces have them, so a change would make each of those warn.
     digests = "network 7108, nodes c358, faults eed6, scripts de75, bounds aead, code 3c2a"

@@ -133,6 +133,7 @@ def test_time_at_the_prompt_does_not_use_up_a_time_limit(project: Project, typed
     assert "Holds (exhaustive" in project.run("check", "far.py", "--seconds", "2.5").out
 
 
+@pytest.mark.slow
 def test_a_breakpoint_in_a_worker_stops_in_its_parent(project: Project, typed: Typed) -> None:
     project.write("far.py", FAR)
     typed(*["p 6 * 7", "c"] * 9)

@@ -112,6 +112,7 @@ def test_equal_steps_restarts_and_cycles_print_each_time(
     assert len({step for step, _, _ in found}) == len(expected)
 
 
+@pytest.mark.slow
 def test_tasks_print_and_log_once(shop: Project) -> None:
     found = output_of(shop, shop.trace("sums.py::with_tasks"))
     assert found[:2] == [(1, "stdout", "read a 0"), (1, "stdout", "read b 0")]

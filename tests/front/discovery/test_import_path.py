@@ -69,6 +69,7 @@ def test_the_current_folder_counts_only_for_a_file_without_settings(
     assert "No module named 'counters'" in acme.run("list", "../other/test_other.py").err
 
 
+@pytest.mark.slow
 def test_a_trace_can_name_a_module_in_such_a_folder(
     acme: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -74,6 +74,7 @@ def test_marks_above_stacked_decorators_apply_to_all(project: Project) -> None:
     assert [prop.name for prop in collected(project, text)[1]] == ["p", "p[other]"]
 
 
+@pytest.mark.slow_except("a class")
 @pytest.mark.parametrize("case", ["a loop", "stacked", "a class", "a suite"][:: sized(2, 1)])
 def test_a_trace_replays_the_property_that_it_was_saved_for(project: Project, case: str) -> None:
     text, (*_, name) = NAMES[case]

@@ -14,6 +14,7 @@ from tests.front.test_cli import BREAKS, HOLDS, interrupted
 from tests.support.project import Project
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("_no_hurry")
 @pytest.mark.parametrize("more", [AFTER, BESIDE][:: sized(2, 1)])
 def test_a_counterexample_does_not_wait_for_its_turn(

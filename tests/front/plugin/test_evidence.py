@@ -25,6 +25,7 @@ def useless_servers():
             yield name, style, flaw
 
 
+@pytest.mark.slow_except("timing")
 @pytest.mark.parametrize(
     ("name", "style", "flaw"),
     [

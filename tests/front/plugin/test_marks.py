@@ -33,7 +33,7 @@ def marked(mark: str) -> str:
     return MARKED % (mark, mark)
 
 
-@pytest.mark.slow_except("@pytest.mark.xfail(raises=AssertionError)")
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("mark", "outcomes"),
     [
@@ -192,6 +192,7 @@ def few_go(world):
 """
 
 
+@pytest.mark.slow
 def test_a_fixture_is_there_while_its_properties_are_searched(
     project: Project, run: Runner, searches: list[tuple[str, list[str]]]
 ) -> None:

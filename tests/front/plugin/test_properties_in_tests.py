@@ -153,6 +153,7 @@ def test_a_property_that_cannot_be_collected_is_an_error(project, run, text, sai
     result.stdout.fnmatch_lines([said])
 
 
+@pytest.mark.slow
 def test_the_command_checks_variants_in_a_list(project, run):
     project.count("p.py", "many = [always(counting)(lambda world: world['a'].n < 2)]")
     said = project.run("check", "p.py")

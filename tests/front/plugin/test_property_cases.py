@@ -36,6 +36,7 @@ MARKS = [
 ]
 
 
+@pytest.mark.slow
 def test_cases_have_the_ids_order_and_arguments_of_pytest(project: Project, run: Runner) -> None:
     stated = "".join(f"p{at}_{SMALL.format(each)}" for at, each in enumerate(MARKS))
     stacked = (

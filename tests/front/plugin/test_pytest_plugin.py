@@ -116,6 +116,7 @@ def test_a_test_is_found_where_its_property_is_written(project: Project, run: Ru
 # -- checking properties -------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_the_properties_of_a_scenario_share_one_search(
     project: Project, run: Runner, searches: list[tuple[str, list[str]]]
 ) -> None:
@@ -179,6 +180,7 @@ def test_a_fault_that_never_happened_fails_in_strict_mode(project: Project, run:
     result.stdout.fnmatch_lines(["p: rejected by strict mode: Holds*", "  warning: *drops*"])
 
 
+@pytest.mark.slow
 def test_a_failure_prints_the_run_and_how_to_replay_it(project: Project, run: Runner) -> None:
     project.count("properties/p.py", BREAKS)
     result = run()
@@ -321,6 +323,7 @@ def trace(project: Project) -> Path:
     return project.trace("properties/p.py")
 
 
+@pytest.mark.slow
 def test_a_trace_is_a_test_that_its_property_holds_now(
     project: Project, run: Runner, trace: Path
 ) -> None:

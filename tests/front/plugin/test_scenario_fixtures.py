@@ -77,6 +77,7 @@ def test_each_test_is_checked_with_its_own_value(
     run(*options).assert_outcomes(passed=4)
 
 
+@pytest.mark.slow
 def test_a_value_is_not_used_after_its_teardown(project: Project, run: Runner) -> None:
     write(project, "", CLOSING, "test_one, test_two, test_three = below(4), below(2), below(3)\n")
     result = run()
@@ -101,6 +102,7 @@ test_given = always(named, name='b')(lambda world: 'b' in world)
     run().assert_outcomes(passed=2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("body", ["return 'a'", CLOSING])
 def test_the_trace_replays_with_the_present_value_of_the_fixture(
     project: Project, run: Runner, body: str
@@ -117,6 +119,7 @@ def test_the_trace_replays_with_the_present_value_of_the_fixture(
     run().assert_outcomes(passed=2)
 
 
+@pytest.mark.slow
 def test_a_saved_trace_is_tried_before_the_search(
     project: Project, run: Runner, searches: list[tuple[str, list[str]]]
 ) -> None:

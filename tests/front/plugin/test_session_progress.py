@@ -101,6 +101,7 @@ def test_on_a_terminal_only_the_output_of_pytest_remains(
         assert any(re.fullmatch(r"(test_slow.py )?\.\. +\[100%\]", each) for each in rows)
 
 
+@pytest.mark.slow
 def test_a_pipe_gets_one_short_line_although_no_search_reports_counts(
     pytester: pytest.Pytester,
 ) -> None:

@@ -37,6 +37,7 @@ def test_every_setting_is_an_option_of_check() -> None:
     assert {*_PARAMETERS} - of_one_search <= set(SETTINGS), "name the new parameter in SETTINGS"
 
 
+@pytest.mark.slow
 def test_a_setting_applies_unless_the_scenario_has_its_own_bound(
     project: Project, run: Runner
 ) -> None:

@@ -23,6 +23,7 @@ def traces_in(ids: list[str]) -> list[str]:
     return [each.partition("/")[0] for each in ids if ".trace" in each]
 
 
+@pytest.mark.slow
 def test_the_folder_traces_is_collected_without_its_python_files(
     project: Project, run: Runner
 ) -> None:
@@ -45,6 +46,7 @@ def test_another_folder_is_collected_if_traces_are_saved_there_and_named_otherwi
         run(*options).stdout.no_fnmatch_line("*not replayed*")
 
 
+@pytest.mark.slow
 def test_the_default_folder_is_only_a_cache(run: Runner) -> None:
     run("-o", "norecursedirs=").stdout.no_fnmatch_line("*not replayed*")
     assert [*Path(".happysim").rglob("*.trace")]

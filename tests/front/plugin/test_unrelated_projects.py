@@ -13,6 +13,7 @@ from tests.front.plugin.conftest import Runner
 from tests.test_lazy import run as run_python
 
 
+@pytest.mark.slow
 def test_a_tool_that_gets_every_name_of_every_module_loads_no_engine() -> None:
     code = """
 import sys

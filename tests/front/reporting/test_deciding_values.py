@@ -84,6 +84,7 @@ def knock(method, is_safe=lambda door: False):
     return report(always(house)(stays_out))
 
 
+@pytest.mark.slow
 def test_a_handler_that_changes_nothing_shows_the_condition_that_it_evaluated():
     assert "evaluates `self.is_armed` with self.is_armed = False" in knock("nested")
     assert "evaluates `self.is_locked` with self.is_locked = True" in knock("otherwise")
@@ -93,6 +94,7 @@ def test_a_condition_of_an_earlier_step_is_not_shown_with_later_values():
     assert "evaluates" not in knock("late")
 
 
+@pytest.mark.slow
 def test_a_handler_with_a_change_shows_its_condition_only_if_the_property_reads_it():
     assert "evaluates" not in knock("counted")
     text = knock("counted", lambda door: not door.is_locked)

@@ -39,7 +39,7 @@ WAY = """
 """
 
 
-@pytest.mark.slow_except("bfs")
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("handler", "said"),
     [

@@ -50,6 +50,7 @@ def checked(project):
     return said.out
 
 
+@pytest.mark.slow
 def test_the_summary_does_not_blame_an_invariant_for_an_exception(project):
     summary = " ".join(checked(project).partition("dials.py::mine")[2].split())
     assert "no_handler_raises Broken in 2 scenarios" in summary
@@ -64,12 +65,14 @@ def test_a_listed_member_agrees_with_the_summary(project):
     assert "mine.safe[one] no violation found, but a handler raised" in said.flat
 
 
+@pytest.mark.slow
 def test_several_invariants_without_a_violation_share_a_row(project):
     project.write("dials.py", MODEL.replace("low=below(3)", "low=below(3), wide=below(8)"))
     summary = project.run("check", "dials.py").flat.rpartition("dials.py::mine")[2]
     assert "2 more no violation found, but a handler raised in 2 scenarios" in summary
 
 
+@pytest.mark.slow
 def test_the_report_has_the_frames_of_the_users_code(project):
     out = checked(project)
     frames = re.findall(r"^ +dials.py:\d+, in (\S+)$", out, re.MULTILINE)

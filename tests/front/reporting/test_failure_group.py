@@ -47,6 +47,7 @@ POINTER = "mine.also_low[near]: Broken (in 2 steps, shortest) on the same run as
 APART = "mine.high[near]: Broken (in 3 steps, shortest) on another run: down has reached 3"
 
 
+@pytest.mark.slow
 def test_a_suite_shrinks_and_draws_only_its_shortest_counterexample(project, monkeypatch):
     shrunk = []
     monkeypatch.setattr(reporter, "shrink_and_prove", lambda v, *_: shrunk.append(v.of.name) or v)
@@ -267,6 +268,7 @@ ends = no_deadlock(stuck)
 """
 
 
+@pytest.mark.slow_except("full',)")
 @pytest.mark.parametrize("options", [(), ("--full",), ("--by", "uniform", "--runs", "3")], ids=str)
 def test_the_deadlock_of_a_program_is_reported_once_and_names_its_task(project, options):
     project.write("stuck.py", DEADLOCKED)

@@ -91,6 +91,7 @@ def run_json(project: Project, *words: str) -> tuple[dict[str, Any], dict[str, A
     return document, {each["name"]: each for each in document["results"]}
 
 
+@pytest.mark.slow
 def test_a_counterexample_is_structured_and_its_trace_replays(lock: Project) -> None:
     document, results = run_json(lock, "check", "--save", "traces")
     assert (document["command"], document["status"]) == ("check", "failed")
@@ -217,7 +218,7 @@ def test_a_deadlock_is_called_a_deadlock(project: Project) -> None:
     assert "deadlock: program ann" in project.run("graph", "blocked.py").out
 
 
-@pytest.mark.slow_except("bfs")
+@pytest.mark.slow
 @pytest.mark.parametrize("policy", ["bfs", "uniform", "simulated"][:: sized(2, 1)])
 def test_a_witness_is_drawn_and_saved_on_request(lock: Project, policy: str) -> None:
     words = "check", "properties/lock.py::both_clients_write", "--by", policy
@@ -231,6 +232,7 @@ def test_a_witness_is_drawn_and_saved_on_request(lock: Project, policy: str) -> 
     assert "as recorded" in said.out
 
 
+@pytest.mark.slow
 def test_a_summary_comes_last_and_hides_only_plain_passes(lock: Project) -> None:
     lock.count("properties/mixed.py", MIXED)
     said = lock.run("check", "--summary")

@@ -73,7 +73,7 @@ def test_a_short_run_is_not_folded(timing):
     assert " steps\n" not in report_of(4, timing).partition("\n")[2]
 
 
-@pytest.mark.slow_except("untimed")
+@pytest.mark.slow
 @pytest.mark.parametrize("timing", [None, Timing(latency=(0.01, 0.1))], ids=["untimed", "timed"])
 def test_a_long_run_keeps_the_action_and_ten_changes(timing):
     text = report_of(12, timing)
@@ -134,6 +134,7 @@ class Clerk(Node):
         self.entry = f"{self.count}: {'a long remark ' * 12}#{self.count}."
 
 
+@pytest.mark.slow
 def test_long_values_leave_room_for_the_actions_between_their_changes():
     def office():
         return World.of(Clerk("clerk"), Wall("wall"))

@@ -52,6 +52,7 @@ def numbers_in(diagram: str) -> list[int]:
     return [int(each) for each in re.findall(r"^[ x] +(\d+) ", diagram, re.MULTILINE)]
 
 
+@pytest.mark.slow
 def test_steps_that_do_not_matter_are_folded_unless_lines_stand_below_them() -> None:
     verdict = check(stays_up, by=simulated(until=300, faults=[at(250.5, Crash("a"))]))
     assert numbers_in(show(verdict, ascii=True)) == [0, 251]

@@ -45,6 +45,7 @@ def assert_plain(text: str) -> None:
     assert re.sub(r"[\n\t]", "", text).isprintable(), ascii(text)
 
 
+@pytest.mark.slow
 def test_every_command_shows_odd_texts_as_they_are(project: Project) -> None:
     said = project.run("check", "properties/odd.py", "--save", "traces")
     assert r"\x1b[2J\u202e\r[bold red]loud[/bold red] [/] </script>" in said.flat

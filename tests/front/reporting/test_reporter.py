@@ -47,11 +47,13 @@ def test_a_counterexample_is_announced_before_it_is_shrunk(lock, monkeypatch, ca
     assert "unfenced: violated in " in seen[0]
 
 
+@pytest.mark.slow
 def test_shrinking_shows_progress(lock, monkeypatch):
     monkeypatch.setattr(progress, "_FIRST_SECONDS", 0.0)
     assert "shrinking unfenced: 7 steps so far, " in lock.run(*AT_RANDOM).err
 
 
+@pytest.mark.slow
 def test_ctrl_c_in_the_search_for_a_shorter_run_ends_shrinking_and_the_check(lock, monkeypatch):
     monkeypatch.setattr(
         shortest, "explore", lambda *a, **how: explore(*a, **how).stopped_by("interrupt")
@@ -88,6 +90,7 @@ class Counter(Node):
         self.n += 1
 
 
+@pytest.mark.slow_except("100")
 @pytest.mark.parametrize("steps", [100, 400])
 def test_a_shortest_run_is_shrunk_in_linear_time(monkeypatch, steps):
     found = check(always(World.of(Counter("c")))(lambda world: world["c"].n < steps))

@@ -50,6 +50,7 @@ def eager_progress(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(progress, "_SILENCE_MAX", -1e9)
 
 
+@pytest.mark.slow
 def test_a_count_of_sets_says_so_and_has_no_depth(project) -> None:
     project.write("dials.py", DIALS)
     out = project.run("check", "dials.py::low", "--by", "state_sets", "-v").out
@@ -78,6 +79,7 @@ async def five_tasks() -> None:
     await asyncio.gather(*map(work, range(5)))
 
 
+@pytest.mark.slow
 def test_progress_counts_the_random_runs_of_a_program(eager_progress: None) -> None:
     lines: list[str] = []
     prop = always(World.of(program("app", five_tasks)))(lambda world: True)

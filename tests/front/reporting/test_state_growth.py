@@ -147,6 +147,7 @@ class Resender(Node):
         host.set_timer("again", seconds=1)
 
 
+@pytest.mark.slow
 def test_a_message_that_piles_up_is_named_and_each_remedy_ends_the_search() -> None:
     said = why(World.of(Resender("a")))
     assert said.startswith("`fire a again` can send Ask() any number of times")
@@ -161,6 +162,7 @@ def test_a_message_that_piles_up_is_named_and_each_remedy_ends_the_search() -> N
         assert why(mended) == ""
 
 
+@pytest.mark.slow
 def test_the_advice_bounds_every_field_that_grows_and_no_messages() -> None:
     def three() -> World:
         return World.of(Resender("a"), Clock("clock"), Log("log"))

@@ -146,6 +146,7 @@ def with_options():
     return found
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not socket.has_ipv6, reason="one option is of IPv6")
 def test_exact_socket_options_behave_as_real_ones():
     assert searched(program("ann", with_options, latency=0)) == ([with_options()], set())

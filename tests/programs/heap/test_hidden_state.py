@@ -127,6 +127,7 @@ def test_a_patch_that_the_program_does_not_name_is_isolated(monkeypatch) -> None
     assert outcomes_of(last_write, str, lambda: json.loads("5")) == {(0, 1)}
 
 
+@pytest.mark.slow
 def test_each_run_reads_a_mocked_file_from_its_start() -> None:
     opener = mock.mock_open(read_data="a\nb")
     assert outcomes_of(last_write, str, lambda: opener().readline()) == {("a\n", "a\n")}

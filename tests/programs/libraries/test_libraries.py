@@ -239,6 +239,7 @@ def assert_one_is_granted(server, request, granted) -> None:
     assert_holds(check(one_has_it))
 
 
+@pytest.mark.slow
 def test_the_server_of_distlockd_grants_a_lock_once() -> None:
     served = pytest.importorskip("distlockd.server")
     assert_one_is_granted(

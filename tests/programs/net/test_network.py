@@ -324,6 +324,7 @@ async def counts_datagrams():
     assert len(heard) == 1, len(heard)
 
 
+@pytest.mark.slow
 def test_datagrams_are_lost_and_doubled_by_budget() -> None:
     counting = program("main", counts_datagrams)
     assert_holds(verdict_on(counting))

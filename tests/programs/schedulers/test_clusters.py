@@ -157,6 +157,7 @@ def _small_rounds(monkeypatch):
     monkeypatch.setattr(rounds, "_FIRST_WORLDS", 2)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("_small_rounds")
 def test_the_rounds_find_a_bug_of_the_simplest_runs_first():
     prop = never_raises(1)
@@ -175,6 +176,7 @@ def test_the_rounds_also_decide_a_scenario_that_collects_errors_as_commands_do()
     assert "one value" in explore(replace(prop.scenario, errors={}), prop)[prop].notes[0]
 
 
+@pytest.mark.slow
 def test_timed_runs_wait_for_the_first_rounds_of_the_narrowed_search(monkeypatch):
     async def ticks():
         for _ in count():

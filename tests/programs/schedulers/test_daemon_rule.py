@@ -166,6 +166,7 @@ def test_a_heartbeat_that_repeats_beside_a_pending_job_does_not_end_the_run() ->
     assert check(quiescent(mail(delay=9, horizon=16))(is_sent), by=bfs()).exhaustive
 
 
+@pytest.mark.slow_except("counts")
 @pytest.mark.parametrize("quirk", ["counts", "reads the clock"])
 def test_a_pass_names_the_horizon_that_cut_a_run(quirk) -> None:
     for claim in always(mail(quirk))(lambda world: True), quiescent(mail(quirk))(is_sent):
@@ -180,6 +181,7 @@ def test_a_run_that_is_cut_has_not_ended(strategy) -> None:
     assert "horizon=" in verdict.reason
 
 
+@pytest.mark.slow
 def test_a_state_beyond_the_horizon_is_not_called_unreachable() -> None:
     verdict = check(reachable(mail(delay=9))(is_sent), by=bfs())
     assert verdict.reason == "not reached within a horizon of 4 timers"
@@ -225,6 +227,7 @@ class Reminder(Node):
         host.send("mailer", Reminded())
 
 
+@pytest.mark.slow_except("True")
 @pytest.mark.parametrize("loses", [False, True])
 def test_a_message_of_a_node_takes_a_daemon_out_of_its_cycle(loses) -> None:
     class Inbox(Mailer):

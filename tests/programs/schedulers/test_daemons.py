@@ -190,7 +190,7 @@ def late(then=work, others=()):
     return World.of(daemon(works_late, then), program("client", lambda: None), *others)
 
 
-@pytest.mark.slow_except("beside a node")
+@pytest.mark.slow
 @pytest.mark.parametrize("others", [(), (Node("node"),)], ids=["alone", "beside a node"])
 def test_liveness_assumes_that_a_daemon_goes_on(others) -> None:
     assert check(eventually(lambda: late(work, others))(has_worked)).holds

@@ -152,6 +152,7 @@ def test_a_swarm_finds_and_shrinks_a_bug_that_needs_one_crash() -> None:
     assert (again.broken, again.exact) == (True, True)
 
 
+@pytest.mark.slow
 def test_a_recorded_run_happens_again() -> None:
     run = simulate(forgetful, faults=[at(1, Crash("store"), lasting=0.1)], trace=True)
     assert check(nothing_is_forgotten, by=replay(run.schedule)).broken

@@ -64,6 +64,7 @@ def test_readings_of_any_clocks_increase(real_clocks):
     assert run_programs(*parts())["ann"]
 
 
+@pytest.mark.slow
 def test_a_row_that_was_just_inserted_is_due():
     def counts():
         return ask("insert into job default values", "select count(*) from job where at < now()")[0]
@@ -256,6 +257,7 @@ def test_no_fault_loses_the_start_of_a_program():
     assert results_of(lambda *times: all(times), stamps, stamps, faults=Faults(drops=1)) == {True}
 
 
+@pytest.mark.slow
 def test_a_program_that_listens_starts_before_its_clients():
     def listens():
         with socket.create_server(("", 80)) as listener:

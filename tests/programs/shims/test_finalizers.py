@@ -130,6 +130,7 @@ def test_no_finalizer_of_a_run_changes_the_real_file_behind_a_virtual_one(tmp_pa
     assert real.read_text() == "real"
 
 
+@pytest.mark.slow
 def test_the_collector_does_not_change_a_simulated_run() -> None:
     class Owner:
         def __del__(self):

@@ -43,6 +43,7 @@ async def names_a_folder():
     return tempfile.mkdtemp()
 
 
+@pytest.mark.slow
 def test_temporary_files_work_and_have_the_same_names_in_each_run() -> None:
     assert_holds(verdict_on(program("main", uses_tempfile)))
     assert outcomes_of(uses_tempfile) == {(b"three", "two", "one", False, False)}

@@ -72,6 +72,7 @@ def test_a_bug_behind_a_wrong_merge_is_found(forbidden):
     assert not world["p"].is_done
 
 
+@pytest.mark.slow
 def test_a_wrong_merge_is_named():
     verdict = verdict_on(program("p", hides_an_order, ""))
     assert verdict.holds

@@ -104,7 +104,7 @@ async def counts(counter, most):
     assert counter() <= most, "too many"
 
 
-@pytest.mark.slow_except("global")
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "counter", [*COUNTERS.values()][:: sized(7, 1)], ids=[*COUNTERS][:: sized(7, 1)]
 )

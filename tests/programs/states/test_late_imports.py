@@ -274,6 +274,7 @@ def imported_again(path):
     importlib.import_module("made_settings")
 
 
+@pytest.mark.slow_except("by_hand", "from_path")
 @pytest.mark.parametrize("make", [from_path, by_hand, as_mock, imported_again])
 def test_a_module_that_a_run_makes_is_part_of_its_state(make, tmp_path, monkeypatch):
     async def append(name):

@@ -84,6 +84,7 @@ def test_a_spinning_thread_takes_few_steps_and_sees_the_change_at_once(bodies, s
     assert all(3 <= each < 3.2 for each in woke_at)
 
 
+@pytest.mark.slow_except("counts")
 @pytest.mark.parametrize("body", [counts, on_clock])
 def test_a_thread_that_computes_or_reads_the_clock_goes_on(body):
     (woke_at,) = simulate(world_of(body, on_field), until=2.9).world["n1"].app.woke_at

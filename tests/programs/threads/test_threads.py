@@ -178,6 +178,7 @@ def test_preemptions_also_strike_inside_the_containers_of_the_standard_library()
     assert outcomes_of(intern_twice, preemptions=1) == {True, False}
 
 
+@pytest.mark.slow
 def test_random_runs_overlap_threads() -> None:
     counting = program("main", count, False)
     assert {run_programs(counting, seed=seed)["main"] for seed in range(30)} == {1, 2}

@@ -201,6 +201,7 @@ def grid() -> World:
     return World.of(Grid("grid"))
 
 
+@pytest.mark.slow_except("bfs")
 @pytest.mark.parametrize("by", [bfs(), Portfolio(head_start=1024)], ids=["bfs", "default"])
 def test_actions_and_properties_run_once_for_each_value_that_they_read(by: Any) -> None:
     small = always(grid)(lambda world: world["grid"].x < 12)

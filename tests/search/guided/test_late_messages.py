@@ -76,6 +76,7 @@ def used_once(world):
     return len(set(world["asker"].used)) == len(world["asker"].used)
 
 
+@pytest.mark.slow
 def test_a_redelivery_gets_the_second_copy_of_a_reply_from_a_retry():
     assert hits(used_once, REDELIVERIES, 10, runs=30) >= 8
     assert hits(used_once, PLAIN, 10, runs=30) <= 3

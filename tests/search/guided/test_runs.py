@@ -60,7 +60,7 @@ def schedules(made, count):
         yield made.model.schedule(made.runs.steps())
 
 
-@pytest.mark.slow_except("unordered")
+@pytest.mark.slow
 @pytest.mark.parametrize("network", NETWORKS)
 @pytest.mark.parametrize("faults", [*FAULTS][:: sized(6, 1)])
 @one_kernel

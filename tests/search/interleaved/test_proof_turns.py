@@ -40,6 +40,7 @@ class Content:
         return True
 
 
+@pytest.mark.slow
 def test_the_default_proves_a_scenario_with_resends() -> None:
     prop = stored(most=3)
     report = explore(prop.scenario, prop, by=EARLY)
@@ -48,6 +49,7 @@ def test_the_default_proves_a_scenario_with_resends() -> None:
     assert not report.warnings
 
 
+@pytest.mark.slow
 def test_a_sample_names_the_bound_within_which_it_is_proved() -> None:
     prop = stored(most=None)
     report = explore(prop.scenario, prop, by=EARLY, budget=Budget(0.2))
@@ -60,6 +62,7 @@ def test_a_limit_on_states_that_stops_the_other_searches_at_once_leaves_it_a_tur
     assert check(stored(most=3), max_worlds=1000).unknown
 
 
+@pytest.mark.slow
 def test_a_property_that_it_declines_does_not_keep_the_others_from_their_proofs() -> None:
     def scenario() -> World:
         return writer_and_disk(most=2)
@@ -70,6 +73,7 @@ def test_a_property_that_it_declines_does_not_keep_the_others_from_their_proofs(
     assert any("cannot check it, because quiescence" in each for each in report[at_rest].notes)
 
 
+@pytest.mark.slow_except("options2")
 @pytest.mark.parametrize(
     ("options", "outlook"),
     [
@@ -98,6 +102,7 @@ def test_a_sample_says_why_it_has_no_proof(prop, why: str) -> None:
     assert sum(f"cannot check it, because {why}" in each for each in verdict.notes) == 1
 
 
+@pytest.mark.slow
 def test_a_bound_that_leaves_a_field_growing_is_not_waited_for() -> None:
     prop, budget = stored(most=None), Budget(0.05, wants_proof=True)
     report = explore(prop.scenario, prop, by=EARLY, within=lambda world: True, budget=budget)
@@ -112,6 +117,7 @@ class Voter(Node):
         self.vote = host.choose("abc")
 
 
+@pytest.mark.slow
 def test_a_breadth_first_search_that_may_end_keeps_its_whole_budget() -> None:
     def states(network) -> int:
         def scenario() -> World:
@@ -134,6 +140,7 @@ class Picker(Node):
         self.size += 1
 
 
+@pytest.mark.slow
 def test_the_guess_whether_a_scenario_is_endless_has_a_limit_on_its_own_work() -> None:
     prop = always(lambda: World.of(Picker("a")))(lambda world: world["a"].size >= 0)
     prover = Prover(prop.scenario, [prop], Bounds())
@@ -141,6 +148,7 @@ def test_the_guess_whether_a_scenario_is_endless_has_a_limit_on_its_own_work() -
     assert len(prop.scenario.tables.states[0]) < 20_000
 
 
+@pytest.mark.slow
 def test_a_wanted_proof_gets_more_than_the_budget() -> None:
     prop, budget = stored(most=None), Budget(0.01, wants_proof=True)
     within = lambda world: world["writer"].written <= 12  # noqa: E731
@@ -148,6 +156,7 @@ def test_a_wanted_proof_gets_more_than_the_budget() -> None:
     assert budget.used > 2
 
 
+@pytest.mark.slow
 @needs_native
 @one_kernel
 def test_both_kernels_reach_the_same_bound_with_the_same_work(monkeypatch) -> None:

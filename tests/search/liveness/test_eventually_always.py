@@ -54,6 +54,7 @@ def is_on(world: World) -> bool | str:
     return world["lamp"].is_on or "the lamp is off"
 
 
+@pytest.mark.slow
 def test_a_condition_that_recurs_but_does_not_stay_gives_a_lasso_with_the_bad_state() -> None:
     assert check(eventually(lamp, blinks=unlimited)(is_on)).holds
     verdict = shrink(check(eventually_always(lamp, blinks=unlimited)(is_on)))

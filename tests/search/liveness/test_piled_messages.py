@@ -71,6 +71,7 @@ def are_few(world: World) -> bool:
     return len(world.in_flight) <= 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("network", [unordered, ordered][: sized(1, None)])
 @pytest.mark.parametrize("is_cut", [False, True][:: sized(4, 1)])
 def test_retries_go_on_forever_unless_the_fault_has_to_end(is_cut: bool, network: Any) -> None:

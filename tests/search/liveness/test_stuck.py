@@ -135,7 +135,7 @@ def test_a_run_that_leaves_the_constraint_is_not_evidence():
     assert verdict.unknown
 
 
-@pytest.mark.slow_except("Guided")
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "by",
     [portfolio(), guided(runs=50), uniform(runs=200)][sized(1, 0) :],

@@ -134,6 +134,7 @@ def test_most_runs_end_with_the_client_if_a_daemon_goes_on_for_long(monkeypatch)
     assert len(lengths) / 2 < len(short) < len(lengths)
 
 
+@pytest.mark.slow
 def test_no_run_ends_with_the_client_if_a_property_needs_its_end(monkeypatch):
     prop = quiescent(outlives_its_client)(lambda world: True)
     assert min(lengths_of_runs(monkeypatch, prop)) > 30
@@ -311,6 +312,7 @@ def miscounts_in_redis():
     assert connect().incr("count") == 1
 
 
+@pytest.mark.slow
 @needs_redis
 def test_with_a_server_only_an_invariant_is_searched_past_an_exception(monkeypatch):
     def world():

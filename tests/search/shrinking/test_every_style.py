@@ -95,6 +95,7 @@ def adopters(size=0):
     return World.of(*(Adopter(name, tally=adopt(Tally, size)) for name in "abc"))
 
 
+@pytest.mark.slow
 def test_an_adopted_object_loses_a_needless_election():
     prop = always(adopters)(lambda world: world["a"].tally.wins < 2)
     assert lengths(prop, follow(start_of(prop), NEEDLESS, prop)) == [8, 6]

@@ -128,6 +128,7 @@ def searched(prop: Property, schedule: list[str], effort: int = 12_000) -> list[
     return [run_of(prop, each) for each in search.improvements(effort, Deadline())]
 
 
+@pytest.mark.slow
 def test_shrinking_removes_an_election_that_deletion_by_text_cannot() -> None:
     broken = verdict_of(always(voters)(a_wins_at_most_four), NEEDLESS)
     assert len(shrink(broken, prove_worlds=0).schedule) == len(NEEDLESS)

@@ -40,6 +40,7 @@ def counted(monkeypatch, owner, name):
     return calls
 
 
+@pytest.mark.slow
 def test_a_futile_local_search_ends_early_and_says_so(monkeypatch):
     monkeypatch.setattr(local_search, "_QUICK_PATIENCE", 500)
     found = check(small, by=uniform(seed=1))
@@ -134,6 +135,7 @@ def test_the_rounds_of_a_retry_loop_go_together_and_its_repairs_stay():
     assert [each.offer for each in next(candidates)] == [None, heal, *offers[-2:]]
 
 
+@pytest.mark.slow
 def test_a_quick_search_for_a_shorter_run_of_programs_is_made_once(monkeypatch):
     found = check(few_writes, by=uniform())
     searches = counted(monkeypatch, shortest, "_search")

@@ -220,7 +220,7 @@ def assert_is_minimal(broken: Broken) -> None:
 # -- the result ------------------------------------------------------------------------------
 
 
-@pytest.mark.slow_except("start")
+@pytest.mark.slow
 @pytest.mark.parametrize("prop", [*EVERY][:: sized(8, 1)])
 @one_kernel
 def test_the_result_breaks_the_property_and_no_choice_can_be_left_out(prop: Property) -> None:
@@ -232,6 +232,7 @@ def test_the_result_breaks_the_property_and_no_choice_can_be_left_out(prop: Prop
         assert schedule_of(shrink(small, prove_worlds=0)) == schedule_of(small)
 
 
+@pytest.mark.slow_except("start")
 @pytest.mark.parametrize("kind", [*NEEDS][:: sized(6, 1)], ids=lambda kind: kind.value)
 def test_a_kind_of_choice_that_the_violation_needs_is_kept(kind: Kind) -> None:
     (broken,) = long_ones(never(kind))

@@ -48,16 +48,19 @@ def test_only_the_field_that_grows_is_named_and_its_code_ends_any_search(grows, 
     assert check(prop, by=bfs(), within=within_of(proof)).bounds == "the state constraint"
 
 
+@pytest.mark.slow
 def test_a_scenario_whose_fields_stop_growing_holds_without_a_bound() -> None:
     prop = always(writer_and_disk, most=8)(confirmed_is_stored)
     assert check(prop, by=state_sets()).exhaustive
 
 
+@pytest.mark.slow
 def test_a_violation_beyond_the_first_bounds_is_found() -> None:
     prop = always(writer_and_disk, most=None)(lambda world: world["disk"].value < 12)
     assert check(prop, by=state_sets()).broken
 
 
+@pytest.mark.slow
 def test_with_several_classes_the_bound_names_the_class() -> None:
     prop = always(writer_and_disk, most=None)(confirmed_is_stored)
     proof = bounded_proof_of(check(prop, by=state_sets(), max_worlds=60))
@@ -104,6 +107,7 @@ class Tally:
         pass
 
 
+@pytest.mark.slow
 def test_the_attributes_of_a_connected_object_are_bounded() -> None:
     server = connect(Tally, receive="receive", timeouts=["on_timeout"])
     prop = always(lambda: World.of(server("a"), server("b")))(lambda world: world["a"].is_up)
@@ -125,6 +129,7 @@ class LateLeader(Node):
         return self.name == "a" and self.term >= self.first_term
 
 
+@pytest.mark.slow_except("1")
 @pytest.mark.parametrize(("first_term", "is_said"), [(1, True), (20, False)])
 def test_a_bound_in_which_the_invariant_checks_nothing_is_not_reported(
     first_term, is_said, monkeypatch

@@ -246,6 +246,7 @@ class Counting(Node):
         self.ticks += 1
 
 
+@pytest.mark.slow
 def test_a_handler_that_hangs_only_in_an_unreachable_state_is_abandoned(monkeypatch) -> None:
     class Spinner(Node):
         ticks: int = 0
@@ -301,6 +302,7 @@ def test_it_stops_at_a_limit_although_one_set_is_infinite() -> None:
     assert explore(prop.scenario, prop, by=BY, max_worlds=100).stopped == "worlds"
 
 
+@pytest.mark.slow
 def test_ctrl_c_ends_it_with_what_it_has_proved() -> None:
     def progress(counts) -> None:
         raise KeyboardInterrupt

@@ -109,6 +109,7 @@ def test_runs_keep_to_the_state_constraint():
     assert "no initial state" in str(check(below(5), by=guided(), within=lambda world: False))
 
 
+@pytest.mark.slow
 def test_a_property_may_begin_to_read_messages_or_the_history_late():
     crowded = always(gossip)(lambda world: world["a"].seen < 4 or len(world.in_flight) < 6)
     answered = always(gossip)(lambda world: world["a"].seen < 4 or not world.history.completed)
@@ -284,6 +285,7 @@ def test_state_outside_the_fields_is_noticed_in_a_worker():
         check(prop, by=guided(workers=2), max_worlds=3000)
 
 
+@pytest.mark.slow
 def test_coverage_counts_what_the_runs_did():
     prop = always(gossip, crashes=1)(lambda world: True)
     report = explore(prop.scenario, prop, by=guided(runs=200), coverage=True)

@@ -167,6 +167,7 @@ def test_ctrl_c_and_time_end_a_random_search() -> None:
     assert "time ran out" in str(check(fine, by=uniform(1, runs=99), seconds=1e-9))
 
 
+@pytest.mark.slow
 def test_the_time_limit_ends_a_long_run() -> None:
     class Counter(Node):
         n: int = 0

@@ -110,6 +110,7 @@ def test_a_patient_timer_does_not_wait_for_a_minimum_latency():
     assert checked(quick).holds
 
 
+@pytest.mark.slow
 def test_a_message_that_expires_during_a_crash_is_lost():
     verdict = checked(eventually(asking, fair=weakly_fair("restart"), crashes=1)(models.is_done))
     assert "the run can stop here" in verdict.reason

@@ -386,6 +386,7 @@ def test_an_object_that_reads_its_clock_when_it_is_made_is_there_from_the_start(
     assert check(prop).schedule[-1].at == 1_500_000_000
 
 
+@pytest.mark.slow_except("offset1")
 @pytest.mark.parametrize("offset", [(0, 0), (0, 1)])
 def test_a_suite_takes_an_object_that_reads_its_clock(offset):
     timing = Timing(offset=offset)

@@ -220,7 +220,7 @@ def one_holder(world: World) -> bool:
     return not all(each.holds for each in world.nodes(Holder))
 
 
-@pytest.mark.slow_except("safe0")
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("safe", "unsafe"),
     [

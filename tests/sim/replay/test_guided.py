@@ -160,7 +160,7 @@ class Worker(Node):
         self.done += 1
 
 
-@pytest.mark.slow_except("pause")
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("opens", "faults"),
     [

@@ -349,6 +349,7 @@ ALL = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("network", [unordered, ordered][:: sized(2, 1)])
 @pytest.mark.parametrize("seed", range(sized(1, 8)))
 def test_a_run_under_disk_faults_replays_without_time_to_the_same_fields(
@@ -519,6 +520,7 @@ def test_ignoring_a_full_disk_loses_confirmed_orders(kind: type[Clerk], survives
     assert breaks(shop(kind), faults, what_is_confirmed_is_in_the_book) != survives
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("prop", "fault", "word"),
     [

@@ -141,6 +141,7 @@ def test_times_are_formatted_exactly(ns: int, text: str) -> None:
     assert ns_of(float(text)) == ns
 
 
+@pytest.mark.slow
 def test_live_runs_under_a_timing_are_the_same_on_both_kernels(monkeypatch) -> None:
     prop = always(lambda: World.of(Fanning("a"), Hearing("b"), Hearing("c"), timing=Timing()))(
         lambda world: True

@@ -48,7 +48,7 @@ def test_verdicts_on_random_protocols_match_exhaustive_search(
     assert decided >= sized(14, 35)
 
 
-@pytest.mark.slow_except("unordered")
+@pytest.mark.slow
 @pytest.mark.parametrize("network", ["unordered", "ordered"])
 def test_every_local_state_of_an_exhaustive_search_is_in_the_closure(network: str) -> None:
     """Checks the first few hundred reachable states."""

@@ -39,6 +39,7 @@ def with_search(no_search: None, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.undo()
 
 
+@pytest.mark.slow
 def test_a_shallow_violation_is_found_by_the_search_and_noted() -> None:
     verdict = check(never_late, by=smt())
     assert isinstance(verdict, Broken)

@@ -77,6 +77,7 @@ def test_every_sort_of_safety_property_may_assert(by):
     assert reasons == [changed, DARK, DARK, f"dark: {DARK}"]
 
 
+@pytest.mark.slow
 def test_in_a_goal_a_failed_assert_means_not_yet():
     def never(world):
         assert world["a"].name == "z"

@@ -229,6 +229,7 @@ def test_textbook_histories(outcome: Outcome, object: SequentialObject, history:
 # --- brute force ---
 
 
+@pytest.mark.slow
 def test_random_histories_have_the_verdict_of_all_their_orders() -> None:
     found = compare(seed=1, count=sized(600, 2_000))
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import random
 from collections import Counter
 
+import pytest
+
 from happysim.histories.calls.operations import TimedCall
 from happysim.spec.linearizability import linearize
 from happysim.spec.queue_and_lock import Acquire, Lock, Release
@@ -16,6 +18,7 @@ class SearchedLock(Lock):
     """The patterns are not applied to a subclass."""
 
 
+@pytest.mark.slow
 def test_a_search_confirms_each_pattern_violation() -> None:
     draw, seen = random.Random(3), Counter[tuple[bool, bool]]()
     for _ in range(600):

@@ -57,6 +57,7 @@ def test_a_misspelled_header_gets_one_suggestion() -> None:
         loads(TEXT.replace("found:", "fuond:"))
 
 
+@pytest.mark.slow_except("string")
 @pytest.mark.parametrize("value", [LONG_STRING, LONG_LIST], ids=["string", "list"])
 def test_a_long_step_takes_little_memory(value: str) -> None:
     text = TEXT.replace("'a'", value)

@@ -91,6 +91,7 @@ def meeting(lines: tuple[str, ...]) -> World:
     )
 
 
+@pytest.mark.slow
 @given(
     lines=st.lists(texts, max_size=2).map(tuple),
     picks=st.lists(st.integers(0, 999), max_size=9),

@@ -467,6 +467,7 @@ def is_stray(choice: Choice) -> bool:
     return choice.kind in (Kind.DROP, Kind.DUPLICATE)
 
 
+@pytest.mark.slow
 @EXAMPLES
 @given(runs(), st.integers(1, 160))
 def test_colours_add_nothing_but_colours(run: Run, width: int) -> None:

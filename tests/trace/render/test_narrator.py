@@ -93,6 +93,7 @@ def oversold():
     return verdict_of(program("app", sells_twice))
 
 
+@pytest.mark.slow
 def test_a_step_names_its_task_and_gives_each_changed_value_once(oversold):
     text = steps_in(oversold)
     assert "sell#2 wakes after 0.01 s" in text
@@ -142,6 +143,7 @@ def test_a_compiled_class_that_only_claims_a_base_with_slots_is_not_read():
     assert text_of(pgproto.UUID("0" * 32)) == "00000000-0000-0000-0000-000000000000"
 
 
+@pytest.mark.slow
 def test_a_cancellation_names_the_one_of_several_like_tasks():
     async def main():
         names = "ann", "bob", "eve"
@@ -153,6 +155,7 @@ def test_a_cancellation_names_the_one_of_several_like_tasks():
     assert re.search(r"bob( \(sell.*\))? is cancelled", steps_in(verdict))
 
 
+@pytest.mark.slow
 def test_threads_are_named_and_placed_in_the_library_and_their_stretches_are_folded(ledger):
     def main():
         books = ledger.Ledger()

@@ -207,7 +207,7 @@ def tried(tmp_path, monkeypatch, capsys):
     sys.modules.pop("scene_app", None)
 
 
-@pytest.mark.slow_except("earlier write")
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("routes", "said"),
     [

@@ -40,6 +40,7 @@ async def test_is_long():
 """
 
 
+@pytest.mark.slow
 def test_a_test_fails_with_the_run_that_breaks_it(pytester) -> None:
     pytester.makepyfile(TESTS)
     result = pytester.runpytest("-p", "no:cacheprovider", "-k", "in_order")

@@ -63,6 +63,7 @@ def notes_with(faults, *programs):
     return [note for note in report.held_fixed if "pause" in note]
 
 
+@pytest.mark.slow_except("3")
 @pytest.mark.parametrize(("longest", "shown"), [(None, 3600), (3, 3)])
 def test_the_note_gives_the_longest_pause(longest, shown):
     (note,) = notes_with(Faults(pauses=1, pause_max=longest), naps, naps)

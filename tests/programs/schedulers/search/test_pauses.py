@@ -41,6 +41,7 @@ def measures() -> None:
     assert time.monotonic() - began < 60
 
 
+@pytest.mark.slow
 def test_a_program_that_reads_its_clock_notices_a_pause() -> None:
     assert verdict_on(program("a", measures), pauses=1).broken
     assert verdict_on(program("a", measures), pauses=1, pause_max=30).holds

@@ -80,6 +80,7 @@ async def jitters():
     await asyncio.sleep(random.uniform(0.01, 0.02))
 
 
+@pytest.mark.slow
 def test_the_verdict_says_that_draws_were_sampled():
     verdict = check(never_raises(jitters), samples=5)
     assert verdict.is_sampled

@@ -257,6 +257,7 @@ def test_one_partition_lies_between_programs_and_nodes() -> None:
     assert "TimeoutError" in show(verdict, width=200)
 
 
+@pytest.mark.slow
 def test_awaiting_a_lost_answer_is_a_deadlock() -> None:
     processes = Cell("cell"), program("ann", adds)
     assert_holds(verdict_on(*processes, faults=Faults(crashes=1)))

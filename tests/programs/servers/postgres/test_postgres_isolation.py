@@ -64,6 +64,7 @@ def has_write_skew(level):
     return any(total == (-2,) for *_, total in outcomes(*workers, sql=TOTAL))
 
 
+@pytest.mark.slow_except("READ_COMMITTED")
 @pytest.mark.parametrize("level", sized(LEVELS[1:3], LEVELS))
 @pytest.mark.parametrize(
     ("has_anomaly", "allowed_at"),

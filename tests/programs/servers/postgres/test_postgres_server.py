@@ -68,6 +68,7 @@ def test_row_locks_are_granted_in_the_order_of_postgresqls_queue():
     assert outcomes(holds, *waiters, sql=LOG) == {(None, None, None, ("1 2",))}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("delay", "expected"),
     [(1.5, (("40P01", 2), (None, 2))), (5, ((None, 6), ("40P01", 6)))][:: sized(2, 1)],

@@ -179,6 +179,7 @@ def test_spop_is_a_choice_of_each_member() -> None:
     assert seen == {None, b"a", b"b", b"c"}
 
 
+@pytest.mark.slow
 def test_a_draw_that_is_not_enumerated_is_named_in_the_verdict() -> None:
     verdict = check(always(popping)(lambda world: True).over(popping, count=2))
     assert "not all outcomes of Redis's SPOP were tried" in str(verdict)

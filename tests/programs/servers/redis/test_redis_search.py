@@ -71,6 +71,7 @@ def adds_watching():
     connect().transaction(add, "n")
 
 
+@pytest.mark.slow
 def test_a_lost_update_is_found_and_reads_as_commands_with_their_lines() -> None:
     verdict = verdict_on(*pair(adds), holds=is_count(2))
     line = adds.__code__.co_firstlineno + 2
@@ -81,6 +82,7 @@ def test_a_lost_update_is_found_and_reads_as_commands_with_their_lines() -> None
     )
 
 
+@pytest.mark.slow
 def test_a_health_check_is_part_of_the_handshake() -> None:
     def pings():
         assert not connect(health_check_interval=25).ping()
@@ -129,7 +131,7 @@ def adds_later():
     adds()
 
 
-@pytest.mark.slow_except("0")
+@pytest.mark.slow
 @pytest.mark.parametrize(("latency", "holds"), [(0, True), ((0, 0.01), False)])
 def test_latency_decides_which_commands_can_overlap(latency, holds: bool) -> None:
     programs = program("ann", adds), program("bob", adds_later)
@@ -158,6 +160,7 @@ def retries(command):
             return store.execute_command(*command)
 
 
+@pytest.mark.slow_except("True")
 @pytest.mark.parametrize(("command", "holds"), [("INCR n", False), ("SET n 1", True)])
 def test_a_retry_after_a_lost_reply_has_to_be_idempotent(command: str, holds: bool) -> None:
     ann = program("ann", retries, command.split())
