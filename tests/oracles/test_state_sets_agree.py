@@ -20,7 +20,12 @@ from tests.support.kernels import needs_native, one_kernel
 
 pytestmark = one_kernel
 
-PROTOCOLS = sized(55, 2000)
+# The costliest of the first protocols. Each takes as long as several of the others.
+LARGE = {3, 6, 11, 12, 13, 17, 20, 21, 24, 25, 26, 27, 31, 36, 37, 38, 40, 48}
+# Each of these protocols shows a planted fault, and the last has bounded proofs.
+SENSITIVE = [56, 229, 269, 426]
+SMALL = [seed for seed in range(50) if seed not in LARGE]
+SEEDS = sized(SMALL + SENSITIVE, range(2000))
 _PRINTS_OUTCOMES = """
 import sys
 from tests.oracles.state_sets_comparison import Case
@@ -31,12 +36,12 @@ for seed in range(int(sys.argv[1])):
 
 def test_verdicts_and_reachable_combinations_are_those_of_bfs() -> None:
     tally: Counter[str] = Counter()
-    for seed in range(PROTOCOLS):
+    for seed in SEEDS:
         tally += Case(seed).compare()
     print(*(f"{name}: {count}" for name, count in sorted(tally.items())), sep="\n")  # noqa: T201
-    assert tally["both decided"] >= PROTOCOLS / 2
-    assert tally["exact sets equal"] >= PROTOCOLS / 2
-    assert min(tally["both Holds"], tally["both Broken"]) >= PROTOCOLS
+    assert tally["both decided"] >= len(SEEDS) / 2
+    assert tally["exact sets equal"] >= len(SEEDS) / 2
+    assert min(tally["both Holds"], tally["both Broken"]) >= len(SEEDS)
     rare = ["exact steps equal", "loose sets include", "bounded proofs", "default proofs by sets"]
     rare += sized([], ["warnings", "witnesses beyond bfs", "bounded proofs of false properties"])
     assert [each for each in rare if not tally[each]] == []
@@ -46,7 +51,7 @@ def test_verdicts_and_reachable_combinations_are_those_of_bfs() -> None:
 def test_neither_the_kernel_nor_an_earlier_search_changes_a_result(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    for seed in range(sized(6, 100)):
+    for seed in sized(SMALL[:4], range(100)):
         monkeypatch.setenv(VARIABLE, "native")
         case = Case(seed)
         expected = case.outcome(is_fresh=True)

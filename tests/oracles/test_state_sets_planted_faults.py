@@ -94,7 +94,7 @@ FAULTS = {
     "the crashes of a combination are not summed": Fault(
         Combinations, "_combine", "crashes_left - crashes", "crashes_left", seed=6
     ),
-    "a move gives its crashes back": Fault(Boxes, "after", " - move.crashes", "", seed=4),
+    "a move gives its crashes back": Fault(Boxes, "after", " - move.crashes", "", seed=22),
     "restarts are never tracked": Fault(
         SharedStates, "__init__", "left >= needed", "True", seed=269
     ),

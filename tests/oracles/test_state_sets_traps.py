@@ -45,16 +45,24 @@ def summary(verdict: Verdict) -> tuple[str, str]:
     return type(verdict).__name__, verdict.bounds if verdict.holds else ""
 
 
+@pytest.fixture(scope="module")
+def expected(cases: dict[str, Any], kernel: str) -> dict[str, tuple[str, str]]:
+    """Return the summary of each model's verdict by `bfs()`, once for each `kernel`."""
+    return {title: summary(verdict) for title, verdict in verdicts(cases, bfs()).items()}
+
+
+@pytest.mark.slow_except("no head start")
 @pytest.mark.parametrize("by", [None, Portfolio(head_start=1)], ids=["default", "no head start"])
-def test_the_default_agrees(cases: dict[str, Any], by: Any) -> None:
-    expected = {title: summary(each) for title, each in verdicts(cases, bfs()).items()}
+def test_the_default_agrees(cases: dict[str, Any], expected: dict[str, Any], by: Any) -> None:
     assert {title: summary(each) for title, each in verdicts(cases, by).items()} == expected
 
 
-def test_state_sets_decides_at_least_half_and_agrees(cases: dict[str, Any]) -> None:
-    expected, found = verdicts(cases, bfs()), verdicts(cases, state_sets())
+def test_state_sets_decides_at_least_half_and_agrees(
+    cases: dict[str, Any], expected: dict[str, Any]
+) -> None:
+    found = verdicts(cases, state_sets())
     decided = {title: summary(each) for title, each in found.items() if not each.unknown}
-    assert decided == {title: summary(expected[title]) for title in decided}
+    assert decided == {title: expected[title] for title in decided}
     assert len(decided) >= len(cases) / 2
     for title in found.keys() - decided.keys():
         assert "cannot check it, because" in found[title].reason, title

@@ -7,6 +7,7 @@ import random
 import threading
 import time
 import uuid
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -77,17 +78,16 @@ def test_a_message_may_hold_the_text_of_a_draw() -> None:
     assert (step.drawing, step.reading) == ("", "5")
 
 
-CHEAP = "own_generator", "shared_helper"
-
-
+@pytest.mark.slow_except("shared_helper")
 @pytest.mark.parametrize(
     "bug",
     [
-        *CHEAP,
-        *(
-            pytest.param(bug, marks=pytest.mark.slow)
-            for bug in ("global_generator", "lost_update", "escaped_token", "split_brain")
-        ),
+        "own_generator",
+        "shared_helper",
+        "global_generator",
+        "lost_update",
+        "escaped_token",
+        "split_brain",
     ],
 )
 def test_the_recorded_run_still_fails_after_draws_are_added(bug, tmp_path, monkeypatch) -> None:
@@ -152,6 +152,7 @@ def test_a_step_records_few_of_many_draws_and_repeats_all() -> None:
 # -- shrinking -----------------------------------------------------------------------------------
 
 
+@pytest.mark.slow_except("3")
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_requests_that_were_planned_in_advance_are_removed(seed) -> None:
     async def main():
@@ -189,7 +190,7 @@ def counts_under_a_lock():
     lock = threading.Lock()
 
     def count():
-        for _ in range(4):
+        for _ in range(sized(2, 4)):
             with lock:
                 COUNTED.append(1)
 
@@ -242,10 +243,15 @@ def is_never_late(world):
     return not (world["p"].is_done and world["p"].result)
 
 
+@cache
+def late_run(seed):
+    return check(is_never_late, by=simulated(seed=seed, runs=200))
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(1, 1 + sized(1, 5)))
 def test_threads_whose_delays_matter_keep_them_in_one_step_for_each_instant(seed) -> None:
-    found = check(is_never_late, by=simulated(seed=seed, runs=200))
-    small = shrink_in_time(found)
+    small = shrink_in_time(late_run(seed))
     times = [choice.at for choice in small.schedule]
     assert len(set(times)) == len(times)
     assert PACE._replace(value=Pace.RANDOM_MERGED) in draws_of(small)
@@ -255,7 +261,7 @@ def test_threads_whose_delays_matter_keep_them_in_one_step_for_each_instant(seed
 
 
 def test_a_merged_order_has_one_step_for_each_instant_and_all_the_draws() -> None:
-    found = check(is_never_late, by=simulated(runs=200))
+    found = late_run(1)
     order = merged(order_of(found.schedule, keeps_drops=False), ["p"])
     times = [choice.at for choice in found.schedule]
     assert [step.choice.at for step in order] == sorted(set(times)) != times
