@@ -9,7 +9,9 @@ import pytest
 from happysim import Node, ScenarioError, World, action, always, check, uniform
 from happysim.front.plugin import saved_violations
 from happysim.kernel.switch import kernel
+from happysim.runner import seeded_jobs
 from happysim.spec import budget as budgets
+from properties.support.sizes import sized
 from tests.front.plugin.conftest import Runner
 
 MODELS = """
@@ -92,7 +94,7 @@ STYLES = {
     "cluster": "always(programs, names='ab', pause=jitter)(runs_fine)",
     "timed cluster": "always(programs, names='ab', timing=Timing())(runs_fine)",
 }
-SMALL = "--budget", "0.1"
+SMALL = "--budget", sized("0.03", "0.1")
 
 
 @pytest.fixture
@@ -107,9 +109,10 @@ def checked(project):
     return run
 
 
+@pytest.mark.slow_except("nodes", "cluster")
 @pytest.mark.parametrize("style", STYLES)
 def test_a_correct_endless_model_passes_as_sampled(checked, style):
-    text, (result,) = checked(f"prop = {STYLES[style]}")
+    text, (result,) = checked(f"prop = {STYLES[style]}", "--budget", "0.1")
     assert (result["status"], result["details"]["stopped"]) == ("passed", "budget")
     assert "sampled, no violation" in text
     assert "the default budget ran out" in text
@@ -186,6 +189,7 @@ def of_programs():
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("timing", ["None", "Timing()"])
 @pytest.mark.parametrize("nodes", ["of_nodes", "of_programs"])
 def test_a_sample_names_the_faults_of_messages(checked, nodes, timing):
@@ -197,7 +201,8 @@ def test_a_sample_names_the_faults_of_messages(checked, nodes, timing):
 
 def test_a_suite_says_that_it_ignores_the_budget(project):
     project.write("p.py", "from happysim import suites\n\nphi = suites.phi_accrual()\n")
-    said = project.run("check", "p.py", "--budget=100", "--runs=1", "--workers=1")
+    limits = sized(["--steps=5", "--max-depth=2", "--until=1", "--calm=1"], [])
+    said = project.run("check", "p.py", "--budget=100", "--runs=1", "--workers=1", *limits)
     assert said.flat.count("the option budget is ignored") == 1
 
 
@@ -210,11 +215,16 @@ def test_a_search_that_is_on_course_to_end_keeps_its_proof(checked):
     assert 0.04 * result["counts"]["transitions"] + 0.2 * 7**7 > 300_000
 
 
+# Far more than a budget of 0.001 seconds allows.
+MANY_STATES = sized(30_000, 300_000)
+
+
+@pytest.mark.slow_except("options1", "options2")
 @pytest.mark.parametrize(
     ("declared", "options"),
     [
-        ("max_worlds=300_000", ()),
-        ("", ("--max-worlds", "300000")),
+        (f"max_worlds={MANY_STATES}", ()),
+        ("", ("--max-worlds", str(MANY_STATES))),
         ("by=bfs(), max_depth=800", ()),
         ("max_depth=800", ()),
     ],
@@ -222,7 +232,7 @@ def test_a_search_that_is_on_course_to_end_keeps_its_proof(checked):
 def test_a_limit_or_a_strategy_replaces_the_budget(checked, declared, options):
     model = f"prop = always(bounded({declared})(counters))(counted)"
     text, (result,) = checked(model, "--budget", "0.001", *options)
-    assert result["counts"]["states"] >= 300_000
+    assert result["counts"]["states"] >= MANY_STATES
     assert "the option budget is ignored" in text
     assert ("add unknown_passes=True" in text) is (result["status"] == "inconclusive")
 
@@ -243,6 +253,7 @@ def test_a_bad_budget_is_rejected(project, value):
 WANTS_PROOF = [("within=lambda world: True", (), "within="), ("", ("--strict",), "strict mode")]
 
 
+@pytest.mark.slow_except("within")
 @pytest.mark.parametrize(("declared", "options", "asker"), WANTS_PROOF)
 def test_a_proof_goes_on_after_the_budget_and_says_so(checked, declared, options, asker):
     model = f"prop = always(bounded({declared})(counters), count=1, most=2000)(counted)"
@@ -251,9 +262,11 @@ def test_a_proof_goes_on_after_the_budget_and_says_so(checked, declared, options
     assert text.count(f"waits for a proof of prop, which {asker} asks for; @bounded(seconds") == 1
 
 
+@pytest.mark.slow_except("within")
 @pytest.mark.parametrize(("declared", "options", "asker"), WANTS_PROOF)
 def test_a_proof_that_cannot_end_is_inconclusive(checked, declared, options, asker):
-    text, (result,) = checked(f"prop = always(bounded({declared})(beating))(fine)", *options)
+    model = f"prop = always(bounded({declared})(beating))(fine)"
+    text, (result,) = checked(model, "--budget", "0.1", *options)
     assert (result["status"], result["details"]["stopped"]) == ("inconclusive", "budget")
     bound = "all(each.heard <= " if declared else "for a verdict of Holds, write @bounded(within="
     assert bound in text
@@ -265,17 +278,20 @@ def test_an_assumption_does_not_ask_for_a_proof(checked):
     assert result["status"] == "passed"
 
 
+@pytest.mark.slow_except("reachable")
 @pytest.mark.parametrize("kind", ["reachable(counters, count=1)", "must_break"])
 def test_a_run_that_is_asked_for_is_awaited(checked, kind):
-    far = "lambda world: world['a'].count == 2000"
+    steps, budget = sized((400, "0.002"), (2000, "0.01"))
+    far = f"lambda world: world['a'].count == {steps}"
     if kind == "must_break":
-        far = "always(counters, count=1)(lambda world: world['a'].count < 2000)"
+        far = f"always(counters, count=1)(lambda world: world['a'].count < {steps})"
     model = f"far = {kind}({far})\nprop = always(counters, count=1)(counted)"
-    text, results = checked(model, "--budget", "0.01")
+    text, results = checked(model, "--budget", budget)
     assert [each["status"] for each in results] == ["passed", "passed"]
     assert "waits for a run that reaches or breaks far" in text
 
 
+@pytest.mark.slow_except("counters")
 @pytest.mark.parametrize(
     ("prop", "lack"),
     [
@@ -292,10 +308,10 @@ def test_a_run_that_is_asked_for_is_awaited(checked, kind):
     ],
 )
 def test_a_vacuous_sample_gets_more_work_and_is_inconclusive(checked, prop, lack):
-    text, (result,) = checked(f"prop = {prop}", "--budget", "0.05")
+    text, (result,) = checked(f"prop = {prop}", "--budget", "0.02")
     assert result["status"] == "inconclusive"
     assert lack in text
-    assert result["details"]["budget"]["work"] >= 4 * 50_000
+    assert result["details"]["budget"]["work"] >= 4 * 20_000
 
 
 @pytest.mark.slow
@@ -332,6 +348,7 @@ def test_a_verdict_says_if_the_cap_has_cut_it(checked, monkeypatch):
     assert any(f"warning: the cap of {cap} seconds for each budget cut" in text for cap in caps)
 
 
+@pytest.mark.slow
 def test_random_draws_of_a_finite_program_pass_as_sampled(checked):
     model = """
 async def draws():
@@ -349,6 +366,7 @@ def test_an_endless_model_passes_a_long_check(checked):
     assert (result["status"], result["details"]["stopped"]) == ("passed", "seconds")
 
 
+@pytest.mark.slow_except("ohappysim_budget")
 @pytest.mark.parametrize("option", ["--happysim-budget=0.05", "-ohappysim_budget=0.05"])
 def test_pytest_passes_quietly_and_names_what_may_be_finite(pytester, option):
     tests = f"test_beats = {STYLES['nodes']}\ntest_counts = {STYLES['one node']}\n"
@@ -362,6 +380,7 @@ def test_pytest_passes_quietly_and_names_what_may_be_finite(pytester, option):
     )
 
 
+@pytest.mark.slow_except("passed", "soon")
 @pytest.mark.parametrize(
     ("options", "outcome", "said"),
     [
@@ -384,7 +403,7 @@ def test_a_test_in_every_order_ends_at_the_budget(pytester, options, outcome, sa
 
             await asyncio.gather(*map(note, range(14)))
     """)
-    result = Runner(pytester)("--happysim-budget=0.2")
+    result = Runner(pytester)(f"--happysim-budget={sized(0.05, 0.2)}")
     result.assert_outcomes(**{outcome: 1})
     assert said in result.stdout.str()
 
@@ -410,7 +429,8 @@ class FewWalks:
         return uniform(self.seed, runs=2, steps=2).explore(scenario, properties, bounds, progress)
 
 
-def test_a_strategy_with_a_seed_but_no_runs_gets_jobs():
+def test_a_strategy_with_a_seed_but_no_runs_gets_jobs(monkeypatch):
+    monkeypatch.setattr(seeded_jobs, "_WORK_MIN", 5000)
     prop = always(lambda: World.of(Die("die")))(lambda world: True)
     assert "the seed of the jobs was 3" in check(prop, by=FewWalks(), job=1, seed=3).notes
 

@@ -8,6 +8,7 @@ from itertools import islice
 
 import pytest
 
+from happysim.cluster import job_pool
 from happysim.errors import ScheduleError
 from happysim.runner import long_check, seeded_jobs, series
 
@@ -46,6 +47,15 @@ def _few_small_jobs(monkeypatch):
     monkeypatch.setattr(seeded_jobs, "_WORK_MIN", 5000)
 
 
+@pytest.fixture
+def one_job_here(_few_small_jobs, monkeypatch):
+    """Make about as many runs in one job and without a fork, which costs less."""
+    jobs = long_check.LongCheck._jobs
+    monkeypatch.setattr(long_check.LongCheck, "_jobs", lambda *given: islice(jobs(*given), 1))
+    monkeypatch.setattr(seeded_jobs, "_WORK_MIN", 60_000)
+    monkeypatch.setattr(job_pool, "must_stay_here", lambda: True)
+
+
 def night(project, *options, verdict=TWO_BUGS, hook="pass", seed="1"):
     project.write("dials.py", MODEL.replace("VERDICT", verdict).replace("HOOK", hook))
     said = project.run("check", "dials.py", "--for", "1h", "--seed", seed, "--json", *options)
@@ -72,6 +82,7 @@ def test_each_kind_gets_its_shortest_trace_and_is_known_until_it_is_fixed(projec
     assert [(each["text"], each["steps"]) for each in third["findings"]] == [("a overflows", 5)]
 
 
+@pytest.mark.usefixtures("one_job_here")
 def test_a_trace_that_passes_is_listed_as_gone(project):
     traces = sorted(each["trace"] for each in night(project)[1]["findings"])
     said, fixed = night(project, verdict="a + b >= 0")
@@ -79,6 +90,7 @@ def test_a_trace_that_passes_is_listed_as_gone(project):
     assert "no longer fail" in said.err
 
 
+@pytest.mark.usefixtures("one_job_here")
 def test_the_trace_of_a_fixed_bug_is_neither_taken_for_another_nor_replaced_by_it(project):
     [saved] = night(project, verdict="a < 4 or 'a overflows'")[1]["findings"]
     text = (project.root / saved["trace"]).read_text()
@@ -89,6 +101,7 @@ def test_the_trace_of_a_fixed_bug_is_neither_taken_for_another_nor_replaced_by_i
     assert "b is overdrawn" in said.out + said.err
 
 
+@pytest.mark.usefixtures("one_job_here")
 def test_a_run_that_does_not_replay_leaves_the_summary_whole(project, monkeypatch):
     def fail(*given):
         raise ScheduleError("step 3: not enabled here")
@@ -99,6 +112,7 @@ def test_a_run_that_does_not_replay_leaves_the_summary_whole(project, monkeypatc
     assert "did not replay (step 3" in said.err
 
 
+@pytest.mark.usefixtures("one_job_here")
 def test_the_traces_of_other_scenarios_take_no_time(project, monkeypatch):
     night(project)
     monkeypatch.setattr("happysim.front.findings.replay", None)
@@ -108,11 +122,13 @@ def test_the_traces_of_other_scenarios_take_no_time(project, monkeypatch):
     assert said.code == 0, said
 
 
+@pytest.mark.usefixtures("one_job_here")
 def test_a_failure_that_only_follows_another_is_no_finding(project):
     _, document = night(project, verdict="{2: 'the cause', 3: 'its effect'}.get(a, True)")
     assert [each["text"] for each in document["findings"]] == ["the cause"]
 
 
+@pytest.mark.slow
 def test_the_command_of_a_job_finds_all_its_kinds_again(project):
     (command,) = filter(None, (each["command"] for each in night(project)[1]["findings"][-1:]))
     said = project.run(*shlex.split(command)[1:])
@@ -126,6 +142,7 @@ def test_exitfirst_stops_at_the_first_violation(project):
     assert len([*project.root.rglob("*.trace")]) == 1
 
 
+@pytest.mark.usefixtures("one_job_here")
 def test_a_property_without_a_message_is_named(project):
     said, document = night(project, verdict="a != 2 and b != 5")
     assert [each["lacks_message"] for each in document["findings"]] == [True]
@@ -152,6 +169,7 @@ def test_a_hang_gets_a_trace_and_is_then_known(project):
     assert night(project, "--seconds", "3", "--new-only", **options)[0].code == 0
 
 
+@pytest.mark.slow
 def test_jobs_that_are_mostly_cut_do_not_pass_in_strict_mode(project, monkeypatch):
     monkeypatch.setattr(seeded_jobs, "_WORK_MIN", 10**12)
     monkeypatch.setattr(long_check, "_JOB_SECONDS_MAX", 0.05)
@@ -169,6 +187,7 @@ def test_an_error_that_only_a_worker_has_met_is_reported(project):
     assert "ZeroDivisionError" in document["errors"][0]["message"]
 
 
+@pytest.mark.slow
 def test_coverage_includes_the_jobs(project):
     hook = "if self.count == 6:\n            self.is_high = False"
     project.write("dials.py", MODEL.replace("VERDICT", "a >= 0").replace("HOOK", hook))
@@ -190,6 +209,7 @@ def test_a_wrong_option_is_rejected_before_the_night(project, options, error):
     assert error in said.err
 
 
+@pytest.mark.usefixtures("one_job_here")
 def test_it_says_so_if_a_property_has_more_kinds_than_are_listed(project, monkeypatch):
     monkeypatch.setattr(series, "KINDS_MAX", 1)
     said, document = night(project)

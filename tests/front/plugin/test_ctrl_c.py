@@ -43,16 +43,27 @@ def test_next():
 """
 
 
+def run_here(run: Runner, source: str) -> pytest.RunResult:
+    """Run the tests of `source` in this process, and keep their Ctrl-C from ending it."""
+    run.pytester.makepyfile(test_two=source)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+        patch.setenv("PYTEST_PLUGINS", "happysim.front.pytest_plugin")
+        return run.pytester.runpytest_inprocess(no_reraise_ctrlc=True)
+
+
 def run_first(run: Runner, body: str, *options: str) -> tuple[int, bool]:
     """Run a test with `body`, and return the exit code and whether the next test has run."""
-    run.pytester.makepyfile(test_two=MODEL.replace("BODY", body))
+    source = MODEL.replace("BODY", body)
     if options:
+        run.pytester.makepyfile(test_two=source)
         result = run.pytester.runpytest_subprocess(*options)
     else:
-        result = run.pytester.runpytest_inprocess(no_reraise_ctrlc=True)
+        result = run_here(run, source)
     return result.ret, (run.pytester.path / "next").exists()
 
 
+@pytest.mark.slow_except("rest of the test")
 @pytest.mark.parametrize(
     "body",
     [
@@ -80,8 +91,7 @@ def test_an_interrupt_that_code_raises_ends_only_the_check(run: Runner) -> None:
 
 def test_a_collected_property_gives_its_partial_verdict(run: Runner) -> None:
     source = MODEL.replace("def test_first():\n    BODY", "test_first = calling(ctrl_c)")
-    run.pytester.makepyfile(test_two=source)
-    result = run.pytester.runpytest_inprocess(no_reraise_ctrlc=True)
+    result = run_here(run, source)
     assert result.ret is pytest.ExitCode.INTERRUPTED
     result.stdout.fnmatch_lines(["*Unknown (*interrupted*"])
     assert not (run.pytester.path / "next").exists()
@@ -90,7 +100,6 @@ def test_a_collected_property_gives_its_partial_verdict(run: Runner) -> None:
 def test_ctrl_c_in_a_finalizer_of_an_every_order_test_stops_pytest(run: Runner) -> None:
     fixture = "@pytest.fixture\ndef dying():\n    yield\n    Dying()\n\n"
     test = "@pytest.mark.every_order\nasync def test_first(dying):\n    pass"
-    run.pytester.makepyfile(test_two=MODEL.replace("def test_first():\n    BODY", fixture + test))
-    result = run.pytester.runpytest_inprocess(no_reraise_ctrlc=True)
+    result = run_here(run, MODEL.replace("def test_first():\n    BODY", fixture + test))
     assert result.ret is pytest.ExitCode.INTERRUPTED
     assert not (run.pytester.path / "next").exists()

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import re
+import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
+from happysim.trace.file import record
 from tests.front.plugin.conftest import Runner
 from tests.front.plugin.test_property_host import typed
 from tests.support.project import Project
@@ -82,6 +85,22 @@ def _only_our_plugin(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PYTEST_PLUGINS", "happysim.front.pytest_plugin")
 
 
+@pytest.fixture(autouse=True)
+def _only_new_modules(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Skip the outer session's modules in the search for the variable that holds a property.
+
+    No variable holds those of `verify`, so each search would scan thousands of modules.
+    """
+    outer_modules = {*sys.modules}
+    module_groups = record._module_groups
+
+    def new_groups(likely: list[str]) -> Iterator[list[str]]:
+        for group in module_groups(likely):
+            yield [name for name in group if name in likely or name not in outer_modules]
+
+    monkeypatch.setattr(record, "_module_groups", new_groups)
+
+
 def write(project: Project, body: str) -> None:
     project.count("test_it.py", HEAD + body)
 
@@ -90,6 +109,7 @@ def commands_in(result: pytest.RunResult) -> list[str]:
     return re.findall(r"^E +replay: (.*)", result.stdout.str(), re.MULTILINE)
 
 
+@pytest.mark.slow_except("an expected failure first")
 @pytest.mark.parametrize("kind", FAILING)
 def test_the_trace_fails_until_the_bug_is_fixed(project: Project, run: Runner, kind: str) -> None:
     write(project, FAILING[kind])
@@ -115,6 +135,7 @@ def test_a_replay_does_not_search_for_the_earlier_calls(
     assert not searches
 
 
+@pytest.mark.slow
 def test_a_trace_whose_call_is_gone_is_an_error(project: Project, run: Runner) -> None:
     write(project, FAILING["several calls"])
     (command,) = commands_in(run())
@@ -147,6 +168,7 @@ def test_it():
     result.stdout.fnmatch_lines(["*test_it*<lambda>*Holds*", "happysim: 5 passed, 0 failed*"])
 
 
+@pytest.mark.slow
 def test_a_suite_draws_one_run_and_lists_its_other_failures(project: Project, run: Runner) -> None:
     write(project, "def test_it():\n    verify(below(4))\n    verify(suite(2))\n")
     result = run("-x", "-rN")
