@@ -69,7 +69,6 @@ def length(*path):
         ((Lease(9),), {length(): 1, number(ITEMS, "until"): 9}),
         ([[[[[7]]]]], {length(*[ITEMS] * depth): 1 for depth in range(5)}),
     ],
-    ids=str,
 )
 def test_integers_and_lengths_are_measured_unless_the_names_of_nodes_bound_them(value, sizes):
     assert [*measured(value)[2].items()] == [*sizes.items()]
