@@ -42,6 +42,7 @@ from tests.recorded.models import (
     stall,
 )
 from tests.recorded.transcripts import (
+    as_written,
     drawn,
     edited,
     graphed,
@@ -114,11 +115,17 @@ _LIVENESS = {
     "live_uniform": lambda: searched(
         stuck_bugs.CORRECT["quic.credit_not_retransmitted"], uniform(runs=6, steps=40)
     ),
-    "live_outbidding": lambda: shrunk(broken_livelocks.outbidding, uniform(runs=30), effort=3000),
-    "lasso_graph": lambda: shrunk(broken_livelocks.split_vote, max_worlds=3000),
-    "lasso_split_vote": lambda: shrunk(broken_livelocks.split_vote, uniform(runs=30), effort=3000),
-    "lasso_token": lambda: shrunk(broken_livelocks.token_lost, max_worlds=3000),
-    "recovery_token": lambda: shrunk(broken_livelocks.token_lost_for_good, max_worlds=3000),
+    "live_outbidding": lambda: shrunk(
+        as_written(broken_livelocks.outbidding), uniform(runs=30), effort=3000
+    ),
+    "lasso_graph": lambda: shrunk(as_written(broken_livelocks.split_vote), max_worlds=3000),
+    "lasso_split_vote": lambda: shrunk(
+        as_written(broken_livelocks.split_vote), uniform(runs=30), effort=3000
+    ),
+    "lasso_token": lambda: shrunk(as_written(broken_livelocks.token_lost), max_worlds=3000),
+    "recovery_token": lambda: shrunk(
+        as_written(broken_livelocks.token_lost_for_good), max_worlds=3000
+    ),
     "recovery_zookeeper": lambda: searched(
         recovery(stuck_bugs.BUGS["zookeeper.orphan_lock_node"], 60), max_worlds=60
     ),
@@ -204,13 +211,13 @@ _SHRINKING_AND_GRAPHS = {
         "bad_nodes/a_read_is_stale_by_another_clock", candidates=200
     ),
     "shrink_simulated_clock_jump": lambda: shrunk(
-        broken_nodes.a_write_is_lost_to_the_past, candidates=60
+        as_written(broken_nodes.a_write_is_lost_to_the_past), candidates=60
     ),
     "graph_resending": lambda: graphed(
         invariant(resending.writer_and_disk, resending.confirmed_is_stored), states=30
     ),
     "graph_depth": lambda: graphed(heartbeats.counts_grow.over(shallow_heartbeats), states=60),
-    "graph_token": lambda: graphed(broken_livelocks.token_lost_for_good, states=40),
+    "graph_token": lambda: graphed(as_written(broken_livelocks.token_lost_for_good), states=40),
 }
 
 _REPLAYS = {

@@ -64,6 +64,11 @@ def transcript_of(case: Callable[[], list[str]]) -> str:
     return _without_line_numbers(text) + "\n"
 
 
+def as_written(prop: Property) -> Property:
+    """Return `prop` under its function's name. pytest renames it if it collects its file."""
+    return replace(prop, name=prop.function.__name__, case_of=prop)
+
+
 def searched(prop: Property, by: Policy | None = None, **limits: Any) -> list[str]:
     """Check `prop`. The `limits` are those of `explore`, or `work`: the size of a `Budget`."""
     lines, _ = _search(prop, by, **limits)
