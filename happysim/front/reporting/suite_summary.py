@@ -130,7 +130,8 @@ class SuiteSummary:
             suite.hints += [note for note in notes if note.kind is NoteKind.HINT]
         suite.left_out.update(left_out_of(result.prop.scenario))
         scenario = result.prop.name.removeprefix(name).strip("[]") or str(report.scenario)
-        suite.raising.update([scenario] if outcome == HANDLER_RAISED else [])
+        if outcome == HANDLER_RAISED:
+            suite.raising.add(scenario)
         if suite.scenarios.get(scenario, _Explored(_STOPPED)).how == _STOPPED:
             suite.scenarios[scenario] = _explored(result, report)
 
