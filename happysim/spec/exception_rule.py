@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
 
+from happysim.content.search_variables import search_variable
 from happysim.spec.failure_kinds import is_skipped
 from happysim.spec.property import Property, Sort
 
@@ -38,7 +39,7 @@ class ExceptionRule:
             _RULE.reset(token)
 
 
-_RULE: ContextVar[ExceptionRule | None] = ContextVar("exception rule", default=None)
+_RULE: ContextVar[ExceptionRule | None] = search_variable("exception rule")
 
 
 def ends_at_exception() -> bool:

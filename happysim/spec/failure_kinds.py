@@ -15,6 +15,7 @@ from functools import lru_cache
 from types import CodeType
 from typing import Any, Protocol
 
+from happysim.content.search_variables import search_variable
 from happysim.model.raised import raised_in, stacks_of
 
 
@@ -33,7 +34,7 @@ class Checked(Protocol):
         """Whether it is a liveness property."""
 
 
-_SKIPS: ContextVar[Callable[[Any, str], bool] | None] = ContextVar("skips", default=None)
+_SKIPS: ContextVar[Callable[[Any, str], bool] | None] = search_variable("skips")
 _TEXT = re.compile(r"""(?<!\w)b?(?:'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*")""")
 _INNERMOST_GROUP = re.compile(r"\w*(?:\([^()\[\]{}]*\)|\[[^()\[\]{}]*\]|\{[^()\[\]{}]*\})")
 _VALUE = re.compile(r"-?[\w#.~@/-]*\d[\w#~@/-]*(?:\.\d+)*|\b(?:None|True|False)\b")

@@ -11,9 +11,11 @@ from contextvars import ContextVar
 from heapq import nsmallest
 from zlib import crc32
 
+from happysim.content.search_variables import search_variable
+
 SIZE = 512
 # The hashes of the running job, or None outside a job.
-HASHES: ContextVar[set[int] | None] = ContextVar("hashes of states", default=None)
+HASHES: ContextVar[set[int] | None] = search_variable("hashes of states")
 
 
 def note_states(texts: Iterable[str]) -> None:

@@ -17,6 +17,7 @@ from hashlib import blake2b
 from typing import Any, NamedTuple, TypeVar
 
 from happysim.content.overriding import overriding
+from happysim.content.search_variables import SEARCH_VARIABLES
 from happysim.programs.heap.addresses import without_addresses
 from happysim.programs.heap.isolated_modules import MADE_BY_RUNS
 from happysim.sandbox import itertools_state
@@ -306,8 +307,9 @@ class HeapEncoder:
 
     def context(self, value: Any) -> None:
         for variable, held in sorted(value.items(), key=lambda item: str(item[0].name)):
-            self.say(variable.name)
-            self.add(held)
+            if variable not in SEARCH_VARIABLES:
+                self.say(variable.name)
+                self.add(held)
 
     def reduced(self, value: Any) -> None:
         """Encode the parts from which `pickle` would rebuild `value`, or raise `Opaque`."""

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from contextvars import ContextVar
 from typing import Any, NamedTuple
 
+from happysim.content.search_variables import search_variable
 from happysim.model.program_control import ValuesRead
 from happysim.programs.states.views.read_cache import Uncacheable, plain_copy
 from happysim.sandbox.type_calls import View
@@ -101,4 +102,4 @@ def _text(value: Any) -> str:
     return repr(value)
 
 
-LOG: ContextVar[ReadLog | None] = ContextVar("read_log", default=None)
+LOG: ContextVar[ReadLog | None] = search_variable("read_log")
