@@ -62,3 +62,14 @@ def with_hash_seed_doubt(
     if is_clean and not replayed.exact and not is_accepted_by_user:
         return replace(replayed, hash_seed_doubt=doubt_about(replayed.trace, root, announce))
     return replayed
+
+
+def reject_if_hidden_by_hash_seed(
+    replayed: Replayed, root: Path, announce: Callable[[str], None] | None = None
+) -> None:
+    """Raise `TraceError` if the trace that `replayed` passes fails under another hash seed.
+
+    A replay tries none if it warns for another reason. Call this before that warning is accepted.
+    """
+    if replayed.is_doubtful and not (replayed.exact or replayed.hash_seed_doubt):
+        doubt_about(replayed.trace, root, announce)

@@ -295,12 +295,13 @@ def _place(trace: Trace, prop: Property) -> str:
     return "" if prop.sort is Sort.NO_RAISE else place_of(prop, Path(file) if file else None)
 
 
-def _announce(line: str) -> None:
+def announce(line: str) -> None:
+    """Print `line` at once, because slow work follows."""
     print(plain(line), file=sys.stderr, flush=True)
 
 
 def _replay_untimed(trace: Trace, shared: SharedSearch, is_verbose: bool) -> _Result:
-    replayed = replay(trace, Path.cwd(), Effort.FULL, shared, _announce)
+    replayed = replay(trace, Path.cwd(), Effort.FULL, shared, announce)
     verdict = verdict_of(replayed) if replayed.broken else None
     prop, lines = replayed.prop, details_of(replayed, is_verbose)
     is_simulated = capabilities(prop.scenario.bounds.by).is_simulated

@@ -12,7 +12,7 @@ from rich.console import Console
 from happysim.content.plain_text import count_of, plain
 from happysim.errors import HappysimError
 from happysim.front.commands.hosted_traces import add_host_options, check_options, in_host
-from happysim.front.commands.replay import traces_at
+from happysim.front.commands.replay import announce, traces_at
 from happysim.front.debugging.output_tap import muted
 from happysim.front.options import BAD_INPUT, UsageError
 from happysim.front.reporting.errors_as_text import error_as_text, short_path
@@ -27,6 +27,7 @@ from happysim.trace.file.format import Trace, TraceError, TraceSkipped
 from happysim.trace.file.hosted import DRAWN, TEST, TRIAL, is_hosted
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import overwrite, read, save
+from happysim.trace.pass_doubts import reject_if_hidden_by_hash_seed
 from happysim.trace.replay import replay
 from happysim.trace.replayed import Replayed
 from happysim.trace.shared_search import SharedSearch
@@ -127,9 +128,10 @@ def _replayed(
 ) -> Replayed:
     replayed = replay(trace, Path.cwd())
     if not replayed.broken:
-        replayed = replay(trace, Path.cwd(), Effort.FULL, shared)
+        replayed = replay(trace, Path.cwd(), Effort.FULL, shared, announce)
     if not replayed.broken:
         check_options(trace, options)
+        reject_if_hidden_by_hash_seed(replayed, Path.cwd(), announce)
     if options.update and replayed.finds_other_failure and not replayed.prop.must_break:
         raise TraceError(
             f"its own failure is gone, but its replay finds another: {replayed.run.wrong}; the "

@@ -46,6 +46,7 @@ from happysim.trace.file.hosted import TRIAL, is_hosted
 from happysim.trace.file.resolve import resolve
 from happysim.trace.file.safe_import import allow_folders
 from happysim.trace.file.storage import read
+from happysim.trace.pass_doubts import reject_if_hidden_by_hash_seed
 from happysim.trace.render.diagram import diagram
 from happysim.trace.replay import replay
 from happysim.trace.replayed import Replayed
@@ -117,6 +118,7 @@ class TraceItem(pytest.Item):
         self.add_report_section("call", "drift", replayed.drift)
         self.add_report_section("call", "evidence", evidence_of(replayed))
         if self._updates and replayed.is_doubtful:
+            reject_if_hidden_by_hash_seed(replayed, root)
             self._note_update(update_passing(self.file, replayed).text)
         else:
             self._warn(warning_of(replayed))

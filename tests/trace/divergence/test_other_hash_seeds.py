@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 import sys
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -35,17 +37,17 @@ def starts_with_a(world):
 TRACE = "happysim trace 2\nproperty: m:p\nscenario: m:s\n{}\n\nworld ?\nend\n"
 
 
+def python_in(folder, seed, *arguments):
+    env = {**os.environ, "PYTHONHASHSEED": seed, "PYTHONPATH": os.pathsep.join(sys.path)}
+    env["PYTHONDONTWRITEBYTECODE"] = "1"
+    command = [sys.executable, *arguments]
+    done = subprocess.run(command, cwd=folder, env=env, capture_output=True, text=True, check=False)
+    return done.stdout + done.stderr
+
+
 @pytest.mark.slow
 def test_a_replay_warns_only_if_the_hash_seed_hides_the_bug(tmp_path):
-    def python(seed, *arguments):
-        env = {**os.environ, "PYTHONHASHSEED": seed, "PYTHONPATH": os.pathsep.join(sys.path)}
-        env["PYTHONDONTWRITEBYTECODE"] = "1"
-        command = [sys.executable, *arguments]
-        done = subprocess.run(
-            command, cwd=tmp_path, env=env, capture_output=True, text=True, check=False
-        )
-        return done.stderr if done.returncode == 2 else done.stdout
-
+    python = partial(python_in, tmp_path)
     seeds = {python(each, "-c", "print(*{'a', 'b'})")[0]: each for each in "123456"}
     (tmp_path / "app.py").write_text(SOURCE.format("{'a', 'b'}"))
     python(seeds["b"], "-m", "happysim", "check", "app.py", "--save", "traces")
@@ -58,6 +60,26 @@ def test_a_replay_warns_only_if_the_hash_seed_hides_the_bug(tmp_path):
     said = python(*replay)
     assert "no longer violated" in said
     assert "warning" not in said
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "update", [("happysim", "shrink", "--update"), ("pytest", "--happysim-update")], ids=" ".join
+)
+def test_an_update_keeps_a_trace_that_warns_if_another_hash_seed_shows_its_bug(tmp_path, update):
+    python = partial(python_in, tmp_path)
+    seeds = {python(each, "-c", "print(*{'a', 'b'})")[0]: each for each in "123456"}
+    source = SOURCE.format("itertools.chain({'a', 'b'}, itertools.count())")
+    bounded = "import itertools, happysim\n@happysim.bounded(max_worlds=20)\ndef world"
+    (tmp_path / "app.py").write_text(source.replace("def world", bounded))
+    python(seeds["b"], "-m", "happysim", "check", "app.py", "--save", "traces")
+    (trace,) = tmp_path.rglob("*.trace")
+    # The replay warns, because it searches less than the check that found the bug.
+    text = re.sub("search: .*", "search: 900 jobs", trace.read_text())
+    trace.write_text(text)
+    said = python(seeds["a"], "-m", *update, str(trace))
+    assert [path.read_text() for path in tmp_path.rglob("*.trace")] == [text]
+    assert "Replay it with PYTHONHASHSEED=" in " ".join(said.split())
 
 
 def test_only_a_trace_with_the_header_is_in_doubt():
