@@ -123,6 +123,10 @@ class Findings:
         """Whether some finding is not known."""
         return any(not entry.is_known for entry in self.entries.values())
 
+    def is_known(self, group: Hashable, prop: Property, kind: str) -> bool:
+        """Return whether a saved trace still shows this `kind` of failure of `prop` in `group`."""
+        return _key_of(group, prop, kind) in self._known
+
     def replay_saved(
         self,
         root: Path,
@@ -200,11 +204,10 @@ class Findings:
                 except ScheduleError as error:  # The other findings must still be listed.
                     finding.verdict, step = None, str(error).partition("\n")[0]
                     self.reporter.write([f"a run of {entry.name} did not replay ({step})"])
+        remedy = "check again to see more" if self.knows_saved else "fix some to see the others"
         for name in sorted(series.overflowed - self._overflowed):
             self._overflowed.add(name)
-            self.reporter.write(
-                [f"{name} has more kinds of failure than are listed; fix some to see the others"]
-            )
+            self.reporter.write([f"{name} has more kinds of failure than are listed; {remedy}"])
 
     def _entry(self, finding: Finding, series: Series, source: Source) -> Entry:
         """Return the entry of `finding`, to which it is added if it is new."""

@@ -58,6 +58,10 @@ class Observer:
         """Return the violations of the properties of `queued` that need no search."""
         return {}
 
+    def is_known_failure(self, queued: Any, prop: Property, kind: str, /) -> bool:
+        """Return whether a trace from before a long check shows this `kind` of failure."""
+        return False
+
     def suits_workers(self, queued: Any, /) -> bool:
         """Return whether a worker may make the search `queued`, even before it is due."""
         return False

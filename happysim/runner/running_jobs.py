@@ -9,6 +9,7 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 from contextlib import closing
+from functools import partial
 
 from happysim.runner.long_check import EndedJob, LongCheck, progress_text
 from happysim.runner.observer import Display, Observer
@@ -40,11 +41,12 @@ class RunningJobs:
         stops_at_violation: bool,
     ) -> None:
         self._long, self._observer, self._stops_at_violation = long, observer, stops_at_violation
-        self._searches = {
-            Series(queued.search, queued.so_far(), long.goes_on): queued
-            for queued in queue
-            if queued.report is not None or queued.is_pending
-        }
+        self._searches: dict[Series, QueuedSearch] = {}
+        for queued in queue:
+            if queued.report is not None or queued.is_pending:
+                is_known = partial(observer.is_known_failure, queued)
+                series = Series(queued.search, queued.so_far(), long.goes_on, is_known)
+                self._searches[series] = queued
         # The series that lack the last report of their ordinary search.
         self._awaiting = [series for series, queued in self._searches.items() if queued.is_pending]
         with_jobs = [series for series in self._searches if series.search.takes_jobs]

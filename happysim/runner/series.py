@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, field, replace
 
 from happysim.cluster.job_pool import DIED
@@ -27,7 +27,8 @@ from happysim.spec.seen_states import sample_of
 from happysim.spec.verdict import Broken, Unknown
 from happysim.spec.witness import INCONCLUSIVE
 
-# The most findings of one property.
+# The most new findings of one property. Known ones do not count, so that a check which leaves a
+# kind out always has a new finding, and the next one lists further kinds.
 KINDS_MAX = 10
 # A call that has taken half of its job's time when that is up is taken for an endless loop. These
 # are the least and the most seconds for that.
@@ -69,15 +70,17 @@ class Series:
 
     Attributes:
         report: That of the ordinary check, with the results of the jobs so far.
+        is_known: Says whether a property and a kind of failure were known before the check.
         is_dropped: Whether the front end has no more use for it.
         error: The exception that has ended the series.
         findings: By outcome, name of the property and kind.
-        overflowed: The names of the properties that have had more than `KINDS_MAX` kinds.
+        overflowed: The names of the properties that have had more than `KINDS_MAX` new kinds.
     """
 
     search: Search
     report: Report
     goes_on: bool = False
+    is_known: Callable[[Property, str], bool] = lambda prop, kind: False
     is_dropped: bool = False
     error: Exception | None = None
     totals: JobTotals = field(default_factory=JobTotals)
@@ -189,7 +192,7 @@ class Series:
         if prop.name in self._disregarded:
             return False
         if key not in self.findings:
-            if sum(name == prop.name for _, name, _ in self.findings) >= KINDS_MAX:
+            if not self.is_known(prop, kind) and self._count_new_kinds(prop) >= KINDS_MAX:
                 self.overflowed.add(prop.name)
                 return False
             self.findings[key] = Finding(JobOutcome.FOUND, verdict.reason, job, prop, kind)
@@ -199,6 +202,10 @@ class Series:
             return False
         finding.verdict = verdict
         return True
+
+    def _count_new_kinds(self, prop: Property) -> int:
+        kinds = [kind for _, name, kind in self.findings if name == prop.name]
+        return sum(not self.is_known(prop, kind) for kind in kinds)
 
     def _with_conclusions(self, report: Report) -> Report:
         """Return `report` with what follows from the outcomes of the jobs."""

@@ -131,6 +131,15 @@ def test_the_kinds_of_each_property_are_limited():
     assert (len(series.findings), series.overflowed) == (KINDS_MAX + 1, {"safe"})
 
 
+def test_known_kinds_neither_use_up_the_limit_nor_are_left_out():
+    series = undecided(SAFE, goes_on=True)
+    series.is_known = lambda prop, kind: kind.startswith("old")
+    for word in "old", "new", "older":
+        for length in range(KINDS_MAX):
+            assert give(series, result_of(violation(SAFE, word + "x" * length)))
+    assert (len(series.findings), series.overflowed) == (3 * KINDS_MAX, set())
+
+
 def test_a_later_report_of_the_ordinary_check_keeps_the_jobs_and_counts_a_violation_once():
     series = undecided(SAFE, OTHER, goes_on=True)
     give(series, result_of(violation(SAFE), Unknown(OTHER)))

@@ -36,6 +36,10 @@ class CheckFindings:
         """Whether some finding is not known."""
         return self._findings.has_new
 
+    def is_known(self, search: ScenarioSearch, prop: Property, kind: str) -> bool:
+        """Return whether a saved trace still shows this `kind` of failure of `prop` in `search`."""
+        return self._findings.is_known(search.group, prop, kind)
+
     def repeat_words(self, search: ScenarioSearch, job: int) -> list[str]:
         """Return the command that repeats the `job` of `search`."""
         name = common_name(search.search)

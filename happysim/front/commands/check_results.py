@@ -142,6 +142,10 @@ class CheckResults(Observer):
         """See `Observer`."""
         return queued.is_of_suite and queued.search.then is None and not self.options.coverage
 
+    def is_known_failure(self, queued: ScenarioSearch, prop: Property, kind: str) -> bool:
+        """See `Observer`."""
+        return self.findings is not None and self.findings.is_known(queued, prop, kind)
+
     def on_error(self, queued: ScenarioSearch, error: Exception) -> None:
         """Record the `error` that ended `queued`, to be printed after the verdicts."""
         self.errors.append(f"{queued.where}: {(text := error_as_text(error))}")

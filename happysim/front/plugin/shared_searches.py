@@ -295,6 +295,11 @@ class SharedSearches(Observer):
         """Return the violations that saved traces still show."""
         return self._saved.still_violated(queued.scenario, queued.properties)
 
+    def is_known_failure(self, queued: TestsSearch, prop: Property, kind: str) -> bool:
+        """See `Observer`."""
+        group = key_of(queued.items[0])
+        return self._findings is not None and self._findings.is_known(group, prop, kind)
+
     def suits_workers(self, queued: TestsSearch) -> bool:
         """See `Observer`."""
         return queued in self._for_workers

@@ -212,6 +212,18 @@ def test_a_wrong_option_is_rejected_before_the_night(project, options, error):
 @pytest.mark.usefixtures("one_job_here")
 def test_it_says_so_if_a_property_has_more_kinds_than_are_listed(project, monkeypatch):
     monkeypatch.setattr(series, "KINDS_MAX", 1)
-    said, document = night(project)
-    assert len(document["findings"]) == 1
+    said, document = night(project, "--new-only")
+    assert (said.code, len(document["findings"])) == (1, 1)
     assert said.err.count("sane has more kinds of failure than are listed") == 1
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("one_job_here")
+def test_known_findings_do_not_crowd_out_a_new_one(project, monkeypatch):
+    monkeypatch.setattr(series, "KINDS_MAX", 1)
+    night(project, verdict='b < 5 or f"b is at {b}, and a at {a}"')
+    said, document = night(project, "--new-only")
+    assert (said.code, document["exit_code"]) == (1, 1)
+    assert [finding["known"] for finding in document["findings"]] == [False, True]
+    assert "more kinds" not in said.err
+    assert night(project, "--new-only")[0].code == 0
