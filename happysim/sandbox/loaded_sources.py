@@ -33,7 +33,28 @@ class _Seen(NamedTuple):
     source: SourceFile | None
 
 
+class _Imports:
+    """Notices new modules in constant time. An import or a reload puts its module last."""
+
+    def __init__(self) -> None:
+        self._count = 0
+        self._last_spec: object = None
+
+    def have_happened(self) -> bool:
+        """Return whether a module may have been loaded since the previous call."""
+        try:
+            last = next(reversed(sys.modules.values()))
+        except RuntimeError:  # Another thread is importing.
+            return True
+        spec = vars(last).get("__spec__") if type(last) is ModuleType else last
+        is_same = spec is self._last_spec and len(sys.modules) == self._count
+        self._count = len(sys.modules)
+        self._last_spec = spec
+        return not is_same
+
+
 _SEEN: dict[str, _Seen] = {}
+_IMPORTS = _Imports()
 
 
 def loaded_sources() -> dict[str, SourceFile]:
@@ -51,10 +72,10 @@ def record_sources() -> None:
 
     Each search calls this. A look at thousands of modules would cost more than a small search.
     """
-    if are_files_faked():
+    if are_files_faked() or not _IMPORTS.have_happened():
         return
     modules = sys.modules.copy()
-    # An import or a reload moves its module to the end, so that is where a known name is new again.
+    # A module that was imported again under a known name is at the end.
     for name, module in reversed(modules.items()):
         if type(module) is ModuleType and not _record(name, module):
             break
