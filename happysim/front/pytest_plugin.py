@@ -120,8 +120,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 def pytest_collection_finish(session: pytest.Session) -> None:
     """Note which properties were not collected because tests use them, and which share a search."""
     channel = session.config.stash.get(_to_controller, None)
-    if channel and (searches := sys.modules.get("happysim.front.plugin.shared_searches")):
-        numbers = searches.search_numbers(session.items)
+    if channel and (tests := sys.modules.get("happysim.front.plugin.searched_tests")):
+        numbers = tests.search_numbers(session.items)
         if traces := sys.modules.get("happysim.front.plugin.trace_items"):
             numbers |= traces.search_numbers(session.items, numbers)
         channel.send(numbers)

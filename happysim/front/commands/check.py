@@ -12,6 +12,7 @@ from rich.console import Console
 
 from happysim.content.plain_text import plain
 from happysim.front.commands.check_results import CheckResults
+from happysim.front.commands.check_summary import CheckSummary
 from happysim.front.commands.scenario_search import ScenarioSearch
 from happysim.front.discovery.property_files import (
     collect_properties,
@@ -193,5 +194,5 @@ def _check(options: argparse.Namespace, console: Console) -> int:
         for each in results.searches:
             each.skip()
     if long is None or (not runner.series and (runner.is_interrupted or options.exitfirst)):
-        return results.conclude(skipped)
-    return results.conclude(skipped, summary_lines(long, runner.series, reporter))
+        return CheckSummary(results).conclude(skipped)
+    return CheckSummary(results).conclude(skipped, summary_lines(long, runner.series, reporter))

@@ -1,4 +1,4 @@
-"""CheckResults: collects and reports the results of the searches of `happysim check`."""
+"""CheckResults: collects the results of `happysim check`, and prints each failure early."""
 
 from __future__ import annotations
 
@@ -6,27 +6,23 @@ import argparse
 import sys
 import time
 from collections import Counter
-from collections.abc import Hashable, Iterator, Sequence
+from collections.abc import Hashable
 from dataclasses import dataclass, field, replace
-from functools import cached_property, partial
+from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from happysim.content.plain_text import count_of, plain
-from happysim.front.commands.check_json import Unchecked, add_result, add_unchecked
+from happysim.content.plain_text import plain
 from happysim.front.commands.scenario_search import ScenarioSearch
 from happysim.front.discovery.marks import Expectation
 from happysim.front.long_checks import repeat_line, shrinking_seconds
-from happysim.front.options import BAD_INPUT
 from happysim.front.policy_options import PolicyOptions
 from happysim.front.reporting import search_listener
-from happysim.front.reporting.coverage_text import coverage_text, never_ran
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.failure_group import Failure, FailureGroup, suite_listing
-from happysim.front.reporting.json_output import run_of_verdict, verdict_record
 from happysim.front.reporting.progress import ProgressLog
 from happysim.front.reporting.property_locations import place_of
-from happysim.front.reporting.reporter import Reporter, Shown, not_checked, warned
+from happysim.front.reporting.reporter import Reporter, Shown
 from happysim.front.reporting.results import (
     PropertyResult,
     ResultStatus,
@@ -37,19 +33,14 @@ from happysim.front.reporting.results import (
 from happysim.front.reporting.rows import Row, row_of
 from happysim.front.reporting.search_listener import SearchListener
 from happysim.front.reporting.state_growth import growth_in, needs_bound, proved_bound_in
-from happysim.front.reporting.summary import Summary
 from happysim.front.reporting.totals import Outcome
 from happysim.front.unused_code_warnings import UnusedCodeWarnings
-from happysim.kernel.switch import kernel, slower_kernel
-from happysim.model.note import LostJob
 from happysim.runner.observer import Observer
 from happysim.runner.runner import Runner, Stage
 from happysim.search.runs.work import SECOND, work_of
-from happysim.search.vacuity.required import with_inconclusive
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
-from happysim.spec.suite import invariant_of
 from happysim.spec.verdict import Broken, Holds, Verdict
 
 if TYPE_CHECKING:
@@ -124,6 +115,11 @@ class CheckResults(Observer):
         """See `Observer`."""
         return self.reporter.is_interrupted
 
+    @property
+    def is_slow(self) -> bool:
+        """Whether the check has lasted long enough to say more."""
+        return time.perf_counter() - self.began >= _LONG
+
     def on_interrupt(self) -> None:
         """See `Observer`."""
         self.reporter.interrupt()
@@ -153,7 +149,7 @@ class CheckResults(Observer):
 
     def on_overrun(self, queued: ScenarioSearch, text: str) -> None:
         """See `Observer`."""
-        _log(f"{queued.where}: {text}")
+        log(f"{queued.where}: {text}")
 
     def on_jobs(self, queued: ScenarioSearch, series: Series, job: Job | None) -> None:
         """Print the new failures of `series`, and the command that repeats their `job`."""
@@ -185,7 +181,7 @@ class CheckResults(Observer):
                 each.skip()
             self.on_turn(search, report, report.scenario)
             if skipped:
-                _log("\nthe rest of the suite is skipped, because a handler raises this early")
+                log("\nthe rest of the suite is skipped, because a handler raises this early")
 
     def _count_work(self, search: ScenarioSearch, report: Report) -> None:
         """Skip the rest of a failed suite, if `search` has used up its work with `report`."""
@@ -222,9 +218,9 @@ class CheckResults(Observer):
             self.show_or_announce(search, goes_on=report.stopped == "turn")
         if needs_bound(report):
             if proved := proved_bound_in(report):
-                _log(f"{search.where}: {proved}")
+                log(f"{search.where}: {proved}")
             elif why := self.growth(search, scenario_copy):
-                _log(why)
+                log(why)
 
     def on_end(self, search: ScenarioSearch, /) -> None:
         """Add notes to the report of `search`. Log its verdicts at once, if the check is slow."""
@@ -232,14 +228,14 @@ class CheckResults(Observer):
         noted = self.chosen.noted(search.report, search.search)
         search.report = self._unused_code.applied(noted)
         is_last = not any(each.report is None and not each.is_skipped for each in self.searches)
-        if is_last or self.runner.is_interrupted or time.perf_counter() - self.began < _LONG:
+        if is_last or self.runner.is_interrupted or not self.is_slow:
             return
-        report = self._as_shown(search, search.report)
+        report = self.as_shown(search, search.report)
         for prop in search.properties:
             row = self.row(prop, report)
             is_plain = self.result(prop, report).status is ResultStatus.PASSED
             if not prop.is_in_suite and not (self.options.summary and is_plain):
-                _log(f"{search.path}::{prop.name}: {row.headline}")
+                log(f"{search.path}::{prop.name}: {row.headline}")
 
     def growth(self, search: ScenarioSearch, scenario_copy: Scenario) -> str:
         """Describe the part of the state that keeps growing in `scenario_copy` during `search`.
@@ -289,7 +285,7 @@ class CheckResults(Observer):
         """
         others = (each for each in self.searches if each is not search and each.is_pending)
         if not (search.is_of_suite and (goes_on or any(e.group == search.group for e in others))):
-            self._show_failures(search)
+            self.show_failures(search)
         self.show_first_failures()
         if self.waiting.get(search.group) and search.group not in self.announced:
             self.announced.add(search.group)
@@ -298,7 +294,7 @@ class CheckResults(Observer):
 
     def show_first_failures(self) -> None:
         """Show one failure of each suite that has shown none, unless it should wait."""
-        is_slow = time.perf_counter() - self.began >= _LONG and not self.reporter.is_hurried
+        is_slow = self.is_slow and not self.reporter.is_hurried
         for group, waiting in self.waiting.items():
             due = [
                 (len(run.schedule), key)
@@ -307,11 +303,11 @@ class CheckResults(Observer):
             ]
             if due and group not in self.groups:
                 key = min(due)[1]
-                self._show_failures(self.searches[key[0]], key)
+                self.show_failures(self.searches[key[0]], key)
                 self.announced.add(group)
-                _log(f"\n{_GOES_ON}")
+                log(f"\n{_GOES_ON}")
 
-    def _show_failures(self, search: ScenarioSearch, only: _Key | None = None) -> None:
+    def show_failures(self, search: ScenarioSearch, only: _Key | None = None) -> None:
         """Shrink, print and save the waiting failures of the suite or scenario of `search`.
 
         If `only` is given, the others go on waiting.
@@ -340,7 +336,7 @@ class CheckResults(Observer):
             if error is not None and not (has_error and group.is_suite and not shown.is_drawn):
                 where, has_error = self.searches[key[0]].where, True
                 self.traced_errors[key] = f"{where}: {error_as_text(error)}"
-                _log(f"\nhappysim: {self.traced_errors[key]}")
+                log(f"\nhappysim: {self.traced_errors[key]}")
         self.reporter.write(suite_listing(others))
 
     def result(self, prop: Property, report: Report) -> PropertyResult:
@@ -365,119 +361,13 @@ class CheckResults(Observer):
             outcome = Outcome.XFAILED if status is ResultStatus.PASSED else Outcome.XPASSED
         return replace(row, outcome=outcome, details=(str(self.expected[prop]), *row.details))
 
-    def _as_shown(self, search: ScenarioSearch, report: Report) -> Report:
+    def as_shown(self, search: ScenarioSearch, report: Report) -> Report:
         """Return `report` with each counterexample replaced by its printed, shrunk form."""
         keys = {prop: search.key_of(prop) for prop, v in report.verdicts.items() if not v.unknown}
         shown = {
             prop: self.shown[key][0].verdict for prop, key in keys.items() if key in self.shown
         }
         return replace(report, verdicts={**report.verdicts, **shown})
-
-    def conclude(self, skipped: Sequence[Property], of_jobs: Sequence[str] = ()) -> int:
-        """Report the verdicts, the lines `of_jobs`, errors and totals. Return the exit code."""
-        summary = Summary(self.options.summary, self.reporter.is_verbose)
-        searches, codes, reports = self.searches, set[int](), []
-        for search in searches:
-            if search.report is not None:
-                self.on_turn(search, replace(search.report, stopped=None), search.scenario)
-        ended = [(each, each.report) for each in searches if each.report is not None]
-        for (search, _), report in zip(
-            ended, with_inconclusive([e for _, e in ended]), strict=True
-        ):
-            search.report = report
-        for search in searches:
-            self._show_failures(search)
-            if search.report is None:
-                self._add_unchecked(search)
-                continue
-            reports.append(report := self._as_shown(search, search.report))
-            results = [self.result(prop, report) for prop in search.properties]
-            self._add_to_document(report, results)
-            checked = [each for each in results if error_behind(each.verdict) is None]
-            codes.update(each.status.value for each in checked if not self._is_excused(each))
-            summary.add([(self.row(each.prop, report), each) for each in checked], report)
-        for prop in skipped:
-            mark, home = self.expected[prop], self.homes[prop]
-            summary.add_skipped(Row(str(home), prop.name, Outcome.SKIPPED, str(mark)))
-            add_unchecked(self.options.document, prop, home, "skipped", mark)
-        summary.show(self.reporter)
-        self.reporter.write([*self._skipped_lines(), *of_jobs])
-        if self.findings is not None and self.runner.series and not self.options.exitfirst:
-            self.findings.conclude(self.runner.series)
-            if self.options.new_only and self.findings.has_new:
-                codes.add(ResultStatus.FAILED.value)
-        interrupted = self.reporter.is_interrupted or any(each.is_interrupted for each in searches)
-        self._report_rest(summary.rows, reports, interrupted)
-        if self.errors or self.traced_errors:
-            codes.add(BAD_INPUT)
-        is_partial = not reports or any(self.expected[prop].is_strict for prop in skipped)
-        if interrupted or (self.options.strict and is_partial):
-            codes.add(ResultStatus.UNDECIDED.value)
-        return next((code for code in (1, BAD_INPUT, 3) if code in codes), 0)
-
-    def _is_excused(self, result: PropertyResult) -> bool:
-        """Return whether `result` is a failure that counts only as a finding, if that is new."""
-        verdict = result.verdict
-        is_finding = isinstance(verdict, Broken) and verdict.schedule is not None
-        is_finding &= result.status is ResultStatus.FAILED and not result.is_marked
-        is_finding |= any(isinstance(note.detail, LostJob) for note in verdict.notes)
-        return bool(self.options.new_only and self.runner.series) and is_finding
-
-    def _skipped_lines(self) -> Iterator[str]:
-        """Name the scenarios that each suite has skipped to save work."""
-        for group in self.later_work:
-            skipped = [each for each in self.searches if each.group == group and each.is_skipped]
-            if names := ", ".join(each.scenario.function.__name__ for each in skipped):
-                suite = invariant_of(skipped[0].properties[0].name).rpartition(".")[0]
-                text = f"{suite} has failed, so it skipped {names}; --full checks them"
-                yield from self.reporter.screen.wrapped(text)
-
-    def _report_rest(self, rows: list[Row], reports: list[Report], interrupted: bool) -> None:
-        document, reporter = self.options.document, self.reporter
-        document.interrupted = interrupted
-        errors = [*self.traced_errors.values(), *self.errors]
-        for text in errors:
-            document.error(text)
-        if never := (coverage_text if self.options.coverage else never_ran)(reports):
-            reporter.write([plain(never)])
-            document.notes += never.splitlines()
-        if time.perf_counter() - self.began >= _LONG and slower_kernel():
-            _log(f"\nhappysim: {slower_kernel()}")
-        others = {first: rest for first, *rest in self.alike.values() if rest}
-        for text in (
-            e for e in self.errors if e in others or all(e not in it for it in others.values())
-        ):
-            also = f"\n  also in {count_of(len(others.get(text, ())), 'more scenario')}"
-            _log(f"\nhappysim: {text}{also if text in others else ''}")
-        if not reports and not errors and not interrupted:
-            _log("\nhappysim: nothing was checked: every property is skipped")
-        more = [
-            warned(rows),
-            not_checked(len(errors)),
-            "interrupted, the rest was not checked" if interrupted else "",
-            f"{kernel().name} kernel" if reporter.is_verbose else "",
-        ]
-        reporter.totals([row.outcome for row in rows], *more)
-
-    def _add_unchecked(self, search: ScenarioSearch) -> None:
-        why: Unchecked = "interrupted" if search.error is None else "error"
-        why = "skipped" if search.is_skipped else why
-        # Readers of the JSON expect a verdict on each member of a suite that has found a bug.
-        is_spared = search.is_skipped and search.group in self.later_work
-        verdict = verdict_record("unknown", reason="its suite has failed") if is_spared else None
-        for prop in search.properties:
-            mark = self.expected.get(prop)
-            add_unchecked(self.options.document, prop, self.homes[prop], why, mark, verdict)
-
-    def _add_to_document(self, report: Report, results: Sequence[PropertyResult]) -> None:
-        if not self.options.json:
-            return
-        for result in results:
-            runs = (shown for shown, _ in self.shown.values())
-            shown = next((each for each in runs if each.verdict is result.verdict), None)
-            home, mark = self.homes[result.prop], self.expected.get(result.prop)
-            run = self.reporter.attempt(partial(run_of_verdict, result.verdict))
-            add_result(self.options.document, result, report, home, mark, shown, run)
 
 
 @dataclass
@@ -504,5 +394,6 @@ class _Turn:
         return self.results.growth(self.search, self.scenario_copy)
 
 
-def _log(text: str) -> None:
+def log(text: str) -> None:
+    """Print `text` to standard error at once."""
     print(plain(text), file=sys.stderr, flush=True)

@@ -10,7 +10,8 @@ import pytest
 from happysim.front.discovery.property_files import scenario_name_of
 from happysim.front.plugin.keys import FAILURE, ROW
 from happysim.front.plugin.property_host import origin_of
-from happysim.front.plugin.shared_searches import PropertyTest, SharedSearches
+from happysim.front.plugin.searched_tests import PropertyTest
+from happysim.front.plugin.shared_searches import SharedSearches
 from happysim.front.plugin.terminal import reporter_of
 from happysim.front.reporting.property_locations import place_of
 from happysim.front.reporting.reporter import Reporter

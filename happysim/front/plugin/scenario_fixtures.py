@@ -12,7 +12,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Protocol
 
-from happysim.front.plugin.shared_searches import PropertyTest, SharedSearches
+from happysim.front.plugin.searched_tests import PropertyTest
+from happysim.front.plugin.shared_searches import SharedSearches
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
 from happysim.trace.file.record import supplied_by_test

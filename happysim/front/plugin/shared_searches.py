@@ -6,15 +6,23 @@ from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, NoReturn, Protocol, TypeGuard
+from typing import TYPE_CHECKING, Any, NoReturn
 
 import pytest
 
 from happysim.content.plain_text import plain
 from happysim.front.long_checks import repeat_line, shrinking_seconds, summary_lines
-from happysim.front.plugin.failure_reports import FailureReports, ReportedTest, Searched, key_of
+from happysim.front.plugin.failure_reports import FailureReports, Searched, key_of
 from happysim.front.plugin.property_host import origin_of
 from happysim.front.plugin.saved_violations import SavedViolations
+from happysim.front.plugin.searched_tests import (
+    PropertyTest,
+    fixtures_of,
+    is_left_out,
+    is_property_test,
+    may_fail,
+    search_numbers,
+)
 from happysim.front.plugin.settings import search_settings, unused_limits
 from happysim.front.plugin.terminal import has_terminal, reporter_of
 from happysim.front.policy_options import group_by_policy, policy_text
@@ -29,7 +37,6 @@ from happysim.runner.observer import Observer
 from happysim.runner.queued_search import QueuedSearch
 from happysim.runner.runner import Runner
 from happysim.runner.worker_searches import Search
-from happysim.search.check import group_by_scenario
 from happysim.search.vacuity.required import missing_in, peers_of, with_inconclusive
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property, Sort
@@ -42,30 +49,6 @@ if TYPE_CHECKING:
     from happysim.front.findings import Findings
     from happysim.runner.seeded_jobs import Job
     from happysim.runner.series import Series
-
-
-class PropertyTest(ReportedTest, Protocol):
-    """The interface of a pytest item that checks a property."""
-
-    arguments: dict[str, Any]
-    fixturenames: list[str]
-    # Whether its property has the values of another test's fixtures, which may differ from its own.
-    has_borrowed_values: bool
-
-    @property
-    def module(self) -> Any:
-        """The module of the test."""
-
-    @property
-    def has_own_fixtures(self) -> bool:
-        """Whether a fixture is set up for this test alone."""
-
-    @property
-    def nodeid(self) -> str:
-        """The id of the test."""
-
-    def iter_markers(self, name: str) -> Iterator[pytest.Mark]:
-        """Yield the item's marks that are called `name`, as `pytest.Item` does."""
 
 
 @dataclass(eq=False)
@@ -132,7 +115,7 @@ class SharedSearches(Observer):
         self._pending: dict[Property, Broken] = {}
         # What keeps growing in the scenario of a search, once that is known.
         self.grown: dict[TestsSearch, str] = {}
-        self._tests = [*of_call] or [each for each in session.items if _is_property_test(each)]
+        self._tests = [*of_call] or [each for each in session.items if is_property_test(each)]
         self.items = {each.prop: each for each in self._tests}
         # The searches, by the fixtures of their tests and by the `id` of each of their properties.
         self._by_fixtures: dict[frozenset[str], list[TestsSearch]] = {}
@@ -167,7 +150,7 @@ class SharedSearches(Observer):
             queued.is_skipped = True
             if others := [each for each in queued.properties if each is not old]:
                 rest = self._queued(queued.scenario, others, queued.search.policy)
-                self._by_fixtures[_fixtures(item)].append(rest)
+                self._by_fixtures[fixtures_of(item)].append(rest)
         self.items.pop(old, None)
         item.prop, self.items[prop] = prop, item
 
@@ -198,9 +181,9 @@ class SharedSearches(Observer):
         reports, peers = [report], peers_of(item.prop)
         if peers:
             for each in self._tests:
-                if each.prop is item.prop or _is_left_out(each):
+                if each.prop is item.prop or is_left_out(each):
                     continue
-                if peers_of(each.prop) is peers and _fixtures(each) == _fixtures(item):
+                if peers_of(each.prop) is peers and fixtures_of(each) == fixtures_of(item):
                     self._search(each)
                     other = self._report_of(each)
                     if other is None or not missing_in(other, each.prop):
@@ -249,7 +232,7 @@ class SharedSearches(Observer):
         from happysim.front.plugin.long_session import share_of  # noqa: PLC0415 - seldom needed
 
         config, runner = self.session.config, self.runner
-        tests = [each for each in self.items.values() if not _is_left_out(each)]
+        tests = [each for each in self.items.values() if not is_left_out(each)]
         numbers = search_numbers(tests)  # type: ignore[arg-type]
         ended = {key for key, queued in self._by_property.items() if not queued.is_pending}
         left = {numbers[each.nodeid] for each in tests if id(each.prop) not in ended}
@@ -367,7 +350,7 @@ class SharedSearches(Observer):
         source = Source(
             key_of(queued.items[0]),
             lambda number: quoted(words_of(number)),
-            [item.prop for item in queued.items if _may_fail(item) or item.has_borrowed_values],
+            [item.prop for item in queued.items if may_fail(item) or item.has_borrowed_values],
             [self._shown_by_jobs[each] for each in ids if each in self._shown_by_jobs],
             origin_of(queued.items[0]),
         )
@@ -393,26 +376,26 @@ class SharedSearches(Observer):
         The rest of its suite is searched first, to find the shortest counterexample. A worker of
         xdist leaves that to the others.
         """
-        if _may_fail(item):
+        if may_fail(item):
             return []
         config = self.session.config
         if self._maxfail:
             return [(item, None)]  # The test with the diagram must not come after the last to run.
         found: list[Searched] = []
         for each in self._tests:
-            if key_of(each) == key_of(item) and not (_may_fail(each) or _is_left_out(each)):
+            if key_of(each) == key_of(item) and not (may_fail(each) or is_left_out(each)):
                 is_due = item.prop.is_in_suite and has_terminal(config)
-                if is_due and _fixtures(each) == _fixtures(item):
+                if is_due and fixtures_of(each) == fixtures_of(item):
                     self._search(each)
                 found.append((each, self._report_of(each)))
         return found
 
     def _searches_sharing_fixtures(self, item: PropertyTest) -> list[TestsSearch]:
         """Return the searches of all tests with the fixtures of `item`, and create its own."""
-        fixtures = _fixtures(item)
+        fixtures = fixtures_of(item)
         if fixtures not in self._by_fixtures:
             alike = [
-                e.prop for e in self._tests if _fixtures(e) == fixtures and not _is_left_out(e)
+                e.prop for e in self._tests if fixtures_of(e) == fixtures and not is_left_out(e)
             ]
             groups = group_by_policy(alike, self._policy_for)
             self._by_fixtures[fixtures] = [self._queued(*group) for group in groups]
@@ -471,7 +454,7 @@ class SharedSearches(Observer):
         """
         concerned = properties if prop.sort is Sort.NO_RAISE else [prop]
         tests = (item for item in self._tests if item.prop in concerned)
-        failing = [item for item in tests if not (_may_fail(item) or item.has_borrowed_values)]
+        failing = [item for item in tests if not (may_fail(item) or item.has_borrowed_values)]
         config, is_first = self.session.config, not self.announced
         if not failing or self.announced.issuperset(item.prop for item in failing):
             return
@@ -499,43 +482,6 @@ def _exit_with_verdicts(queue: Sequence[TestsSearch]) -> NoReturn:
             said = "; ".join(f"{prop.name}: {report[prop]}" for prop in queued.properties)
             lines.append(f"{queued.scenario}, {said}")
     pytest.exit("\n".join(lines) or "interrupted", pytest.ExitCode.INTERRUPTED)
-
-
-def search_numbers(items: Sequence[pytest.Item]) -> dict[str, int]:
-    """Map the id of each property among `items` to a number that those of one scenario share."""
-    tests = [(each.nodeid, each) for each in items if _is_property_test(each)]
-    groups = group_by_scenario([each.prop for _, each in tests])
-    scenarios = {id(prop): at for at, (_, properties) in enumerate(groups) for prop in properties}
-    numbers: dict[tuple[int, frozenset[str]], int] = {}
-    return {
-        name: numbers.setdefault((scenarios[id(each.prop)], each.variant), len(numbers))
-        for name, each in tests
-    }
-
-
-def _is_property_test(item: object) -> TypeGuard[PropertyTest]:
-    return isinstance(getattr(item, "prop", None), Property)
-
-
-def _fixtures(item: PropertyTest) -> frozenset[str]:
-    """Return the fixtures and parameter cases of `item`, which must match to share a search."""
-    return frozenset(item.fixturenames) - {*item.arguments} | item.variant
-
-
-def _may_fail(item: PropertyTest) -> bool:
-    """Return whether `item` expects a violation, by `must_break` or `xfail`."""
-    return item.prop.must_break or any(True for _ in item.iter_markers("xfail"))
-
-
-def _is_left_out(item: PropertyTest) -> bool:
-    """Return True if the marks of `item` skip it. String conditions are not evaluated."""
-    if any(True for _ in item.iter_markers("skip")):
-        return True
-    for mark in item.iter_markers("skipif"):
-        conditions = [mark.kwargs["condition"]] if "condition" in mark.kwargs else mark.args
-        if not conditions or any(each and not isinstance(each, str) for each in conditions):
-            return True
-    return any(mark.kwargs.get("run") is False for mark in item.iter_markers("xfail"))
 
 
 _searches = pytest.StashKey[SharedSearches]()

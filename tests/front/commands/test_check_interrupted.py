@@ -6,7 +6,7 @@ import threading
 import pytest
 
 from happysim import explore
-from happysim.front.commands import check_results, shrink
+from happysim.front.commands import check_summary, shrink
 from happysim.front.reporting import failure_group, reporter, search_listener
 from happysim.runner import turns
 from happysim.spec.report import Report
@@ -99,7 +99,7 @@ def test_after_ctrl_c_no_work_on_a_long_run_delays_the_summary(project, monkeypa
         (reporter, "drawing"),
         (reporter, "saved_trace"),
         (failure_group, "violation_on"),
-        (check_results, "run_of_verdict"),
+        (check_summary, "run_of_verdict"),
     ):
         monkeypatch.setattr(module, name, forever)
     if where == "shrinking":  # The first trace is saved before Ctrl-C, without a time limit.
