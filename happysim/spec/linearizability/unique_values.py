@@ -55,8 +55,6 @@ class _UniqueValues:
                 self._firsts[value] = self._lasts[value] = call
             elif calls.invoked[self._lasts[value]] < calls.invoked[call]:
                 self._lasts[value] = call
-        # For each value: the time at which its cluster takes effect.
-        self._places = dict[int, int]()
         self.wrong = next(self._invalid_reads(), ()) or self._place()
 
     def _invoked(self, call: int) -> int:
@@ -91,6 +89,7 @@ class _UniqueValues:
         for (_, value), (begin, following) in pairwise(zones):
             if begin < clusters[value].invoked:
                 return clusters[value].calls + clusters[following].calls
+        # For each value: the time at which its cluster takes effect.
         self._places = {value: begin for begin, value in zones}
         for value, (returned, invoked, own) in clusters.items():
             if returned < invoked:

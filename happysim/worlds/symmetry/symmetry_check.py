@@ -103,10 +103,7 @@ class SymmetryCheck:
             records = symmetry.records(swap, effect.record)
         if self.tables.network.kind != "ordered":
             own = tuple(sorted(own))
-            batches = {
-                to: batch if batch[:1] == ("cut",) else tuple(sorted(batch))
-                for to, batch in batches.items()
-            }
+            batches = {to: tuple(sorted(batch)) for to, batch in batches.items()}
         return state, own, tuple(sorted(batches.items())), records, effect.cost
 
     def _raise_asymmetry(
