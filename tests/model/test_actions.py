@@ -40,6 +40,7 @@ from happysim import (
     unfair,
     uniform,
 )
+from happysim.model.actions import arguments_of, declare
 
 
 class Color(enum.Enum):
@@ -303,3 +304,60 @@ def test_an_action_that_can_only_stutter_lets_the_run_stop() -> None:
 
     verdict = check(eventually(bounded(max_depth=5)(lambda: World.of(Idle("n"))))(lambda w: False))
     assert (verdict.schedule, verdict.cycle) == ((), 0)
+
+
+def test_two_values_with_the_same_text_are_rejected_unless_they_are_equal() -> None:
+    def enum_of(module: str) -> Any:
+        return enum.Enum("Side", ["LEFT"], module=module)
+
+    ours, theirs = enum_of("ours"), enum_of("theirs")
+    assert steps_of(over=[ours.LEFT, ours.LEFT]) == ("go(Side.LEFT)",)
+    with pytest.raises(ProtocolError, match=r"two values that both read go\(Side.LEFT\)"):
+        steps_of(over=[ours.LEFT, theirs.LEFT])
+
+
+def steps_of(over: Any, when: Any = None, method: Any = lambda self, host, p: None) -> Any:
+    """Return the steps of the action `go` on the node 2, after comparing them with its rows."""
+    declared = declare("go", method, when, over)
+    steps = declared.enabled(2)
+    assert {tuple(arguments_of(step)) for step in steps} == set(declared.enabled_rows(2))
+    return steps
+
+
+@pytest.mark.parametrize("is_constant", [True, False])
+@pytest.mark.parametrize(
+    ("when", "values"),
+    [
+        (None, [1, 2, 10]),
+        (lambda node: node == 2, [1, 2, 10]),
+        (lambda node: node != 2, []),
+        (lambda node, value: value != node, [1, 10]),
+    ],
+)
+def test_a_guard_takes_the_node_alone_or_with_the_value(
+    is_constant: bool, when: Any, values: list[int]
+) -> None:
+    over = [10, 2, 1] if is_constant else lambda node: [1, node, 10]
+    assert steps_of(over, when) == tuple(f"go({value})" for value in values)
+
+
+@pytest.mark.parametrize(
+    ("method", "over", "step"),
+    [
+        (lambda self, host, p=0: None, [1], "go(1)"),
+        (lambda self, host, p=0, q=0: None, [(1, 2)], "go((1, 2))"),
+        (lambda self, host, p, q=0: None, [(1, 2)], "go((1, 2))"),
+        (lambda self, host, p, *, q: None, [(1, 2)], "go((1, 2))"),
+        (lambda self, host, p, q: None, [(1, 2)], "go(1, 2)"),
+        (lambda self, host: None, None, "go"),
+    ],
+)
+def test_values_fill_the_parameters_without_a_default(method: Any, over: Any, step: str) -> None:
+    assert steps_of(over, method=method) == (step,)
+
+
+def test_a_renamed_action_keeps_its_values() -> None:
+    declared = declare("go", lambda self, host, p: None, None, [1])
+    assert declared.named("go") is declared
+    assert declared.named("walk").constant == (("walk(1)", (1,)),)
+    assert not declared.reads_state

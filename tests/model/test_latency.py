@@ -19,6 +19,7 @@ from happysim import (
     percentiles,
     uniform_latency,
 )
+from happysim.model import latency as latencies
 from properties.support.sizes import sized
 
 SECOND = 1_000_000_000
@@ -173,3 +174,9 @@ def test_an_invalid_distribution_is_rejected_with_advice(
     with pytest.raises(ScenarioError) as refused:
         make()
     assert [part for part in parts if part not in str(refused.value)] == []
+
+
+def test_the_table_of_the_normal_distribution_agrees_with_the_standard_library() -> None:
+    steps, most = latencies._NORMAL_STEPS, latencies._NORMAL_MAX
+    inner = [NormalDist().cdf(most * at / steps) for at in range(1 - steps, steps)]
+    assert latencies._normal_shares.__wrapped__() == pytest.approx((0, *inner, 1), abs=1e-12)

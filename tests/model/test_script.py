@@ -23,6 +23,8 @@ from happysim import (
     on,
     ordered,
 )
+from happysim.content.freeze import thaw
+from happysim.model.script import Calls
 from tests.support.nodes import Ping, one_node
 
 
@@ -299,3 +301,12 @@ def test_recorded_operations_must_be_immutable_and_the_error_names_the_handler(
         one_node(body).step("act n act")
     for part in (f"Actor.act on n, host.{record}", "tuple"):
         assert part in str(refused.value)
+
+
+def test_a_client_of_plain_calls_makes_them_in_order_and_reads_as_its_code() -> None:
+    calls = [("a", Ping(1)), ("b", Ping(2))]
+    assert repr(Calls("c", calls[:1])) == "Calls('c', [('a', Ping(value=1))])"
+    assert repr(Calls("c", [], 2)) == "Calls('c', [], 2)"
+    client = Calls("c", iter(calls), timeout=2)
+    requests = client.function(*thaw(client.arguments))
+    assert [*requests] == [call(to, request, 2) for to, request in calls]

@@ -44,3 +44,34 @@ def test_the_modules_are_not_gone_through_again_if_none_is_new(model_file, monke
     monkeypatch.setattr(sources, "_record", lambda name, module: looked_at.append(name))
     sources.record_sources()
     assert len(looked_at) < len(sys.modules) / 10
+
+
+def test_a_module_that_is_imported_again_is_recorded_again(model_file):
+    sources.record_sources()
+    model_file.write_text("SIZE = 22\n")
+    del sys.modules["recorded_model"]
+    importlib.import_module("recorded_model")
+    sources.record_sources()
+    model_file.write_text("SIZE = 333\n")
+    assert recorded_text() == b"SIZE = 22\n"
+
+
+def test_a_new_module_is_recorded_even_behind_a_known_one(model_file, monkeypatch):
+    sources.loaded_sources()
+    monkeypatch.delitem(sources._SEEN, "recorded_model")
+    sys.modules["pytest"] = sys.modules.pop("pytest")
+    sources.record_sources()
+    model_file.write_text("SIZE = 2\n")
+    assert recorded_text() == b"SIZE = 1\n"
+
+
+def test_only_the_user_s_own_files_are_recorded(model_file, monkeypatch):
+    monkeypatch.setitem(sys.modules, "not_a_module", object())
+    recorded = sources.loaded_sources()
+    assert recorded["recorded_model"].path == str(model_file)
+    assert not recorded.keys() & {"not_a_module", "importlib", "pytest", sources.__name__}
+
+
+def test_a_file_that_was_deleted_before_the_record_is_left_out(model_file):
+    model_file.unlink()
+    assert "recorded_model" not in sources.loaded_sources()

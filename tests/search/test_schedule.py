@@ -91,3 +91,17 @@ def test_the_choices_of_a_path_replay_that_path() -> None:
     path = [world.numbers for world in run.worlds]
 
     assert choices_along(run.worlds[0], path, histories=True) == list(run.schedule)
+
+
+def test_a_step_that_leaves_the_constraint_is_an_error_or_left_out() -> None:
+    def is_low(world: World) -> bool:
+        return bool(world["n"].count < 2)
+
+    with pytest.raises(ScheduleError, match=f"^step 2 leaves the state constraint `within`: {UP}$"):
+        follow(chain(), [UP, UP], within=is_low)
+    assert len(follow(chain(), [UP, UP], within=is_low, skip_missing=True).schedule) == 1
+
+
+def test_a_run_is_shown_as_its_steps() -> None:
+    assert repr(follow(chain(), [UP])) == f"<Run of 1 step>\n    {UP}"
+    assert repr(follow(chain(), [])) == "<Run of 0 steps>"

@@ -7,12 +7,13 @@ import re
 
 import pytest
 
-from happysim import Faults, Node, World, always, check, eventually, explore, program
+from happysim import Faults, Node, World, always, check, eventually, explore, leads_to, program
 from happysim.front.reporting import progress
 from happysim.front.reporting.progress import ProgressLog
 from happysim.front.reporting.state_count import StateCount
 from happysim.kernel.contract import Exploration
 from happysim.runner.worker_searches import SearchesAhead
+from tests.support.nodes import chain
 
 DIALS = """
 from happysim import Node, World, action, always, eventually
@@ -59,7 +60,11 @@ def test_a_count_of_sets_says_so_and_has_no_depth(project) -> None:
 
 
 def test_a_sum_keeps_states_and_sets_apart() -> None:
-    assert str(StateCount(states=16) + StateCount(sets=2)) == "16 states and 2 sets of states"
+    single = StateCount.of(Exploration(16))
+    sets = StateCount.of(Exploration(2, counts_sets=True))
+    assert str(single + sets) == "16 states and 2 sets of states"
+    assert (str(single + single), str(sets + sets)) == ("32 states", "4 sets of states")
+    assert [*map(bool, (single, sets, StateCount()))] == [True, True, False]
 
 
 def test_progress_over_sets_has_no_depth(eager_progress: None) -> None:
@@ -115,3 +120,24 @@ def test_a_goal_that_is_true_from_the_start_says_what_was_not_checked(
 ) -> None:
     world = World.of(Idle("a"), faults=Faults(crashes=crashes))
     assert unchecked in str(check(eventually(world)(lambda world: world["a"].is_fine)))
+
+
+@pytest.mark.parametrize(
+    ("trigger", "goal", "warning"),
+    [
+        (None, 3, None),
+        (1, 3, None),
+        (9, 3, "is vacuous: it never had anything to wait for"),
+        (1, 0, "is vacuous: its goal was never false"),
+    ],
+)
+def test_a_goal_is_vacuous_only_if_no_state_waits_for_it(
+    trigger: int | None, goal: int, warning: str | None
+) -> None:
+    def is_triggered(world: World) -> bool:
+        return bool(world["n"].count == trigger)
+
+    declare = eventually(chain) if trigger is None else leads_to(chain, when=is_triggered)
+    prop = declare(lambda world: world["n"].count >= goal)
+    warnings = [text.removeprefix(f"{prop.name} ") for text in explore(chain, prop).warnings]
+    assert warnings == ([warning] if warning else [])

@@ -73,3 +73,12 @@ def test_a_property_may_begin_to_read_the_history_in_a_worker(eager):
 def test_an_invalid_number_of_workers_is_rejected(strategy, workers):
     with pytest.raises(ScenarioError, match=rf"{strategy.__name__}\(workers=.*at least 1"):
         strategy(workers=workers)
+
+
+@pytest.mark.parametrize("max_worlds", [None, 9, 10, 11])
+def test_a_scout_in_this_process_stops_at_the_same_state(eager, max_worlds):
+    ends = quiescent(dials, count=2, most=1)(lambda world: True)
+    policy = uniform(runs=6, steps=4, workers=1)
+    plain = outcome([ends], policy, max_worlds=max_worlds)
+    eager()
+    assert outcome([ends], policy, max_worlds=max_worlds)[:-1] == plain[:-1]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from decimal import Decimal
 from types import SimpleNamespace
 from typing import Any, NamedTuple
 
@@ -29,6 +30,18 @@ class Entry(NamedTuple):
 @dataclass(frozen=True)
 class Lease:
     until: int
+
+
+class Tally:
+    def __init__(self, count):
+        self.count = count
+
+    def __freeze__(self):
+        return self.count
+
+    @classmethod
+    def __thaw__(cls, count):
+        return cls(count)
 
 
 def measured(*values):
@@ -66,6 +79,8 @@ def length(*path):
         ({"n", "x"}, {length(): 2}),
         (["n"], {length(): 1}),
         (Entry(2), {number("term"): 2}),
+        (Tally(2), {number("count"): 2}),
+        (Decimal(7), {}),
         ((Lease(9),), {length(): 1, number(ITEMS, "until"): 9}),
         ([[[[[7]]]]], {length(*[ITEMS] * depth): 1 for depth in range(5)}),
     ],

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -10,7 +11,8 @@ import pytest
 from happysim import Broken, Faults, Host, Verdict, World, bfs, check, on, shrink, uniform
 from happysim.model.note import NoteKind
 from happysim.search.schedule import follow
-from happysim.search.timing.early_timers import with_timer_note
+from happysim.search.timing import early_timers
+from happysim.search.timing.early_timers import TimerLife, with_timer_note
 from tests.support.kernels import one_kernel
 from tests.support.leases import Ask, Grant, Holder, Lender, lease, one_holder
 
@@ -122,3 +124,46 @@ def test_the_note_of_another_run_is_removed() -> None:
     found = check(one_holder)
     assert named(found)
     assert not named(shrink(replace(found, of=one_holder.over(lease, seconds=8))))
+
+
+def overlap() -> Broken:
+    run = follow(one_holder.scenario.worlds[""], [*A, EXPIRE, *B], one_holder)
+    return Broken(one_holder, schedule=run.schedule)
+
+
+def test_the_conflict_has_the_delay_and_the_steps_of_both_timers() -> None:
+    (note,) = with_timer_note(overlap()).notes
+    assert note.detail == (
+        TimerLife("lender", "lease", 10 * 10**9, 10 * 10**9, set_by=2, ended_by=4, fires=True),
+        TimerLife("a", "trust", 9 * 10**9, 9 * 10**9, set_by=1, ended_by=7, fires=False),
+    )
+    assert str(note.detail.early._replace(low=5 * 10**8)) == "timer lease of lender (0.5 to 10 s)"
+
+
+def test_an_overdue_timer_is_tried_before_each_step_of_its_node_and_before_the_last_step(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    places = []
+
+    def note_place(world: World, schedule: list[Any], prop: Any) -> Any:
+        places.append([*map(str, schedule)].index(TICK))
+        return SimpleNamespace(wrong=None)
+
+    monkeypatch.setattr(early_timers, "follow", note_place)
+    assert named(with_timer_note(overlap()))
+    assert places == [2, 6]
+
+
+@pytest.mark.parametrize(("effort", "has_note"), [(15, False), (16, True)])
+def test_there_is_no_note_unless_both_tries_of_eight_steps_fit_the_effort(
+    effort: int, has_note: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(early_timers, "_EFFORT", effort)
+    assert bool(named(with_timer_note(overlap()))) == has_note
+
+
+def test_a_lasso_or_a_run_with_times_gets_no_note() -> None:
+    broken = overlap()
+    timed = tuple(replace(step, at=0) for step in broken.schedule)
+    assert not named(with_timer_note(replace(broken, cycle=0)))
+    assert not named(with_timer_note(replace(broken, schedule=timed)))

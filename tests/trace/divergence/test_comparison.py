@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 
 import pytest
 
 from happysim import Network, Node, World, action, always, message, on, ordered
 from happysim.search.schedule import follow
-from happysim.trace.divergence.comparison import compare
+from happysim.trace.divergence.comparison import compare, cycle_header
 from happysim.trace.file.record import record
 
 
@@ -108,3 +109,29 @@ def test_a_run_that_ends_early_says_why_and_misses_no_step(trace, monkeypatch):
     (raised,) = compared(trace)
     assert raised.startswith(ends)
     assert "ZeroDivisionError" in raised
+
+
+@pytest.mark.parametrize(
+    ("headers", "cycle", "drift"),
+    [
+        ({"cycle": 2}, 2, ""),
+        ({"cycle": 2}, None, ""),
+        ({"cycle": 2}, 1, "line 5: replay diverged: the run now ends in a different cycle"),
+        (
+            {"is_stuck": True},
+            0,
+            "line 7: replay diverged: the run now gets stuck after other steps",
+        ),
+    ],
+)
+def test_the_same_steps_must_also_end_in_the_same_cycle(trace, headers, cycle, drift):
+    trace, world = replace(trace, lines={"cycle": 5, "stuck": 7}, **headers), pair()
+    run = replace(follow(world, trace.schedule), cycle=cycle)
+    divergence = compare(trace, always(pair)(lambda world: True), world, run)
+    assert divergence.drift.removeprefix("trace, ") == drift
+
+
+def test_the_header_of_a_liveness_violation_is_the_one_that_it_was_saved_with(trace):
+    trace = replace(trace, lines={"cycle": 5, "hot": 6, "stuck": 7})
+    traces = trace, replace(trace, hot=9), replace(trace, hot=9, is_stuck=True)
+    assert [*map(cycle_header, traces)] == [f"trace, line {line}" for line in (5, 6, 7)]

@@ -6,11 +6,14 @@ import os
 import re
 import subprocess
 import sys
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
 import pytest
 
+from happysim.sandbox.loaded_sources import SourceFile
+from happysim.spec.search_size import SearchSize, Unit
 from happysim.trace.divergence import other_hash_seeds
 from happysim.trace.divergence.other_hash_seeds import doubt_about
 from happysim.trace.file.format import TraceError, dumps
@@ -101,3 +104,45 @@ def test_the_header_is_a_count():
     assert "hash seeds: 6\n" in dumps(loads(TRACE.format("hash seeds: 6")))
     with pytest.raises(TraceError, match="line 4: `hash seeds` must be a number"):
         loads(TRACE.format("hash seeds: many"))
+
+
+def doubt_after(monkeypatch, *results):
+    """Return the doubt about a trace whose replays in new processes give or raise `results`."""
+
+    def replayed(trace, root, seed):
+        if isinstance(result := results[seed - 1], Exception):
+            raise result
+        return result
+
+    monkeypatch.setattr(other_hash_seeds, "_replayed", replayed)
+    return doubt_about(loads(TRACE.format(f"hash seeds: {len(results)}")), Path())
+
+
+def test_a_pass_is_in_doubt_unless_all_hash_seeds_give_one_run(monkeypatch):
+    assert doubt_after(monkeypatch, b"one", b"one") == ""
+    assert doubt_after(monkeypatch, b"one", b"other").startswith("it depends on the hash seed")
+    assert doubt_after(monkeypatch, b"one", OSError()).endswith("did not work in a new process")
+    with pytest.raises(TraceError, match=r"the bug is still there, .* PYTHONHASHSEED=2$"):
+        doubt_after(monkeypatch, b"one", b"fails", b"one")
+
+
+@pytest.mark.parametrize(
+    ("code", "makes_set"),
+    [
+        ("{1}", True),
+        ("{x for x in y}", True),
+        ("frozenset(y)", True),
+        ("a.keys() - b", True),
+        ("a & b.items()", True),
+        ("not python (", True),
+        ("{1: 2}, a.values() + b, a.keys(), a.keys | b, f() - 1, a.set()", False),
+    ],
+)
+def test_the_trace_of_a_test_is_in_doubt_only_if_the_project_makes_a_set(
+    code, makes_set, monkeypatch
+):
+    sources = {"model": SourceFile(code.encode(), "model.py")}
+    monkeypatch.setattr(other_hash_seeds, "loaded_sources", lambda: sources)
+    trace = loads(TRACE.format("hash seeds: 6\ntest: 't'"))
+    trace = replace(trace, search_size=SearchSize(5, Unit.RUNS))
+    assert bool(doubt_about(trace, Path())) == makes_set

@@ -1,0 +1,76 @@
+"""The share of the work that the search over sets of states gets, and what counts of it."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+
+import pytest
+
+from happysim import always
+from happysim.search.interleaved import proof_turns
+from happysim.search.interleaved.proof_turns import ProofTurns
+from happysim.search.interleaved.shares import Spent
+from happysim.spec.budget import SECOND, Budget
+from happysim.spec.scenario import Bounds
+from tests.support.nodes import chain
+
+FINE = always(chain)(lambda world: True)
+
+
+def turns_with(within=None, is_by_field=False, is_endless=False, **counts):
+    bounds = Bounds(within=within, budget=Budget(seconds=1))
+    search = SimpleNamespace(scenario=FINE.scenario, bounds=bounds, checkpointed=False)
+    turns = ProofTurns(search, is_by_field)
+    counts = {"work": 0, "has_cut": False, "has_resend": False, **counts}
+    turns._prover = SimpleNamespace(seems_endless=lambda: is_endless, **counts)
+    return turns
+
+
+@pytest.mark.parametrize(
+    ("options", "visited", "share"),
+    [
+        ({"has_cut": True}, 100, "_FIRST_SHARE_FOR_BOUNDS"),
+        ({"is_by_field": True}, 100, "_FIRST_SHARE_FOR_BOUNDS"),
+        ({"has_resend": True}, 10, "_SHARE_MAX"),
+        ({}, 10, "_SHARE_MIN"),
+        ({}, 20, "_SHARE_MAX"),
+        ({"work": SECOND // 2}, 19, "_SHARE_MIN"),
+        ({"work": SECOND // 2}, 20, "_SHARE_MAX"),
+        ({"work": SECOND // 2, "within": None}, 20, "_FIRST_SHARE_FOR_BOUNDS"),
+    ],
+)
+def test_its_share_grows_with_the_states_that_wait_in_the_other_search(options, visited, share):
+    turns = turns_with(**{"within": lambda world: True, **options})
+    spent = Spent(0, 10, visited)
+    assert turns._share(turns._prover, spent, other_work=0) == getattr(proof_turns, share)
+
+
+@pytest.mark.parametrize(
+    ("options", "counted"),
+    [
+        ({}, 0),
+        ({"has_resend": True}, 30),
+        ({"has_cut": True}, 0),
+        ({"is_endless": True}, 0),
+        ({"has_cut": True, "is_endless": True}, 30),
+    ],
+)
+def test_its_work_stops_counting_at_the_limit_if_the_other_search_may_end(options, counted):
+    turns = turns_with(work=30, **options)
+    assert turns.counted_work(other_work=69, limit=100) == 30
+    assert turns.counted_work(other_work=70, limit=100) == counted
+
+
+def test_a_proof_waits_for_its_witnesses_until_the_work_has_doubled(monkeypatch):
+    witness, no_raise = always(chain)(lambda world: True), object()
+    monkeypatch.setattr(proof_turns, "is_companion", lambda prop: prop is witness)
+    findings = SimpleNamespace(decided=set())
+    turns = turns_with(properties=[FINE, witness, no_raise], findings=findings, proved={})
+    prover = turns._prover
+    turns._give_up_witnesses(prover, 10)
+    prover.proved[FINE] = "holds"
+    turns._give_up_witnesses(prover, 100)
+    turns._give_up_witnesses(prover, 199)
+    assert witness not in prover.proved
+    turns._give_up_witnesses(prover, 200)
+    assert prover.proved[witness].holds

@@ -1,0 +1,83 @@
+"""A verdict under a timing needs a run with possible times, or says why there is no proof."""
+
+from __future__ import annotations
+
+import pytest
+
+from happysim import Broken, always, bfs, explore, portfolio, reachable, replay, uniform
+from happysim.model.choice import Choice
+from happysim.search.checked_search import CheckedSearch
+from happysim.search.timing.strategy import TimedCheck, UnderTiming
+from happysim.spec.budget import Outlook
+from happysim.spec.scenario import Bounds
+from tests.search.timing.test_searches import below, has_ticks, is_true, ticker
+
+NS = 10**9
+TICK = "fire n tick"
+FINE, GOAL = always(ticker())(is_true), reachable(ticker())(has_ticks(9))
+
+
+def check_of(prop=FINE, chosen=None, **bounds):
+    search = CheckedSearch(prop.scenario, [prop], Bounds(**bounds))
+    return TimedCheck(UnderTiming(bfs(), chosen or portfolio(workers=1)), search, None)
+
+
+@pytest.mark.parametrize("times", [(None, None, None), (0, 0, 0), (NS, 2 * NS, 3 * NS)])
+def test_a_candidate_gets_possible_times_and_ends_at_its_violation(times):
+    prop = always(ticker())(below(2))
+    check, schedule = check_of(prop), tuple(Choice.parse(TICK, at) for at in times)
+    assert not check._confirm(prop, "", schedule[:1], "a live run")
+    assert check._confirm(prop, "", schedule, "a live run")
+    broken = check.verdicts[prop]
+    assert ([step.at for step in broken.schedule], broken.course.until) == ([NS, 2 * NS], 2 * NS)
+    assert broken.notes == ("found by a live run",)
+
+
+def test_a_replay_takes_only_its_own_steps():
+    prop = always(ticker())(below(2))
+    assert explore(prop.scenario, prop, by=replay([TICK, TICK]))[prop].broken
+    report = explore(prop.scenario, prop, by=replay([TICK]))
+    assert report[prop].reason == "not violated on this schedule, at times that are possible"
+    assert report.stopped == "schedule"
+
+
+@pytest.mark.parametrize(
+    ("prop", "runs", "declined", "start"),
+    [
+        (FINE, 0, "", "no violation was found"),
+        (FINE, 2, "", "no violation in 2 timed runs"),
+        (GOAL, 0, "", "not reached"),
+        (GOAL, 1, "", "not reached in 1 timed run"),
+        (FINE, 0, "of time", "no violation was found; not proved, because of time"),
+        (FINE, 2, "of time", "no violation in 2 timed runs; only sampled, because of time"),
+    ],
+)
+def test_an_unknown_verdict_counts_its_runs_and_says_why(prop, runs, declined, start):
+    check = check_of(prop)
+    check.runs[0].runs, check.untimed.declined[prop] = runs, declined
+    assert check._unknown(prop, "done").reason == start
+
+
+def test_an_unknown_verdict_names_an_exception_or_a_better_strategy():
+    check = check_of(chosen=bfs())
+    assert check._unknown(FINE, "done").reason.endswith("; the default strategy makes timed runs")
+    no_raise = check.search.properties[-1]
+    check.verdicts[no_raise] = Broken(no_raise)
+    assert check._unknown(FINE, "done").reason.startswith("a handler raised, so some states")
+    assert check._take_turns() == "done"
+
+
+def test_the_outlook_is_that_of_the_best_search_that_can_still_prove():
+    check = check_of()
+    untimed, zones = check.proofs
+    untimed.outlook, zones.outlook = lambda: Outlook.ENDING, lambda: Outlook.POSSIBLE
+    outlooks = [check._outlook()]
+    for search in check.proofs:
+        search.declined[FINE] = ""
+        outlooks.append(check._outlook())
+    assert outlooks == [Outlook.ENDING, Outlook.POSSIBLE, Outlook.ENDLESS]
+
+
+def test_a_random_strategy_makes_just_its_runs_and_proves_nothing():
+    report = check_of(chosen=uniform(runs=3, workers=1)).report()
+    assert (report.runs, report.stopped, report[FINE].unknown) == (3, "runs", True)
