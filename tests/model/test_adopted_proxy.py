@@ -202,3 +202,53 @@ def test_a_generator_method_runs_as_far_as_it_is_consumed(kind):
 
     verdict = check(in_order)
     assert verdict.holds, verdict
+
+
+class Tally:
+    def __init__(self, count=0):
+        self.count = count
+
+    def add(self):
+        self.count += 1
+
+    def now(self):
+        return time.monotonic()
+
+
+def test_objects_without_their_own_equality_are_compared_by_value():
+    one, other = adopt(Tally, 1), adopt(Tally(1))
+    assert (one == other, one == Tally(1), one == Tally(2), one == Role()) == (
+        True,
+        True,
+        False,
+        False,
+    )
+    other.add()
+    assert (one == other, other == Tally(2)) == (False, True)
+
+
+def test_adopting_a_proxy_copies_its_state_and_its_clock():
+    original = adopt(Tally, 1)
+    start = original.now()
+    adopt.advance(original, 1.5)
+    adopt.advance(original, 0)
+    twin = adopt(original)
+    twin.add()
+    assert (original.count, twin.count, twin.now() - start) == (1, 2, 1.5)
+    assert {"count", "add"} <= set(dir(twin))
+
+
+@pytest.mark.parametrize(
+    ("misuse", "error"),
+    [
+        (lambda: adopt(Tally(), 1), r"an existing Tally takes no arguments; .* adopt\(Tally, "),
+        (lambda: adopt(Tally(), count=1), "an existing Tally takes no arguments"),
+        (lambda: adopt.call(Tally(), len), r"adopt.call: expected the result of adopt.* a Tally"),
+        (lambda: adopt.advance(adopt(Tally), -1), "give seconds, 0 or more"),
+        (lambda: adopt.advance(adopt(Tally), float("inf")), "give seconds, 0 or more"),
+        (lambda: adopt.advance(adopt(Tally), "1"), "give seconds, 0 or more"),
+    ],
+)
+def test_a_wrong_use_of_adopt_says_what_to_write(misuse, error):
+    with pytest.raises(ProtocolError, match=error):
+        misuse()

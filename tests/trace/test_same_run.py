@@ -5,8 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 
 from happysim import always, check, eventually, simulated
+from happysim.model.raised import AfterRaise
 from happysim.trace.same_run import violation_on
 from tests.sim.models import ticking
+from tests.support.nodes import chain
 from tests.trace.export.test_formats import dials, gets_to_three
 
 
@@ -43,3 +45,16 @@ def test_a_simulation_is_repeated_for_another_goal():
     assert violation_on(shown, hears(1)) is None
     safety = violation_on(shown, hears_fewer_than(1))
     assert (len(safety.schedule), safety.course.calm, safety.course.ends) == (2, None, ())
+
+
+def test_the_run_brings_its_arguments_but_not_a_rule_for_failures():
+    def below(count, **arguments):
+        return always(chain, **arguments)(lambda world: world["n"].count < count)
+
+    shown, other = check(below(5, limit=9)), below(4)
+    found = violation_on(shown, other)
+    assert (found.of.scenario, found.of.case_of) == (shown.of.scenario, other)
+    assert len(found.schedule) == 4
+    crashing = replace(other.scenario, after_raise=AfterRaise.CRASH)
+    assert violation_on(shown, replace(other, scenario=crashing)) is None
+    assert violation_on(shown, always(chain)(lambda world: 1 / 0)) is None

@@ -81,3 +81,20 @@ def test_the_outlook_is_that_of_the_best_search_that_can_still_prove():
 def test_a_random_strategy_makes_just_its_runs_and_proves_nothing():
     report = check_of(chosen=uniform(runs=3, workers=1)).report()
     assert (report.runs, report.stopped, report[FINE].unknown) == (3, "runs", True)
+
+
+@pytest.mark.parametrize(
+    ("stopped", "depth", "is_declined", "is_named"),
+    [
+        ("budget", 1, False, True),
+        ("budget", 0, False, False),
+        ("budget", 1, True, False),
+        ("seconds", 1, False, False),
+    ],
+)
+def test_a_sample_names_the_depth_that_was_checked_in_full(stopped, depth, is_declined, is_named):
+    check = check_of()
+    check.untimed._depth_in_full = depth
+    check.untimed.declined = {FINE: ""} if is_declined else {}
+    reason = check._unknown(FINE, stopped).reason
+    assert ("; no violation in any run of up to" in reason) == is_named

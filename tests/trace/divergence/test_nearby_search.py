@@ -80,3 +80,10 @@ def test_an_exception_counts_only_with_any_failure():
     assert "AssertionError" in broken.reason
     assert len(violation_along(TRACE, below(1)).schedule) == 1
     assert violation_along(TRACE, below(9)) is None
+
+
+def test_a_simulation_s_steps_are_taken_or_skipped():
+    first, second = TRACE.steps
+    steps = first, replace(first, choice="fire n gone"), second
+    search = search_of(below(2), replace(TRACE, loose=True, steps=steps))
+    assert (len(search.run(99)[1].schedule), search.matched) == (2, 2)
