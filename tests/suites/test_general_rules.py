@@ -7,7 +7,18 @@ from dataclasses import replace
 
 import pytest
 
-from happysim import Faults, HappysimError, HttpRequest, Node, check, explore, on, program, suites
+from happysim import (
+    Faults,
+    HappysimError,
+    HttpRequest,
+    Node,
+    check,
+    durable,
+    explore,
+    on,
+    program,
+    suites,
+)
 from happysim.errors import ScenarioError
 from happysim.model.network import causal
 from happysim.notes import NoteKind
@@ -307,3 +318,30 @@ def test_strict_mode_accepts_that_one_server_has_no_links_for_the_suite_to_cut()
     verdict = check(made["never_stuck[transient_faults]"])
     assert not fails_strict(verdict)
     assert "Faults(cuts=2) was never injected" in texts(verdict, NoteKind.INFO)
+
+
+# -- every check ends ----------------------------------------------------------------------------
+
+
+class Flaps(Node):
+    """It steps down and is elected again forever, and never syncs."""
+
+    term: int = durable(0)
+    leads: bool = False
+
+    def on_start(self, host):
+        host.set_timer("election", seconds=(1, 2))
+
+    @on.timer("election")
+    def flap(self, host):
+        self.leads = not self.leads
+        self.term += self.leads
+        self.on_start(host)
+
+
+@pytest.mark.slow
+def test_the_suite_of_a_single_server_that_flaps_ends():
+    made = suites.leader_election(Flaps, leads="leads", term="term", nodes=1, stable=True)
+    first = check(made["single_leader_per_term[1_nodes_first_elections]"], seconds=120)
+    assert "within depth" in str(first)
+    assert check(made["leader_lasts[stable_after_faults]"], seconds=120).broken

@@ -94,7 +94,8 @@ class LiveDisk:
         self._keeps = process.faults.images_kept or LIES_KEPT
         # How many of the latest synced images were never really written.
         self._lied = 0
-        self._unsynced: tuple[Image, ...] = ()
+        # An ordered set, so that a write costs the same however long the node has not synced.
+        self._unsynced: dict[Image, None] = {}
         self._synced: tuple[Image, ...] = ()
         # The images that the running handler has synced.
         self._pending: list[Image] = []
@@ -120,7 +121,7 @@ class LiveDisk:
         durable = self._process.kind.happysim_durable
         values = tuple(f for f, keep in zip(state.fields, durable, strict=True) if keep)
         self._now = Image(values, state.bad_records)
-        self._unsynced = state.unsynced
+        self._unsynced = dict.fromkeys(state.unsynced)
         self._synced = state.synced or (self._now,)
 
     @property
@@ -178,6 +179,7 @@ class LiveDisk:
         If `sync` is `RETURN`, the copy is of the disk when the handler returned.
         """
         made = copy(self)
+        made._unsynced = self._unsynced.copy()
         made._write_until(sync)
         return made
 
@@ -192,8 +194,8 @@ class LiveDisk:
         before = self._now
         if now.values == before.values and not pending:
             return
-        self._unsynced = unsynced_after(self._unsynced, before, pending, now)
         if pending:
+            self._unsynced = dict.fromkeys(unsynced_after((), before, pending, now))
             known = self._synced
             self._synced = synced_after(known, pending, self._keeps)
             if not self.lying:
@@ -201,6 +203,9 @@ class LiveDisk:
             elif self._synced is not known:
                 self._lied += 1
             self._pending = []
+        else:  # `unsynced_after`, in place.
+            self._unsynced[before] = None
+            self._unsynced.pop(now, None)
         self._now = now
 
     def _read(self) -> Image:
@@ -236,13 +241,16 @@ class LiveDisk:
         """
         drawn = {"crashes": self.losing, "tears": self.tearing, "lies": 0}
         faults = [each for each in self.crashes() if any_fault or drawn[each.budget]]
-        state = self._names, self._unsynced, self._synced, self._now
+        state = self._names, tuple(self._unsynced), self._synced, self._now
         return {"": self._now, **{each.text: crashed(*state, each) for each in faults}}
 
     def crashes(self) -> list[DiskFault]:
         """Return the disk faults that a crash can cause, given the writes and syncs so far."""
         lost = [DiskFault("crashes", number + 1) for number in range(len(self._unsynced))]
-        return [*lost, *tears(self._names, self._unsynced, self._now), *lies(self._synced)]
+        return [*lost, *self._tears(), *lies(self._synced)]
+
+    def _tears(self) -> list[DiskFault]:
+        return list(tears(self._names, tuple(self._unsynced), self._now))
 
     def crash(self, text: str | None = None) -> DiskFault | None:
         """Apply a crash to the disk and the durable fields, and return its disk fault, if any.
@@ -255,13 +263,13 @@ class LiveDisk:
             fault = next((each for each in self.crashes() if each.text == text), None)
         if fault is not None:
             synced = self._synced
-            image = crashed(self._names, self._unsynced, synced, self._now, fault)
+            image = crashed(self._names, tuple(self._unsynced), synced, self._now, fault)
             if fault.budget == "lies":
                 self._synced = synced[: -fault.losing]
             self._now = image
             self._put(image)
         self._synced = synced_after(self._synced, [self._now], self._keeps)
-        self._unsynced, self._pending, self._lied = (), [], 0
+        self._unsynced, self._pending, self._lied = {}, [], 0
         return fault
 
     def _drawn_crash(self) -> DiskFault | None:
@@ -270,8 +278,7 @@ class LiveDisk:
             return DiskFault("lies", 1 + self.random.below(lied))
         losing = self.random.below(len(self._unsynced) + 1) if self.losing else 0
         if self.tearing:
-            torn = list(tears(self._names, self._unsynced, self._now))
-            torn = [each for each in torn if each.losing == losing or not self.losing]
+            torn = [each for each in self._tears() if each.losing == losing or not self.losing]
             # If a write can be torn, tear it half of the time.
             if torn and self.random.below(2):
                 return self.random.choice(torn)

@@ -42,6 +42,9 @@ _TERMS = 16
 # The states of a quick search: about eight steps of three servers without faults. The portfolio
 # visits so few breadth first, without any runs.
 _STATES = 30_000
+# The depth of that search for one or two servers. Their states may form one endless chain, on which
+# the invariants record each term, so the time would grow with the square of the states.
+_DEPTH_OF_FEW = 2_000
 # The calls of each client in a timed run, and the most timeouts that a paced one waits for a call.
 _TIMED_CALLS, _PAUSE_MAX = 12, 70
 
@@ -86,7 +89,8 @@ def first_elections(subject: Subject, name: str) -> Case:
     tested, states = subject.tested, subject.env.runs(_STATES)
     make = partial(tested.world, subject.size, (), False, tested.network, Faults())
     checks = _of_elections(subject)
-    return Case(name, make, checks, portfolio(workers=1), max_worlds=states, unknown_passes=True)
+    case = Case(name, make, checks, portfolio(workers=1), max_worlds=states, unknown_passes=True)
+    return replace(case, max_depth=_DEPTH_OF_FEW) if subject.size < 3 else case
 
 
 def interrupted(subject: Subject, name: str) -> Case:

@@ -10,7 +10,7 @@ import pytest
 from happysim.content.freeze import freeze
 from happysim.errors import DiskFull, ScenarioError
 from happysim.model.choice import Faults, Kind, unlimited
-from happysim.model.disk import Atlas
+from happysim.model.disk import Atlas, Image
 from happysim.model.host import Host
 from happysim.model.latency import uniform_latency
 from happysim.model.link import Link
@@ -541,3 +541,38 @@ def test_a_simulated_disk_fault_counterexample_shrinks_to_the_shortest_run(
     assert small.schedule is not None
     assert sum(word in str(choice) for choice in small.schedule) == 1
     assert len(small.schedule) == len(check(prop, by=bfs()).schedule)  # type: ignore[union-attr]
+
+
+class NeverSyncs(Node):
+    value: int = durable(0)
+    writes: int = 0
+    period: int = 10**9
+
+    def on_start(self, host: Host) -> None:
+        host.set_timer("write", seconds=1)
+
+    @on.timer("write")
+    def write(self, host: Host) -> None:
+        self.writes += 1
+        self.value = self.writes % self.period
+        self.on_start(host)
+
+
+def test_a_write_is_not_compared_with_each_earlier_unsynced_one(monkeypatch) -> None:
+    comparisons = []
+
+    def differ(one: Image, other: Image) -> bool:
+        comparisons.append(one)
+        return tuple(one) != tuple(other)
+
+    monkeypatch.setattr(Image, "__ne__", differ, raising=False)
+    run = Simulation(World.of(NeverSyncs("n")), disks=Disk(loses_unsynced=True)).run(200.5)
+    assert len(run.nodes[0].host.disk.after_crashes(False)) == 201
+    assert len(comparisons) < 1000
+
+
+def test_a_crash_falls_back_to_each_unsynced_value_once_and_latest_first() -> None:
+    world = World.of(NeverSyncs("n", period=3))
+    run = Simulation(world, disks=Disk(loses_unsynced=True)).run(7.5)
+    images = run.nodes[0].host.disk.after_crashes(False).values()
+    assert [image.values for image in images] == [(1,), (0,), (2,)]
