@@ -154,6 +154,8 @@ class RunSeries:
         self.approximations: set[str] = set()
         self.hidden_state: HiddenState | None = None
         self.reached: dict[int, int] = {}
+        # The indexes of the properties that `_seek_in_calm` has reached.
+        self._reached_in_calm: set[int] = set()
         self.evaluations = [0] * len(self.properties)
         # By property index: the first run that violated it, and the message.
         self.broken: dict[int, tuple[int, str]] = {}
@@ -300,6 +302,32 @@ class RunSeries:
                     break
         return False
 
+    def _seek_in_calm(self) -> None:
+        """Repeat the runs with their whole fault-free periods while a `reachable` is not reached.
+
+        That period ends as soon as the `eventually` goals are met, and at once if there is none.
+        Without this, the verdict would depend on which of them are checked too.
+        """
+        if self.stopped or self.broken.keys() - self.dropped:
+            return
+        indexes = range(len(self.properties) - 1)
+        sought = {at for at in indexes if self.properties[at].sort is Sort.REACHABLE}
+        sought = {at for at in sought if not is_companion(self.properties[at])}
+        for number in range(self.made):
+            sought -= self.reached.keys() | self.broken.keys()
+            if not sought:
+                return
+            knobs = replace(self.knobs(number), has_whole_calm=True)
+            # Without a core, as in an adversary's run, there is no period in which nodes heal.
+            if not (knobs.calm and knobs.core and knobs.checks_liveness):
+                continue
+            _, world = start_of(self._scenario(knobs), knobs.seed)
+            others = frozenset(indexes) - sought
+            simulation, _ = run_once(world, self._without(others), knobs, is_limited=True)
+            for at in map(self.properties.index, simulation.reached):
+                self.reached[at], self._dropped_then[at] = number, others
+                self._reached_in_calm.add(at)
+
     def _without_ignored(self, result: RunResult) -> RunResult:
         """Return `result` without an exception that only ends its run."""
         if not result.broken:
@@ -324,6 +352,7 @@ class RunSeries:
             with interruptible(_GRACE_SECONDS):
                 while self._make_runs():
                     pass
+                self._seek_in_calm()
         except KeyboardInterrupt:
             self.stopped = "interrupt"
         verdicts = {prop: self.verdict(at, prop) for at, prop in enumerate(self.properties)}
@@ -474,11 +503,12 @@ class RunSeries:
 
     def witness(self, prop: Property, number: int) -> Holds:
         """Repeat run `number` with tracing until it reaches `prop`, and return the witness."""
-        knobs = self.knobs(number)
+        at = self.properties.index(prop)
+        knobs = replace(self.knobs(number), has_whole_calm=at in self._reached_in_calm)
         start, world = start_of(self._scenario(knobs), knobs.seed)
         # A run stops at a violation, so replace `prop` by the invariant that it is not reached.
         not_yet = Property(Sort.ALWAYS, prop.scenario, lambda now: prop.judge(now) is None)
-        beside = self._without(self._dropped_then[self.properties.index(prop)])
+        beside = self._without(self._dropped_then[at])
         checked = [not_yet if each is prop else each for each in beside]
         simulation, _ = run_once(world, checked, knobs, trace=True)
         of = replace(prop, scenario=self._scenario(knobs).loosened(), case_of=prop)

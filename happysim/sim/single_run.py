@@ -62,6 +62,8 @@ class Knobs:
     simulation: Callable[..., LossRecordingSimulation] = LossRecordingSimulation
     # The plans that allow those faults.
     allowed: Plans = ()
+    # Whether the fault-free period runs to its end. Otherwise it serves only `eventually` goals.
+    has_whole_calm: bool = False
 
 
 def start_of(scenario: Scenario, number: int) -> tuple[str, World]:
@@ -187,10 +189,13 @@ def _run(
         simulation.faults_until = outlast_timers(simulation)
     liveness = [each for each in properties if each.sort is Sort.EVENTUALLY]
     unmet = []
-    if liveness and knobs.checks_liveness and simulation.broken is None:
+    if (liveness or knobs.has_whole_calm) and knobs.checks_liveness and simulation.broken is None:
         if knobs.calm is not None and knobs.core:
             random = Random(knobs.seed, "core")
             simulation.use_declared_links()
             heal_core(simulation, draw_core(simulation, random, knobs.core))
-        unmet = unmet_after(simulation, liveness, knobs.calm or 0.0)
+        if knobs.has_whole_calm:
+            simulation.run(knobs.calm or 0.0)
+        else:
+            unmet = unmet_after(simulation, liveness, knobs.calm or 0.0)
     return unmet

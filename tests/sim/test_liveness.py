@@ -11,6 +11,7 @@ from happysim import (
     Clog,
     Crash,
     Drift,
+    Link,
     Node,
     Partition,
     Pause,
@@ -19,7 +20,10 @@ from happysim import (
     World,
     at,
     check,
+    constant,
     eventually,
+    explore,
+    reachable,
     simulated,
 )
 from happysim.content.prng import Random
@@ -27,6 +31,7 @@ from happysim.protocols.raft import Role
 from happysim.sim.liveness import draw_core, heal_core, unmet_after
 from happysim.sim.single_run import Knobs, run_once
 from properties.raft.under_load import cluster_under_load
+from tests.models.network import pair
 from tests.sim.clubs import a_majority_meets, club
 from tests.sim.models import ticking
 
@@ -198,3 +203,18 @@ def test_the_loss_that_a_swarm_drew_ends_outside_the_core_too() -> None:
     simulation, [(_, reason)] = run_once(club(3), [never], knobs)
     assert reason.endswith("still unmet 1 s after the last fault")
     assert reached(simulation.run(0.05)) == set(permutations(("m1", "m2", "m3"), 2))
+
+
+@pytest.mark.parametrize("has_neighbour", [False, True])
+@pytest.mark.parametrize(("ticks", "is_reached"), [(5, True), (6, False)])
+def test_a_reachable_goal_gets_the_whole_fault_free_period(has_neighbour, ticks, is_reached):
+    def scenario():
+        return pair(Link(constant(0.25)))
+
+    goal = reachable(scenario)(lambda world: len(world["receiver"].seen) == ticks)
+    soon = eventually(scenario)(lambda world: len(world["receiver"].seen) > 0)
+    properties = [goal, soon] if has_neighbour else [goal]
+    verdict = explore(goal.scenario, *properties, by=simulated(until=1, calm=10))[goal]
+    assert verdict.holds == is_reached
+    if is_reached:
+        assert verdict.schedule[-1].at == 5_250_000_000
