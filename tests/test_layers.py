@@ -100,7 +100,7 @@ ORDERS = {
         "patching waits",
         "intercept internal_errors",
         "debugger finalizers sqlite_guard",
-        "open_files",
+        "log_files open_files",
         "real_files",
         "current_handler early_bindings hidden_state output reachable_code stacks",
         "logged_imports rejecting_sandbox virtual_system",

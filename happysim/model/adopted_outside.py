@@ -21,7 +21,7 @@ from happysim.model.note import assumption, unexplored
 from happysim.model.site import OLD_CLOCKS
 from happysim.sandbox.intercept import InterceptedCall, Sandbox, here, sandboxed
 from happysim.sandbox.output import Output, mute_streams
-from happysim.sandbox.rejecting_sandbox import how_to_allow, is_free
+from happysim.sandbox.rejecting_sandbox import RejectingSandbox, how_to_allow, is_free
 from happysim.sandbox.virtual_system import (
     FIRST_PID,
     OUTCOMES_MAX,
@@ -194,6 +194,12 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
             if (loop := _new_event_loop()) is not None:
                 loop._closed = True  # Or else its `__del__` fails on the missing sockets.
             raise
+
+    @property
+    def guards_files(self) -> bool:
+        if isinstance(self._outer, RejectingSandbox) and not self._outer.guards_files:
+            return False
+        return self.output is not None
 
     @property
     def rejects_waits(self) -> bool:

@@ -19,10 +19,10 @@ import sys
 import threading
 from builtins import id
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from functools import cache, lru_cache, partial, reduce, update_wrapper, wraps
 from types import ModuleType
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple, Protocol, TypeVar
 
 from happysim.sandbox import clock_log, entropy_log, other_tools
 from happysim.sandbox.descriptors import is_real_file
@@ -36,6 +36,19 @@ class InterceptedCall(NamedTuple):
 
     kind: str
     name: str
+
+
+class LogDisk(Protocol):
+    """A virtual disk for the files of log handlers; see `log_files.py`."""
+
+    def takes_new_handler(self) -> bool:
+        """Return whether the handler that is being created belongs to this run alone."""
+
+    def taking_changes(self) -> AbstractContextManager[object]:
+        """Return a context in which `logging` changes this disk instead of the real one."""
+
+    def open_log(self, path: str, mode: str) -> None:
+        """Create or truncate the file `path`, as a handler does that opens it with `mode`."""
 
 
 class Sandbox:
@@ -55,6 +68,16 @@ class Sandbox:
 
     def permit(self, reach: InterceptedCall) -> None:
         """Raise if the call `reach` is not allowed."""
+
+    @property
+    def guards_files(self) -> bool:
+        """Whether the code is being checked, and must not change real files."""
+        return False
+
+    @property
+    def log_disk(self) -> LogDisk | None:
+        """The disk for the code's log files, if it has a virtual one."""
+        return None
 
     @property
     def rejects_waits(self) -> bool:

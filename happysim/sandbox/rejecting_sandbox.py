@@ -15,6 +15,7 @@ from happysim.sandbox.current_handler import node_name_in, place_of
 from happysim.sandbox.debugger import DebuggerQuit
 from happysim.sandbox.finalizers import FINALIZERS, ON_COLLECTION
 from happysim.sandbox.intercept import KINDS, InterceptedCall, Sandbox, apply_patches, here
+from happysim.sandbox.log_files import patch_log_handlers
 from happysim.sandbox.ownership import Owner, owner_of_file, package_of
 from happysim.sandbox.patching import CALLS, PATCHES
 
@@ -45,6 +46,7 @@ _INTERCEPTORS = (
 
 # The functions that install a sandbox. The frames that they call are the sandboxed code.
 _ENTRIES: set[CodeType] = set()
+PATCHES.finders.append(patch_log_handlers)
 
 
 def installs_sandbox(function: _F) -> _F:
@@ -102,6 +104,10 @@ class RejectingSandbox(Sandbox):
             f"{where} calls {reach.name}(){_lines(callers)}, which is not allowed: {instead}"
         )
         raise self.aborted_by
+
+    @property
+    def guards_files(self) -> bool:
+        return "files" not in self.allows
 
     @property
     def rejects_waits(self) -> bool:

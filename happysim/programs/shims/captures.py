@@ -18,8 +18,9 @@ from functools import partial
 from typing import Any
 
 from happysim.model.note import assumption
-from happysim.programs.frames import callers, logged_stack, package_of
+from happysim.programs.frames import logged_stack
 from happysim.programs.heap.isolated_modules import is_isolated
+from happysim.programs.shims.log_setup import is_called_by_user
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.output import detach_wrappers
@@ -80,16 +81,6 @@ def _add_listener(sandbox: ProgramSandbox, handler: logging.Handler) -> None:
         )
 
 
-def _is_called_by_user() -> bool:
-    """Return whether the user's code or `caplog` has called this shim, maybe through `logging`.
-
-    Logging that a framework sets up has to outlast the run, as the framework's own state does.
-    """
-    frames = (each for each in callers() if package_of(each) not in ("happysim", "logging"))
-    module = next((each.f_globals.get("__name__") for each in frames), "logging")
-    return is_isolated(module) or module == "_pytest.logging"
-
-
 def _log(sandbox: ProgramSandbox, real: Any, logger: Any, record: Any) -> None:
     """Log `record`, unless the run is being torn down or is replaying earlier steps.
 
@@ -125,14 +116,14 @@ def _handle(sandbox: ProgramSandbox, real: Any, handler: Any, record: Any) -> An
 
 
 def _set_attribute(sandbox: ProgramSandbox, real: Any, logger: Any, name: str, value: Any) -> None:
-    if name in _SETTINGS and name in vars(logger) and _is_called_by_user():
+    if name in _SETTINGS and name in vars(logger) and is_called_by_user():
         sandbox.patches.follow(logger, name)
     real(logger, name, value)
 
 
 def _get_logger(sandbox: ProgramSandbox, real: Any, /, *args: Any, **kwargs: Any) -> Any:
     logger = real(*args, **kwargs)
-    if _is_called_by_user():  # It may call `logger.handlers.clear()`.
+    if is_called_by_user():  # It may call `logger.handlers.clear()`.
         sandbox.patches.follow_items(logger.handlers)
     return logger
 
@@ -141,13 +132,13 @@ def _change_list(
     name: str, sandbox: ProgramSandbox, real: Any, owner: Any, /, *args: Any, **kwargs: Any
 ) -> None:
     """Call `real`, which changes the list `name` of `owner`, for this run only."""
-    if _is_called_by_user():
+    if is_called_by_user():
         sandbox.patches.follow_items(getattr(owner, name))
     real(owner, *args, **kwargs)
 
 
 def _add_handler(sandbox: ProgramSandbox, real: Any, logger: Any, hdlr: Any) -> None:
-    if _is_called_by_user():
+    if is_called_by_user():
         sandbox.patches.follow_items(logger.handlers)
         kind, stream = type(hdlr), getattr(hdlr, "stream", None)
         is_own = is_isolated(kind.__module__) and stream is None

@@ -18,6 +18,7 @@ from happysim.programs.heap.patches import Patches
 from happysim.programs.net.network_loop import ProgramLoop
 from happysim.programs.shims.draw_sites import StepDraws
 from happysim.programs.shims.files.virtual_disk import VirtualDisk
+from happysim.programs.shims.files.virtual_logs import VirtualLogs
 from happysim.programs.shims.process_settings import ProcessSettings
 from happysim.programs.shims.shim_errors import reject_if_accident, watch_accidents
 from happysim.programs.shims.unseeded_generators import redirect
@@ -99,6 +100,14 @@ class ProgramSandbox(VirtualSystem, Sandbox):
     def _draws_by_site(self) -> StepDraws:
         self._step_draws = self._step_draws or StepDraws(self.loop.config.ownership)
         return self._step_draws
+
+    @property
+    def guards_files(self) -> bool:
+        return "files" not in self.loop.config.allows
+
+    @property
+    def log_disk(self) -> VirtualLogs:
+        return VirtualLogs(self)
 
     def permit(self, reach: InterceptedCall) -> None:
         loop = self.loop

@@ -97,6 +97,8 @@ class VirtualDisk:
         self.cwd = self.order = ""
         # True while a finalizer closes a file: no thread can pause there.
         self.is_finalizing = False
+        # True while a log handler opens or rotates its files. A crash may lose those.
+        self.takes_logs = False
         clocks = loop.config.real_clocks
         self._start_ns = WALL_START_NS if clocks is None else clocks.wall_ns
         self._keeps_times = not _TIME_WORDS.isdisjoint(loop.words)
@@ -155,7 +157,7 @@ class VirtualDisk:
                 )
             raise failure(errno.ENOENT) if is_inside else IsReal
         found = self.overlay.resolve(text, follows or text.endswith("/"))
-        if self.overlay.owns(found) or is_inside:
+        if self.overlay.owns(found) or is_inside or self.takes_logs:
             return found
         if "files" in self.loop.config.allows or is_aside():
             raise IsReal
@@ -204,7 +206,7 @@ class VirtualDisk:
         overlay, config = self.overlay, self.loop.config
         packages = set(map(package_of, callers()))
         CHECKED.writers |= packages
-        if not overlay.owns(path):
+        if not overlay.owns(path) and not self.takes_logs:
             guard = parent_of(path) if is_entry else path
             if not overlay.has_copy(guard) or is_entry:
                 may_write = overlay.owns(guard) or system.access(guard, os.W_OK)
