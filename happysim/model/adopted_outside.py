@@ -55,7 +55,9 @@ SET_ORDER_ASSUMED = assumption(
 )
 PID_ASSUMED = assumption("all adopted objects had the same process id")
 # A search of the stack for the handler skips their frames, because reading a frame is slow.
-PROXY_MODULES = frozenset({"happysim.model.adopted", "happysim.model.adopted_sharing"})
+PROXY_MODULES = frozenset(
+    {"happysim.model.adopted", "happysim.model.adopted_sharing", "happysim.model.adopted_state"}
+)
 _MUTED = Output()
 # The least that both `datetime` and the float of `time.time()` can show.
 MOMENT_NS = 1000

@@ -18,7 +18,7 @@ from happysim.errors import FreezeError
 from happysim.front.debugging.repetition import Part, Repetition
 from happysim.front.reproduction.syntax import cannot_express
 from happysim.model import connected_calls
-from happysim.model.adopted import OBSERVED
+from happysim.model.adopted_state import OBSERVED
 from happysim.model.connected_calls import RUNNING, Effects
 from happysim.model.connection import Connection, Member, attribute, invoke
 from happysim.sandbox.intercept import InterceptedCall, here

@@ -16,9 +16,9 @@ from happysim.front.reproduction.patches import Patches
 from happysim.front.reproduction.recording import CLOCKS, Attribute, Call, Recorder, Use
 from happysim.front.reproduction.results import Results, Statement
 from happysim.front.reproduction.syntax import cannot_express, dotted
-from happysim.model import adopted
 from happysim.model.adopted import Adopted, Saved
 from happysim.model.adopted_sharing import values_in
+from happysim.model.adopted_state import call_method
 from happysim.model.connected import Connected
 from happysim.model.program_node import is_program
 from happysim.sandbox.cpython import attributes_of, base_in_c
@@ -246,9 +246,9 @@ class Statements:
             return "take(outbox)"
         if use is Use.RESUME:
             variable = self._generators[id(call.generator)].variable
-        if function is adopted._method or function is getattr:
+        if function is call_method or function is getattr:
             name, *given = given
-            function = name if function is adopted._method else Attribute(name)
+            function = name if function is call_method else Attribute(name)
         arguments = [self.expressions.argument(each) for each in given]
         keywords = {name: self.expressions.argument(it) for name, it in call.keywords.items()}
         if use is Use.CREATE:
