@@ -31,7 +31,8 @@ TOPICS = {
     "Nodes and clients": "model content external",
     "States and histories": "worlds",
     "Networks": "model.network model.link model.latency model.topology",
-    "Faults": "model.choice model.byzantine model.disk sim.faults sim.nemesis sim.runtime",
+    "Faults": "model.choice model.faults model.byzantine model.disk "
+    "sim.faults sim.nemesis sim.runtime",
     "Properties": "spec",
     "Sequential specifications": "spec.objects spec.queue_and_lock spec.nondeterministic",
     "Consistency checkers": "spec.linearizability spec.consistency spec.transactions histories",

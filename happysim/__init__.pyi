@@ -24,9 +24,10 @@ from happysim.histories.files import read_transactions
 from happysim.model.adopted import adopt
 from happysim.model.awaited import run_script
 from happysim.model.byzantine import byzantine
-from happysim.model.choice import Choice, Faults, Kind, unlimited
+from happysim.model.choice import Choice, Kind
 from happysim.model.commands import CommandRejected, Rejected
 from happysim.model.disk import Atlas
+from happysim.model.faults import Faults, unlimited
 from happysim.model.host import Host
 from happysim.model.latency import (
     Latency,

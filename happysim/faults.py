@@ -4,8 +4,8 @@ To add your own fault, implement `Fault`.
 """
 
 from happysim.model.byzantine import byzantine
-from happysim.model.choice import Faults, unlimited
 from happysim.model.disk import Atlas
+from happysim.model.faults import Faults, unlimited
 from happysim.sim.faults import Fault, FaultTarget
 from happysim.sim.faults.disk import (
     FillDisk,

@@ -25,7 +25,7 @@ from unittest import mock
 
 from benchmarks.naive.state import NEW, Client, Local, Setup, State
 from benchmarks.naive.steps import Instead, acted, durable, ignored, successors
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.model.network import Delivery, unordered
 from happysim.model.node import Node
 from happysim.model.script import Script

@@ -9,7 +9,7 @@ from enum import Enum
 from typing import Any, NamedTuple
 
 from happysim.content.freeze import thaw
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.model.node import Node
 from happysim.model.script import Operation, Post, Request, Script, Sleep
 from happysim.worlds.client_history.history import History

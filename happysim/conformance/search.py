@@ -28,7 +28,8 @@ from happysim.conformance.mapping import Entry, LogMapping
 from happysim.conformance.matching import Matcher, Outcome, handled_by
 from happysim.conformance.ordering import Chain, is_timed
 from happysim.content.json_form import json_form
-from happysim.model.choice import OF_MESSAGES, unlimited
+from happysim.model.choice import OF_MESSAGES
+from happysim.model.faults import unlimited
 from happysim.search.run_checker import checker_of, snapshot_of
 from happysim.spec.linearizability.limits import Limits
 from happysim.spec.property import Property, Sort

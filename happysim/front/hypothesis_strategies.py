@@ -21,7 +21,8 @@ from happysim.content.describe import digest
 from happysim.content.freeze import freeze
 from happysim.errors import FreezeError, HandlerRaised, ScenarioError, ScheduleError
 from happysim.front.reporting.counterexamples import show
-from happysim.model.choice import BUDGETS, Choice, Faults, unlimited
+from happysim.model.choice import BUDGETS, Choice
+from happysim.model.faults import Faults, unlimited
 from happysim.model.script import Calls
 from happysim.search.runs.picked_runs import PickedRuns
 from happysim.search.schedule import Run, follow, initial_world

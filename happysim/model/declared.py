@@ -11,7 +11,7 @@ from fractions import Fraction
 from math import inf
 
 from happysim.model.bounded_link import bounded_link
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.model.latency import NS_PER_S
 from happysim.model.link import Link
 from happysim.model.network import Delivery

@@ -9,7 +9,7 @@ from functools import reduce
 from operator import or_
 from typing import Any, NamedTuple
 
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.model.site import OLD_PACE
 from happysim.model.submission import Submission
 from happysim.programs.horizon import Horizon

@@ -10,7 +10,8 @@ from functools import cached_property, partial
 from typing import Any, ClassVar
 
 from happysim.kernel.contract import Exploration
-from happysim.model.choice import BUDGETS, budget_text
+from happysim.model.choice import BUDGETS
+from happysim.model.faults import budget_text
 from happysim.model.note import UNUSED_BUDGET, Note, vacuous
 from happysim.sandbox.loaded_sources import record_sources
 from happysim.search.property_checker import Finding, PropertyChecker

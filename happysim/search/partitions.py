@@ -17,7 +17,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from happysim.model.choice import BUDGETS, OF_NETWORK, Faults
+from happysim.model.choice import BUDGETS, OF_NETWORK
+from happysim.model.faults import Faults
 from happysim.search.checked_search import CheckedSearch
 from happysim.spec.liveness.recovery_search import recoveries_in
 

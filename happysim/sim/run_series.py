@@ -16,8 +16,8 @@ from happysim.cluster.runs import results_on
 from happysim.content.plain_text import count_of
 from happysim.errors import NotReproduced
 from happysim.model.adopted_outside import CLOCKS_ASSUMED, CONNECTED_CLOCK_ASSUMED
-from happysim.model.choice import budget_text
 from happysim.model.external_control import children_stopped
+from happysim.model.faults import budget_text
 from happysim.model.note import Note, NoteKind, as_notes, info, vacuous
 from happysim.model.raised import is_deadlock
 from happysim.model.uncaught import UNCAUGHT, Uncaught

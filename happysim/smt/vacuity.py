@@ -13,7 +13,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from happysim.model.choice import BUDGETS, OF_NETWORK, Kind, budget_text
+from happysim.model.choice import BUDGETS, OF_NETWORK, Kind
+from happysim.model.faults import budget_text
 from happysim.model.note import Note, NoteKind, info, kind_of
 from happysim.search.checked_search import never_injected
 from happysim.search.coverage import handlers_run

@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from happysim.content.freeze import Frozen
-from happysim.model.choice import DISK_BUDGETS
 from happysim.model.disk import BadRecord, DiskFault, Image, Sync
+from happysim.model.faults import DISK_BUDGETS
 from happysim.model.network import CausalClock, Stamp
 from happysim.model.raised import Place, Raised, error_stack
 from happysim.model.script import Operation, Response

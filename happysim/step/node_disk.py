@@ -11,7 +11,6 @@ from itertools import compress
 from operator import or_
 
 from happysim.content.freeze import Frozen
-from happysim.model.choice import Faults
 from happysim.model.disk import (
     Atlas,
     DiskFault,
@@ -26,6 +25,7 @@ from happysim.model.disk import (
     tears,
     unsynced_after,
 )
+from happysim.model.faults import Faults
 from happysim.model.node import Node
 from happysim.model.site import Site
 from happysim.step.local_step import AT_RESTART, DOWN, NodeState

@@ -8,7 +8,7 @@ from typing import TypeVar
 
 from happysim.content.freeze import Frozen, thaw_attributes
 from happysim.model.adopted import assumed_of
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.model.node import Node
 from happysim.model.program_node import is_program
 from happysim.model.raised import AfterRaise

@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from types import SimpleNamespace
 from typing import Any
 
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.model.host import Host
 from happysim.model.latency import exponential
 from happysim.model.link import Link

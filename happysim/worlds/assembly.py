@@ -13,7 +13,7 @@ from typing import Any
 from happysim.content.names import Name, keep_names
 from happysim.errors import ScenarioError
 from happysim.model.adopting_nodes import prepare_node
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.model.network import Delivery, causal, is_delivery, reject_causal, unordered
 from happysim.model.node import Node
 from happysim.model.program_form import ON_LINKS, ONE_NODE, SEARCHED

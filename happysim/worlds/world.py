@@ -44,7 +44,8 @@ from functools import partial
 from typing import Any
 
 from happysim.errors import HandlerRaised, NoClock, ScheduleError
-from happysim.model.choice import Choice, Faults, Kind
+from happysim.model.choice import Choice, Kind
+from happysim.model.faults import Faults
 from happysim.model.network import Delivery
 from happysim.model.node import Node
 from happysim.model.script import Script

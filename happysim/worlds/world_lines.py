@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from happysim.model.choice import BUDGETS, NAMED_BUDGETS
+from happysim.model.choice import BUDGETS
+from happysim.model.faults import NAMED_BUDGETS
 from happysim.worlds.tables.rows import FaultState
 from happysim.worlds.tables.tables import Tables
 

@@ -12,8 +12,9 @@ import pytest
 from happysim.content.corrupt import corrupted
 from happysim.content.freeze import freeze, thaw
 from happysim.errors import ScenarioError
-from happysim.model.choice import DISK_BUDGETS, Choice, Faults, unlimited
+from happysim.model.choice import Choice
 from happysim.model.disk import Atlas
+from happysim.model.faults import DISK_BUDGETS, Faults, unlimited
 from happysim.model.host import Host
 from happysim.model.node import Node, action, durable
 from happysim.search.explore import explore

@@ -9,7 +9,7 @@ import pytest
 from happysim import check, explore
 from happysim.content.freeze import freeze
 from happysim.errors import ProtocolError, ScenarioError
-from happysim.model.choice import Faults, unlimited
+from happysim.model.faults import Faults, unlimited
 from happysim.model.host import Host
 from happysim.model.message import message
 from happysim.model.node import Node, durable, on

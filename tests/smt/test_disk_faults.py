@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.model.host import Host
 from happysim.model.node import Node, durable, on
 from happysim.search.check import check

@@ -26,7 +26,7 @@ from happysim.front.hypothesis_strategies import DrawnRun, run_after
 from happysim.front.plugin.every_order.replay_host import ReplayHost
 from happysim.front.plugin.every_order.traces import Traces, id_of
 from happysim.front.reporting.counterexamples import show
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.sandbox.annotations import signature
 from happysim.spec.property import no_handler_raises
 from happysim.spec.verdict import Course

@@ -15,7 +15,8 @@ from typing import Any, ClassVar
 
 from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.errors import HappysimError, ScenarioError
-from happysim.model.choice import BUDGETS, Faults
+from happysim.model.choice import BUDGETS
+from happysim.model.faults import Faults
 from happysim.model.host import Host
 from happysim.model.node import Node, durable, on
 from happysim.model.note import joined

@@ -20,7 +20,8 @@ from functools import partial
 from typing import NamedTuple
 
 from happysim.content.freeze import freeze
-from happysim.model.choice import Choice, Kind, unlimited
+from happysim.model.choice import Choice, Kind
+from happysim.model.faults import unlimited
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.search.liveness.graph import ASKED, HOT, OWED, PATIENT, STRONG, Graph
 from happysim.search.liveness.labels import Labels

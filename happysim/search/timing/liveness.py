@@ -15,8 +15,9 @@ from functools import partial
 from typing import Any, TypeVar
 
 from happysim.errors import NoClock
-from happysim.model.choice import REPAIRS, Choice, Kind, unlimited
+from happysim.model.choice import REPAIRS, Choice, Kind
 from happysim.model.clock import Clock
+from happysim.model.faults import unlimited
 from happysim.model.latency import NS_PER_S
 from happysim.model.timer import name_of
 from happysim.search.liveness.lassos import in_space, lasso_run

@@ -9,7 +9,8 @@ from typing import Any
 
 from happysim.errors import DeterminismError, HappysimError, ScenarioError
 from happysim.kernel.contract import Exploration
-from happysim.model.choice import Choice, unlimited
+from happysim.model.choice import Choice
+from happysim.model.faults import unlimited
 from happysim.model.note import assumption, info
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.liveness.stuck_search import has_timers, stuck_work

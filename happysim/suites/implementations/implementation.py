@@ -10,9 +10,9 @@ from typing import Any
 from happysim.errors import ScenarioError
 from happysim.invariants.accessors import Accessor, Accessors
 from happysim.invariants.subjects import Subjects
-from happysim.model.choice import Faults
 from happysim.model.connected import Connected
 from happysim.model.connection import Member
+from happysim.model.faults import Faults
 from happysim.model.network import causal
 from happysim.model.node import Node
 from happysim.model.program_node import ProgramNode

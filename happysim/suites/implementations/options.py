@@ -8,7 +8,7 @@ from math import inf
 from typing import TypedDict
 
 from happysim.errors import ScenarioError
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.model.network import Delivery, causal, is_delivery, reject_causal
 from happysim.model.timing import Timing
 from happysim.suites.protocols.environment import Environment

@@ -11,7 +11,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from happysim.model.choice import Faults, unlimited
+from happysim.model.faults import Faults, unlimited
 from happysim.model.network import causal
 from happysim.model.site import OLD_PACE
 from happysim.search.strategies.portfolio import portfolio

@@ -11,7 +11,7 @@ from itertools import product
 from math import inf
 from typing import Any
 
-from happysim.model.choice import Faults, unlimited
+from happysim.model.faults import Faults, unlimited
 from happysim.model.latency import exponential
 from happysim.model.link import Link
 from happysim.sim.faults import Fault

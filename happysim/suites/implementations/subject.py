@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field, replace
 
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.spec.evidence import Sometimes
 from happysim.spec.suite import Startup
 from happysim.suites.implementations.clients import Client

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.model.node import Node
 from happysim.search.strategies.bfs import bfs
 from happysim.sim.faults.network import Bridge, Partition

@@ -11,8 +11,8 @@ from typing import Any
 from happysim.content.prng import Random
 from happysim.errors import ScenarioError
 from happysim.model.bounded_link import bounded_link
-from happysim.model.choice import Faults
 from happysim.model.declared import Declared
+from happysim.model.faults import Faults
 from happysim.model.latency import NS_PER_S, exponential, uniform_latency
 from happysim.model.link import Link
 from happysim.model.network import Delivery, duplicating, unordered

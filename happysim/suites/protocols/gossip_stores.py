@@ -7,7 +7,7 @@ from string import ascii_lowercase
 from typing import Any
 
 from happysim.errors import ScenarioError
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.spec.policy import Policy
 from happysim.suites.counters import faults_and_clocks
 from happysim.suites.protocols.environment import Environment

@@ -13,7 +13,7 @@ from itertools import pairwise
 from statistics import fmean
 from typing import Any
 
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.model.host import Host
 from happysim.model.message import message
 from happysim.model.node import Node, action, on

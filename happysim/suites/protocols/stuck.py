@@ -10,8 +10,8 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
-from happysim.model.choice import Faults, unlimited
 from happysim.model.commands import NoResult
+from happysim.model.faults import Faults, unlimited
 from happysim.model.script import Script, TimedOut, call, sleep
 from happysim.protocols.cluster_client import ClusterClient
 from happysim.protocols.multi_leader import NotYet

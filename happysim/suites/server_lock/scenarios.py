@@ -5,7 +5,7 @@ from dataclasses import KW_ONLY, dataclass, field, replace
 from functools import partial
 from typing import Any
 
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.suites.server_lock.contenders import Turn
 from happysim.suites.server_lock.rules import NAMES, Rule, Rules
 from happysim.worlds.world import World

@@ -19,7 +19,7 @@ from happysim.content.freeze import Frozen, freeze
 from happysim.content.json_form import frozen_form
 from happysim.content.names import Name
 from happysim.errors import FreezeError
-from happysim.model.choice import unlimited
+from happysim.model.faults import unlimited
 from happysim.model.program_node import ProgramNode, is_program
 from happysim.search.schedule import Run
 from happysim.step.local_step import NodeState, ScriptState, is_response, response_parts

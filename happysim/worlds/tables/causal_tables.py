@@ -21,7 +21,8 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from happysim.errors import ProtocolError, ScenarioError
-from happysim.model.choice import Choice, Faults
+from happysim.model.choice import Choice
+from happysim.model.faults import Faults
 from happysim.model.network import CausalClock, Delivery, Inbox, Stamp
 from happysim.model.program_node import is_program
 from happysim.model.topology import Network

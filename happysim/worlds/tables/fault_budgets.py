@@ -6,7 +6,8 @@ from collections.abc import Iterator, Sequence
 from itertools import combinations, permutations
 
 from happysim.errors import ScenarioError
-from happysim.model.choice import BUDGETS, OF_NETWORK, Choice, Faults, Kind
+from happysim.model.choice import BUDGETS, OF_NETWORK, Choice, Kind
+from happysim.model.faults import Faults
 from happysim.step.process import NodeProcess, Process
 from happysim.worlds.tables.rows import (
     CRASHES,

@@ -16,7 +16,8 @@ from typing import Any
 
 from happysim.content.freeze import freeze, thaw
 from happysim.errors import HappysimError, ProtocolError
-from happysim.model.choice import BUDGETS, Choice, Faults, Kind
+from happysim.model.choice import BUDGETS, Choice, Kind
+from happysim.model.faults import Faults
 from happysim.model.host import Host, picks_text
 from happysim.step.handler_result import other_picks
 from happysim.step.local_step import DOWN, UP, Event, NodeState, Outcome, raised_by

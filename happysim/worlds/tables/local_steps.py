@@ -17,9 +17,10 @@ from typing import Any
 from happysim.content.freeze import Frozen
 from happysim.content.overriding import overriding
 from happysim.errors import HappysimError, NoClock, ProtocolError
-from happysim.model.choice import BUDGET_OF, Choice, Faults, Kind
+from happysim.model.choice import BUDGET_OF, Choice, Kind
 from happysim.model.crash_point import RETURN
 from happysim.model.disk import DiskFault
+from happysim.model.faults import Faults
 from happysim.model.network import Delivery
 from happysim.model.note import FIRST_START, joined, unexplored
 from happysim.model.program_control import RunsDiffer

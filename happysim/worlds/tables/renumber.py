@@ -8,7 +8,8 @@ from functools import cache
 from typing import Any
 
 from happysim.errors import ScenarioError
-from happysim.model.choice import BUDGETS, NAMED_BUDGETS, OF_NETWORK, Faults, unlimited
+from happysim.model.choice import BUDGETS, OF_NETWORK
+from happysim.model.faults import NAMED_BUDGETS, Faults, unlimited
 from happysim.model.raised import AfterRaise
 from happysim.step.process import NodeProcess
 from happysim.step.script_process import ScriptProcess

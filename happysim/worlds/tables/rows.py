@@ -6,7 +6,8 @@ from itertools import product
 from typing import Any, NamedTuple
 
 from happysim.content.freeze import Frozen
-from happysim.model.choice import BUDGETS, DISK_BUDGETS, Choice
+from happysim.model.choice import BUDGETS, Choice
+from happysim.model.faults import DISK_BUDGETS
 from happysim.model.network import Inbox, Stamp
 from happysim.model.raised import Raised
 from happysim.model.script import Operation

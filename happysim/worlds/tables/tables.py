@@ -16,8 +16,9 @@ from contextlib import AbstractContextManager, nullcontext
 from itertools import islice
 from typing import Any
 
-from happysim.model.choice import Choice, Faults, Kind
+from happysim.model.choice import Choice, Kind
 from happysim.model.declared import Declared
+from happysim.model.faults import Faults
 from happysim.model.network import Delivery, Inbox
 from happysim.model.node import Node
 from happysim.model.program_node import ProgramNode

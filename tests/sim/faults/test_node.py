@@ -7,7 +7,8 @@ from collections.abc import Callable
 import pytest
 
 from happysim.errors import ScenarioError
-from happysim.model.choice import Faults, Kind
+from happysim.model.choice import Kind
+from happysim.model.faults import Faults
 from happysim.model.host import Host
 from happysim.model.message import message
 from happysim.model.node import Node, durable, on

@@ -9,8 +9,9 @@ import pytest
 
 from happysim.content.freeze import freeze
 from happysim.errors import DiskFull, ScenarioError
-from happysim.model.choice import Faults, Kind, unlimited
+from happysim.model.choice import Kind
 from happysim.model.disk import Atlas, Image
+from happysim.model.faults import Faults, unlimited
 from happysim.model.host import Host
 from happysim.model.latency import uniform_latency
 from happysim.model.link import Link

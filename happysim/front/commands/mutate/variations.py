@@ -15,7 +15,7 @@ from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
 from happysim.front.discovery.property_cases import with_arguments
-from happysim.model.choice import Faults, unlimited
+from happysim.model.faults import Faults, unlimited
 from happysim.model.network import is_delivery, unordered
 from happysim.model.node import Node
 from happysim.model.program_node import is_program

@@ -18,7 +18,7 @@ from happysim.front.commands.try_app.failure_text import FailureText, steps_of, 
 from happysim.front.commands.try_app.sampler import Draw, Sample, Sampler
 from happysim.front.commands.try_app.trials import Kind, Rounds, Status, Trial, in_turn
 from happysim.front.commands.try_app.volatile_fields import Answers, VolatileFields
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.model.note import NoteKind, as_notes, assumption
 from happysim.programs.config import RealClocks
 from happysim.programs.errors import ProgramError

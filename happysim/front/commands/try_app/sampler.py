@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, TypeVar
 from happysim.errors import HappysimError
 from happysim.front.commands.try_app.database_setup import databases_in
 from happysim.front.commands.try_app.failure_text import Step
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.model.raised import Raised
 from happysim.programs.config import US_PER_S, ProgramConfig, in_one_world
 from happysim.programs.errors import StartAgain

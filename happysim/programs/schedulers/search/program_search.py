@@ -10,7 +10,7 @@ from operator import attrgetter
 from typing import Any
 
 from happysim.content.overriding import overriding
-from happysim.model.choice import DISK_BUDGETS
+from happysim.model.faults import DISK_BUDGETS
 from happysim.model.note import assumption, unexplored
 from happysim.model.program_node import RunPhase
 from happysim.model.program_runs import Guide, GuidedRun

@@ -12,7 +12,7 @@ from typing import Any, cast
 
 from happysim.content.overriding import overriding
 from happysim.errors import ScenarioError
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.model.note import assumption
 from happysim.programs import packets
 from happysim.programs.config import ProgramConfig, seconds

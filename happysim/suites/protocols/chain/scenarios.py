@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.model.host import Host
 from happysim.model.network import Delivery
 from happysim.model.node import Node, action, durable, on

@@ -8,7 +8,7 @@ from typing import Any
 
 from happysim.errors import ScenarioError
 from happysim.invariants import logs_agree
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.model.network import duplicating, unordered
 from happysim.model.script import Script
 from happysim.model.timing import Timing

@@ -8,7 +8,7 @@ from functools import cache, partial
 from typing import Any
 
 from happysim.invariants import converges
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.model.map_operations import Put
 from happysim.model.script import Script, TimedOut, call, sleep
 from happysim.model.timing import Timing

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any
 
 from happysim.invariants import monotonic, single_leader_per_term
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.model.timing import Timing
 from happysim.protocols.election import (
     BullyStrategy,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Generator, Iterator, Mapping
 from typing import Any
 
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.model.script import Script
 from happysim.protocols.lock import DistributedLock, Expire
 from happysim.protocols.raft import RaftNode

@@ -10,7 +10,7 @@ from typing import Any
 from happysim.content.prng import Random
 from happysim.errors import ScenarioError
 from happysim.invariants import fencing_monotonic, monotonic
-from happysim.model.choice import Faults, unlimited
+from happysim.model.faults import Faults, unlimited
 from happysim.model.script import Script
 from happysim.model.timing import Timing
 from happysim.protocols.lock import DistributedLock, FencedStore, LockGrant, LockServer, LockTable

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any
 
 from happysim.invariants import converges
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.model.script import Script, call, choose, sleep
 from happysim.model.timing import Timing
 from happysim.protocols.multi_leader import (

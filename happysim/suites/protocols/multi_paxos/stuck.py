@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import combinations
 
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.protocols.multi_paxos import MultiPaxosNode
 from happysim.protocols.requests import ClientRequest
 from happysim.suites.protocols.class_under_test import ClassUnderTest

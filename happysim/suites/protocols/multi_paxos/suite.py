@@ -8,7 +8,7 @@ from functools import partial
 from itertools import combinations
 from typing import Any
 
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.model.timing import Timing
 from happysim.protocols.flexible_paxos import FlexiblePaxosNode
 from happysim.protocols.machine import Journal

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any
 
 from happysim.invariants import agreement
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.model.script import Script, TimedOut, call, sleep
 from happysim.model.timing import Timing
 from happysim.protocols.paxos import PaxosNode, Propose

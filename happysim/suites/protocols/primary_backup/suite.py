@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any
 
 from happysim.invariants import logs_agree, single_leader_per_term
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.model.network import duplicating, unordered
 from happysim.model.script import Script
 from happysim.model.timing import Timing

@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from itertools import permutations
 
 from happysim.content.prng import Random
-from happysim.model.choice import Faults, unlimited
 from happysim.model.declared import Declared
+from happysim.model.faults import Faults, unlimited
 from happysim.model.latency import exponential, uniform_latency
 from happysim.model.link import Link
 from happysim.model.network import unordered

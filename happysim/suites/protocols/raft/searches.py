@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from typing import Any
 
 from happysim.invariants import logs_agree, single_leader_per_term
-from happysim.model.choice import Faults
 from happysim.model.commands import NoResult
+from happysim.model.faults import Faults
 from happysim.model.script import Script, TimedOut, call
 from happysim.protocols.raft import ChangeMembership, ClientRequest, ReadRequest
 from happysim.protocols.raft.state import BASIC_OPTIONS

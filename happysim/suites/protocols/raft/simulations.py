@@ -11,7 +11,7 @@ from typing import Any
 
 from happysim.content.prng import Random
 from happysim.invariants import single_leader_per_term
-from happysim.model.choice import unlimited
+from happysim.model.faults import unlimited
 from happysim.model.latency import uniform_latency
 from happysim.model.link import Link
 from happysim.model.script import Script

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Any
 
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.protocols.raft import ChangeMembership, ClientRequest, RaftNode, ReadRequest
 from happysim.suites.names import server_names
 from happysim.suites.protocols.raft.clusters import cluster

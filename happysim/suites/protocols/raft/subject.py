@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Any
 
 from happysim.content.prng import Random
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.protocols.raft import RaftNode
 from happysim.suites.protocols.class_under_test import ClassUnderTest, check_options
 from happysim.suites.protocols.environment import Environment

@@ -6,7 +6,7 @@ from functools import partial
 from typing import Any
 
 from happysim.invariants.shipped import raft_committed
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.model.timing import Timing
 from happysim.protocols.raft import RaftNode
 from happysim.suites.protocols.environment import Environment

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from itertools import product
 from typing import Any, Literal
 
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.model.host import Host
 from happysim.model.node import Node, action, on
 from happysim.model.script import Script, call, sleep

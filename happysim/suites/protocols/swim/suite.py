@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any
 
-from happysim.model.choice import Faults
+from happysim.model.faults import Faults
 from happysim.model.network import duplicating, unordered
 from happysim.model.script import Script
 from happysim.model.timing import Timing
