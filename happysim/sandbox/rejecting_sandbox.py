@@ -31,6 +31,10 @@ _ADVICE = {
     "processes": "processes differ between runs; pass the value to the node in a field",
     "threads": "a node is single-threaded; set a timer for background work",
     "state": "that database is outside the node's fields, so the search cannot restore it",
+    # By the name of a call, if the advice for its kind does not fit.
+    "os.getppid": "a node has no parent process, and the checker's differs between runs; pass the "
+    "node an id in a field",
+    "os.times": "that reads real clocks; use a timer, host.set_timer(name, seconds)",
 }
 # Packages whose calls do not affect a run: log lines have timestamps, an import runs only once, and
 # debuggers and coverage tools only observe.
@@ -125,7 +129,7 @@ class RejectingSandbox(Sandbox):
 
 
 def _advice(reach: InterceptedCall) -> str:
-    return _ADVICE[reach.kind] + how_to_allow(reach)
+    return _ADVICE.get(reach.name, _ADVICE[reach.kind]) + how_to_allow(reach)
 
 
 def how_to_allow(reach: InterceptedCall) -> str:

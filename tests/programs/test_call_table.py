@@ -111,6 +111,12 @@ def test_the_other_rejected_calls_name_their_line(name, tmp_path, monkeypatch):
         verdict_on(swallowing(REJECTED[name]))
 
 
+@pytest.mark.slow
+def test_the_advice_for_the_parent_s_id_is_about_that_id():
+    with pytest.raises(HappysimError, match=r'no parent process.*allows=\["processes"\]'):
+        verdict_on(swallowing(REJECTED["getppid"]))
+
+
 @pytest.mark.parametrize(("name", "more"), [("read", [1]), ("lseek", [1, 0]), ("close", [])])
 def test_a_descriptor_from_before_the_program_is_left_alone(name, more):
     with Path(__file__).open("rb", buffering=0) as file:

@@ -90,6 +90,11 @@ def _in_a_folder_of_its_own(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
     assert not list(tmp_path.glob("never*")), "it has happened all the same"
 
 
+def test_the_advice_for_the_parent_s_id_is_about_that_id() -> None:
+    with pytest.raises(DeterminismError, match=r"no parent process.* an id in a field"):
+        one_node(lambda node, host: os.getppid() and None).choices()
+
+
 @pytest.mark.parametrize("name", CALLS)
 def test_an_external_call_is_rejected_with_its_name_and_line(name: str) -> None:
     for _ in range(2):

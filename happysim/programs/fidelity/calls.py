@@ -67,9 +67,11 @@ OS.rejected(
     "Other processes",
     "use another program()",
     "system popen posix_spawn posix_spawnp spawnl spawnle spawnlp spawnlpe spawnv spawnve spawnvp "
-    "spawnvpe kill killpg getppid times",
+    "spawnvpe kill killpg",
     allows="processes",
 )
+OS.rejected("The parent process", "pass the program an id", "getppid", allows="processes")
+OS.rejected("The times of the process", "use time.process_time()", "times", allows="processes")
 _CHILDREN = OS.rejected(
     "Waiting for a child",
     "the children of this process are the checker's; use another program()",

@@ -49,6 +49,9 @@ _INSTEAD = {
     "threads": "threading.Thread and executors run under the scheduler",
     "state": "that database cannot be replaced by a copy for each run; keep its connection in a "
     "global or an attribute, or connect inside the program",
+    "os.getppid": "a program has no parent process, and the checker's differs between runs; pass "
+    'the program an id, or if that does not affect it, write World.of(..., allows=["processes"])',
+    "os.times": "time.process_time() and time.monotonic() read the virtual clocks",
     **dict.fromkeys(("os.putenv", "os.unsetenv"), "do that before the check begins"),
 }
 
