@@ -20,6 +20,7 @@ from typing import Any, NamedTuple
 from happysim.cluster.errors import ClusterError
 from happysim.cluster.job_pool import Interrupted, JobPool
 from happysim.cluster.worker import PATIENCE
+from happysim.content.plain_text import count_of
 from happysim.errors import ScenarioError
 from happysim.runner.seeded_jobs import Job, JobError, JobResult
 from happysim.runner.series import Series
@@ -205,7 +206,7 @@ def progress_text(every: Sequence[Series], seconds_left: float) -> str:
     """Describe the runs and the evidence of `every` series, and the time that is left."""
     runs = sum(each.report.runs for each in every)
     evidence = sum((e.report.evidence for e in every if e.report.evidence), Evidence())
-    parts = [f"{runs:,} runs", f"{sum(each.totals.jobs for each in every):,} jobs"]
+    parts = [count_of(runs, "run"), count_of(sum(each.totals.jobs for each in every), "job")]
     if seconds_left < math.inf:
         parts.append(f"{timedelta(seconds=max(0, round(seconds_left)))} left")
     return "; ".join(filter(None, [", ".join(parts), str(evidence)]))

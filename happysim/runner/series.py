@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass, field, replace
 
 from happysim.cluster.job_pool import DIED
+from happysim.content.plain_text import count_of
 from happysim.model.note import LostJob, Note, NoteKind, info
 from happysim.runner.seeded_jobs import (
     Failure,
@@ -221,7 +222,7 @@ class Series:
         elif totals.runs:
             for prop in report.undecided:
                 said = "not reached" if prop.sort is Sort.REACHABLE else "no violation"
-                reason = f"{said} in {report.runs:,} runs; {totals.outlook}"
+                reason = f"{said} in {count_of(report.runs, 'run')}; {totals.outlook}"
                 verdicts[prop] = Unknown(prop, reason=reason, notes=report[prop].notes)
         warnings = [e for e in report.warnings if getattr(e, "detail", None) != _MOSTLY_UNFINISHED]
         if 2 * (unfinished := sum(totals.unfinished.values())) > totals.jobs:

@@ -11,6 +11,7 @@ from functools import cached_property, partial
 from typing import Any, Literal, get_args
 
 from happysim.content.garbage_collection import rare_collection
+from happysim.content.plain_text import count_of
 from happysim.errors import ScenarioError
 from happysim.kernel import reference
 from happysim.kernel.contract import OUTSIDE, Exploration, Numbers, Plan, Search
@@ -483,10 +484,12 @@ class Exhaustive(CheckedSearch):
     def _merged_states_text(self, exploration: Exploration) -> str:
         if self.symmetry is not None:
             full = "" if exploration.in_full is None else f" of {exploration.in_full:,}"
-            return f"up to symmetry of {self.symmetry}: {exploration.worlds:,} states{full}"
+            return (
+                f"up to symmetry of {self.symmetry}: {count_of(exploration.worlds, 'state')}{full}"
+            )
         if self.reduced is None:
             return ""
-        text = f"without dead messages: {exploration.worlds:,} states"
+        text = f"without dead messages: {count_of(exploration.worlds, 'state')}"
         if self.reduced.searches == 1 or not self._must_reduce:
             return text
         return f"{text} ({self.worlds_in_all:,} in {self.reduced.searches} searches)"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
+from happysim.content.plain_text import count_of
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice
 from happysim.model.note import info, sampled, unexplored
@@ -39,7 +40,7 @@ def verdict_without_finding(
     becoming quiescent, or none. It is called only if the verdict needs it.
     """
     if exploration.stopped is not None and exploration.stopped != "done":
-        after = f" after {exploration.worlds:,} states"
+        after = f" after {count_of(exploration.worlds, 'state')}"
         if exploration.trouble:
             after += f": {exploration.trouble}"
         unasked = exploration.stopped == "memory" and search.bounds.memory_mib is None
@@ -61,6 +62,8 @@ def verdict_without_finding(
         if exploration.depth_limited or exploration.outside:
             return Unknown(prop, reason=f"not reached within {_limits_text(search, exploration)}")
         reason = f"none of the {exploration.worlds:,} states satisfies it"
+        if exploration.worlds == 1:
+            reason = "the only state does not satisfy it"
         within = _limits_text(search, exploration)
         return Broken(prop, reason=f"{reason}, within {within}" if within else reason)
     bounds, reduction = _limits_text(search, exploration), search.reduction_text(exploration)
@@ -104,7 +107,7 @@ def _quiescent_verdict(search: CheckedSearch, holds: Holds, repeated: Sequence[C
     if holds.of.divergence:
         why = "no state is quiescent, and no lasting difference was found, which is not a proof"
     if waiting:
-        why += f"; deadlock in {waiting:,} states: a client waits forever"
+        why += f"; deadlock in {count_of(waiting, 'state')}: a client waits forever"
     elif holds.of.divergence:
         why = sampled(why)
     return Unknown(holds.of, reason=why)
@@ -125,4 +128,5 @@ def _limits_text(search: CheckedSearch, exploration: Exploration) -> str:
 def _fingerprints(worlds: int, bits: int) -> str:
     """Describe the collision probability of `bits`-bit fingerprints, by the birthday bound."""
     omission = min(1.0, worlds**2 / 2 ** (bits + 1))
-    return f"{bits}-bit fingerprints ({worlds:,} states, collision probability {omission:.1e})"
+    states = count_of(worlds, "state")
+    return f"{bits}-bit fingerprints ({states}, collision probability {omission:.1e})"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, fields
 
+from happysim.content.plain_text import count_of
 from happysim.sim.runtime.cluster import Cluster
 from happysim.sim.runtime.event_queue import seconds_text
 from happysim.sim.runtime.node import LiveNode
@@ -66,7 +67,8 @@ class Summary:
         return sum(each.handled for each in self.nodes.values())
 
     def __str__(self) -> str:
-        lines = [f"{seconds_text(self.ns)} s, {self.handled} handler calls, {self.calls} calls"]
+        handled, calls = count_of(self.handled, "handler call"), count_of(self.calls, "call")
+        lines = [f"{seconds_text(self.ns)} s, {handled}, {calls}"]
         counts = [f"{each.name} {getattr(self.traffic, each.name)}" for each in fields(Traffic)]
         lines.append("messages: " + ", ".join(counts))
         lines += [

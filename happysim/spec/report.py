@@ -7,6 +7,7 @@ import sys
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
+from happysim.content.plain_text import count_of
 from happysim.model.note import (
     SHARED_DRAW,
     UNIQUE_DRAWS,
@@ -103,7 +104,9 @@ class JobTotals:
         jobs = "1 job" if self.jobs == 1 else f"{self.jobs:,} jobs"
         if unfinished := self.unfinished:
             jobs += f" ({', '.join(f'{count:,} {how.value}' for how, count in unfinished.items())})"
-        return f"{jobs}, {self.runs:,} runs, {self.steps:,} steps; {self.outlook}"
+        return (
+            f"{jobs}, {count_of(self.runs, 'run')}, {count_of(self.steps, 'step')}; {self.outlook}"
+        )
 
 
 @dataclass(frozen=True)

@@ -6,6 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
+from happysim.content.plain_text import count_of
 from happysim.search.schedule import follow
 from happysim.spec.verdict import Broken, Holds
 from happysim.trace.file.format import Trace, dumps
@@ -63,4 +64,5 @@ def update_passing(path: Path, replayed: Replayed) -> Updated:
     accept(path, trace, replayed.followed)
     if is_followed:
         return Updated("accepted that it passes", path)
-    return Updated(f"accepted that it follows {replayed.followed} of {steps} steps", path)
+    followed = f"{replayed.followed} of {count_of(steps, 'step')}"
+    return Updated(f"accepted that it follows {followed}", path)

@@ -158,7 +158,7 @@ def test_every_engine_makes_runs_in_a_job_and_notes_its_states(name):
     assert series.is_open
     assert series.totals.runs
     assert series.totals.has_new_states
-    assert f"{series.report.runs:,} runs" in series.report[prop].reason
+    assert f"{series.report.runs:,} run" in series.report[prop].reason
 
 
 @pytest.mark.slow

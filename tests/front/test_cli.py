@@ -559,7 +559,7 @@ def test_ctrl_c_ends_a_check_with_its_partial_results(
     project.count("p.py", MANY)
     said = project.run("check", "p.py")
     assert said.code == 1  # a violation outranks an unknown verdict
-    assert re.search(r"later Unknown .* interrupted after [\d,]+ states; if the", said.flat)
+    assert re.search(r"later Unknown .* interrupted after [\d,]+ states?; if the", said.flat)
     assert re.search(r"soon +Broken \(in 1 step, shortest\)", said.out)
     assert "never_judged" not in said.out
     assert "interrupted, the rest was not checked" in said.out

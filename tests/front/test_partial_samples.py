@@ -41,7 +41,7 @@ def test_it_names_the_limit_and_the_part_that_was_made(project):
     said = project.run(*command)
     assert said.code == 0
     assert "warning: the time limit of 600 s ended the sample after 1 of 3 runs" in said.flat
-    assert "timed stopped, 1 runs" in said.flat
+    assert "timed stopped, 1 run," in said.flat
     assert "sampled" not in said.out
     assert "1 inconclusive (1 allowed)" in said.out
     assert project.run(*command, "--strict").code == 3

@@ -222,7 +222,8 @@ def test_a_state_budget_is_exact(policy: Any, budget: int, worlds: int, complete
     assert report.complete == complete
     assert report[true].holds == complete
     if not complete:
-        assert f"the state budget ran out after {worlds} states" in str(report[true])
+        states = "1 state)" if worlds == 1 else f"{worlds} states"
+        assert f"the state budget ran out after {states}" in str(report[true])
 
 
 @exhaustive

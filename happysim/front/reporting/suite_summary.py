@@ -47,7 +47,7 @@ class _Explored(NamedTuple):
 
     def __str__(self) -> str:
         states = str(self.states) if self.states else ""
-        runs = f"{self.runs:,} runs, {self.steps:,} steps" if self.runs else ""
+        runs = f"{count_of(self.runs, 'run')}, {count_of(self.steps, 'step')}" if self.runs else ""
         counts = ", ".join(filter(None, (states, runs)))
         return " within ".join([counts, self.bounds]).strip() if self.bounds else counts
 

@@ -17,7 +17,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from happysim.content.plain_text import plain
+from happysim.content.plain_text import count_of, plain
 from happysim.errors import HappysimError, NoClock, ScheduleError
 from happysim.front.reporting.aftermath import with_aftermath
 from happysim.front.reporting.errors_as_text import short_path
@@ -193,7 +193,9 @@ class ExplorerModel:
         follower = Follower(run.worlds[0], prop, self.scenario.bounds.constraint)
         found, runs = violation_from(follower, point_after(follower, run.schedule), self.seconds)
         if found is None:
-            return {"said": f"{prop.name}, from this state: not found in {runs:,} timed runs"}
+            return {
+                "said": f"{prop.name}, from this state: not found in {count_of(runs, 'timed run')}"
+            }
         return {"start": start, "path": [*map(_text, follower.steps.schedule_of(found.moment))]}
 
     def keep(self, start: str, path: Sequence[str], name: str) -> str:

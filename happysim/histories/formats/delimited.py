@@ -15,6 +15,7 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from itertools import accumulate, chain, islice, repeat
 
+from happysim.content.plain_text import count_of
 from happysim.histories.fields.columns import KeptColumns, field_of, unit_of
 from happysim.histories.formats.encoding import blocks_of
 from happysim.histories.recording import FileError, Table
@@ -49,8 +50,8 @@ def read_table(text: str, named: Collection[str], limits: Limits) -> Table | Non
     if rows.last_width < len(headings) and not text.endswith("\n"):
         raise FileError.at(
             table.lines[-1],
-            f"{rows.last_width} fields for {len(headings)} columns, and the line has no end; "
-            "the file may have been cut off",
+            f"{count_of(rows.last_width, 'field')} for {count_of(len(headings), 'column')}, and "
+            "the line has no end; the file may have been cut off",
         )
     return table
 
@@ -179,7 +180,7 @@ class _DelimitedReader:
         if any(cells[width:]):
             raise FileError.at(
                 line,
-                f"{len(cells)} fields for {width} columns; put a text or "
+                f"{count_of(len(cells), 'field')} for {count_of(width, 'column')}; put a text or "
                 f"number that contains {self._separator!r} in quotes",
             )
         if not table.padded_line and cells != row:

@@ -22,6 +22,7 @@ from itertools import count
 from types import CodeType, FrameType
 from typing import Any
 
+from happysim.content.plain_text import count_of
 from happysim.model.note import assumption
 from happysim.programs.config import seconds
 from happysim.programs.errors import ProgramError, StartAgain, is_assertion
@@ -455,8 +456,8 @@ class ThreadScheduler:
         """Record, as an assumption of the verdict, at which points threads switch."""
         config = self.loop.config
         lines = (
-            f"and up to {config.preemptions} times between lines, but in the standard library only "
-            "in its containers"
+            f"and up to {count_of(config.preemptions, 'time')} between lines, but in the standard "
+            "library only in its containers"
             if config.preemptions
             else "but not between other lines (set preemptions=1 to check that)"
         )

@@ -126,7 +126,7 @@ class GuidedSearch:
         tally = self.tally
         if tally.quiet_runs < max(1, min(_QUIET_RUNS, tally.runs // 2)):
             return "new states were still turning up"
-        return f"no new kind of state in the last {tally.quiet_runs:,} guided runs"
+        return f"no new kind of state in the last {count_of(tally.quiet_runs, 'guided run')}"
 
     @property
     def explored(self) -> Exploration:

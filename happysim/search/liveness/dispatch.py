@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
+from happysim.content.plain_text import count_of
 from happysim.model.note import Note, NoteKind, as_notes
 from happysim.sandbox.watchdog import interruptible
 from happysim.search.checked_search import Progress
@@ -207,7 +208,7 @@ def _at_random(search: TemporalSearch, how: LivenessSearch) -> Unknown:
                 done.stopped = "worlds"
     done.stopped = done.stopped or "runs"
     timed = f" and {guided.summary}" if guided else ""
-    result = f"no violation in {search.runs:,} random runs{timed}"
+    result = f"no violation in {count_of(search.runs, 'random run')}{timed}"
     search.runs = max(search.runs, counted.runs if counted else 0)
     search.note_size(search.runs, Unit.RUNS)
     return Unknown(search.prop, reason=after_runs(result, done.stopped, runs=search.runs))

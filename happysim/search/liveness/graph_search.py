@@ -316,9 +316,8 @@ class GraphSearch:
             self.search.probe(walked[0], walked[1].schedule)
         else:
             assert self.space.view, "a lasso of the graph is none of the protocol"
-            self.view_error = (
-                f"{_TOO_COARSE}; a cycle of {len(cycle)} steps does not really repeat fairly"
-            )
+            steps = count_of(len(cycle), "step")
+            self.view_error = f"{_TOO_COARSE}; a cycle of {steps} does not really repeat fairly"
 
     def _walk_to(self, world: int) -> tuple[str, Walk] | None:
         path = self.graph.path(len(self.starts), world)
@@ -370,7 +369,7 @@ class GraphSearch:
             return "a handler raised, so some states were not explored"
         if self.view_error:
             return self.view_error
-        runs = f" and {search.runs:,} random runs" if search.runs else ""
+        runs = f" and {count_of(search.runs, 'random run')}" if search.runs else ""
         samplers = self._samplers
         runs += "".join(f" and {each.summary}" for each in samplers if each.summary)
         runs += "".join(f"; {each.outlook}" for each in samplers if each.outlook)
@@ -379,15 +378,16 @@ class GraphSearch:
             remedy = infinite_space_advice(search.prop.scenario, ", or view=") if has_advice else ""
             # The graph alone cannot show that a cluster is stuck.
             made = sum(each.runs for each in samplers) if self.space.is_synchronous else None
-            after = f" after {graph.worlds:,} states{runs}"
+            after = f" after {count_of(graph.worlds, 'state')}{runs}"
             if stopped == "budget":
                 depth = count_of(max(0, self.exploration.depth - 1), "step")
                 after += f"; the graph has every run of up to {depth}"
             return Stop(stopped, "", after, remedy, made).reason
         if search.has_untimely_cycle:
             return sampled(
-                f"no dead state was found in {graph.worlds:,} states{runs}; the goal can be missed "
-                "only while timers fire or faults go on, and timed runs cannot prove that it is not"
+                f"no dead state was found in {count_of(graph.worlds, 'state')}{runs}; "
+                "the goal can be missed only while timers fire or faults go on, and timed runs "
+                "cannot prove that it is not"
             )
         if bounds and search.suspicion:
             return f"no fair cycle lies inside {bounds}, but a timed run did not recover"
@@ -415,7 +415,7 @@ class GraphSearch:
         search, graph, done = self.search, self.graph, self.exploration
         if done.stopped == "budget" and not self._samplers:
             seen = sum(mark for mark in (ASKED, HOT) if graph.count(mark))
-            return search.never_waited(seen, f" in {graph.worlds:,} states")
+            return search.never_waited(seen, f" in {count_of(graph.worlds, 'state')}")
         if done.stopped:
             return search.never_waited(ASKED | HOT, "")
         if self.space.stays and not search.found and graph.count(ASKED) == graph.worlds:

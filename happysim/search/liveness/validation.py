@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from happysim.content.plain_text import count_of
 from happysim.model.choice import Kind
 from happysim.search.liveness.graph import OWED
 from happysim.search.liveness.lassos import in_space
@@ -30,10 +31,12 @@ def lasso_flaw(verdict: Broken, world: World, is_timed: bool) -> str | None:
     """Return why the possible run `verdict` from `world` need not miss its goal, or None."""
     prop, schedule, cycle = verdict.of, verdict.schedule, verdict.cycle or 0
     if cycle > len(schedule):
-        return f"its cycle of {cycle} steps is longer than the run"
+        return f"its cycle of {count_of(cycle, 'step')} is longer than the run"
     if cycle and prop.liveness.view is None:
         worlds = follow(world, schedule).worlds if is_timed else worlds_along(world, schedule)
         if _local_states(worlds[-1]) != _local_states(worlds[-1 - cycle]):
+            if cycle == 1:
+                return "its last step does not return to the state before it"
             return f"its last {cycle} steps do not return to the state before them"
     if is_timed and not cycle:
         return examined(world, prop, None, lambda stalls: _flaw_of_timed_stall(verdict, stalls))

@@ -12,6 +12,7 @@ from copy import copy
 from dataclasses import replace
 from typing import Any, ClassVar, Self
 
+from happysim.content.plain_text import count_of
 from happysim.content.prng import Random
 from happysim.errors import ScenarioError
 from happysim.kernel.contract import Exploration
@@ -155,7 +156,7 @@ class RandomRuns(TablePolicy):
 def _undecided(prop: Property, runs: int, exploration: Exploration) -> Unknown:
     """Return the verdict on a property that no run violated or reached."""
     said = "not reached" if prop.sort is Sort.REACHABLE else "no violation"
-    result = f"{said} in {runs:,} random runs"
+    result = f"{said} in {count_of(runs, 'random run')}"
     return Unknown(prop, reason=after_runs(result, exploration.stopped))
 
 

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any
 
+from happysim.content.plain_text import count_of
 from happysim.errors import DeterminismError, HappysimError, ScenarioError
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice
@@ -321,7 +322,8 @@ class Zones(Search):
         """See `Search`."""
         if self._zones is None or prop in self.declined:
             return super().why_not(prop)
-        return f"the exhaustive search had not ended after {self._zones.counts.states:,} states"
+        states = count_of(self._zones.counts.states, "state")
+        return f"the exhaustive search had not ended after {states}"
 
 
 class Live(Search):

@@ -12,6 +12,7 @@ import time
 from dataclasses import replace
 from typing import Any
 
+from happysim.content.plain_text import count_of
 from happysim.search.explore import explore
 from happysim.search.schedule import follow, initial_world
 from happysim.search.strategies.bfs import bfs
@@ -77,7 +78,7 @@ class BoundedSearch:
         self.excluded = report.depth - 2
         if isinstance(found, (Broken, Holds)) and found.schedule is not None:
             run = follow(initial_world(self.scenario, found.start), found.schedule, self.prop)
-            note = f"found by a search of {report.worlds:,} states, breadth-first"
+            note = f"found by a search of {count_of(report.worlds, 'state')}, breadth-first"
             self._found = Answer(run, shortest=True, note=note, start=found.start)
             self._is_over = True
         elif not isinstance(found, Unknown):

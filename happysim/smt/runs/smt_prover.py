@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from happysim.content.plain_text import count_of
 from happysim.model.note import Note, info
 from happysim.search.property_checker import bound
 from happysim.search.schedule import Run
@@ -201,7 +202,7 @@ class SmtProver:
                     return replace(answer, shortest=False)
                 return self._shortened(start, prop, limits, answer, rounds)
             steps = rounds
-        return Answer(unknown=f"no run of up to {steps} steps is a counterexample")
+        return Answer(unknown=f"no run of up to {count_of(steps, 'step')} is a counterexample")
 
     def _answer_of_rounds(
         self, start: World, prop: Property, limits: Limits, rounds: int

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from difflib import SequenceMatcher
 from typing import NamedTuple
 
+from happysim.content.plain_text import count_of
 from happysim.model.choice import Choice
 from happysim.model.message_class import unwrapped
 
@@ -164,7 +165,8 @@ class Suspicion(NamedTuple):
         changing = ", ".join(map(str, self.changing[:_FIELDS_MAX]))
         return (
             f"{name} may be stuck {where}: {self.unmet or 'the goal is unmet'}, also after "
-            f"{self.steps:,} more steps{f' ({changing})' if changing else ''}; but {self.why}"
+            f"{count_of(self.steps, 'more step')}{f' ({changing})' if changing else ''}; "
+            f"but {self.why}"
         )
 
 

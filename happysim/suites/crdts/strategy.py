@@ -351,7 +351,7 @@ class _Search:
         if self._has_raised:
             return Unknown(prop, reason="a handler raised, so some states were not explored")
         if self._sample is None and stopped is not None:
-            after = f" after {self._counts().worlds:,} states"
+            after = f" after {count_of(self._counts().worlds, 'state')}"
             return Unknown(prop, reason=Stop(stopped, after=after).reason)
         tried = []
         if self._closure is not None and self._laws.get(prop) in self._closure.laws:

@@ -6,6 +6,7 @@ from collections.abc import Container, Iterator, Sequence
 from itertools import dropwhile, groupby, islice
 from typing import NamedTuple
 
+from happysim.content.plain_text import count_of
 from happysim.content.styled_text import Span
 from happysim.content.value_diff import common_length
 from happysim.model.program_step import (
@@ -125,7 +126,11 @@ class Narrator:
         for at, (first, *others) in enumerate(groups):
             if at in middle and at in left_out:
                 if at == left_out[0]:
-                    yield f"({len(left_out)} switches between tasks are left out)", "dim"
+                    switches = f"{len(left_out)} switches between tasks are"
+                    yield (
+                        f"({switches if left_out[1:] else 'a switch of tasks is'} left out)",
+                        "dim",
+                    )
                 continue
             name, clauses = self._actor(first.actor), self._clauses(first)
             alike = [self._actor(each.actor) for each in others]
@@ -263,7 +268,8 @@ class Narrator:
                 yield from ((f"{each.stream}: {line}", "") for line in lines[:room])
                 written += len(lines)
         if written > _OUTPUT_LINES_MAX:
-            yield f"(+{written - _OUTPUT_LINES_MAX} more lines; happysim replay shows all)", "dim"
+            more = count_of(written - _OUTPUT_LINES_MAX, "more line")
+            yield f"(+{more}; happysim replay shows all)", "dim"
         yield from ((each.text(*self._signs), "note") for each in part.edits[:_EDITS_MAX])
         if len(part.edits) > _EDITS_MAX:
-            yield f"(+{len(part.edits) - _EDITS_MAX} more changes)", "note"
+            yield f"(+{count_of(len(part.edits) - _EDITS_MAX, 'more change')})", "note"

@@ -6,6 +6,7 @@ import re
 from collections.abc import Hashable
 
 from happysim.content.describe import describe
+from happysim.content.plain_text import count_of
 from happysim.content.styled_text import clip
 from happysim.content.value_diff import UNSET, Edit, How, edits
 from happysim.trace.render.program_steps import local_of, servers_in
@@ -41,7 +42,7 @@ class ServerEdits:
             prefix = "" if name == column else f"{name}: "
             found += [prefix + each.text(*self._signs) for each in news[:_EDITS_MAX]]
             if len(news) > _EDITS_MAX:
-                found.append(f"(+{len(news) - _EDITS_MAX} more changes)")
+                found.append(f"(+{count_of(len(news) - _EDITS_MAX, 'more change')})")
         return found
 
     def _edits(self, world: World, name: str) -> list[Edit]:

@@ -108,7 +108,7 @@ MEANS = {
                                     "Unknown (no violation in 3 random runs)"),
     "interrupted, though agreed": (
         below_four.over(looking), {"by": uniform(1, runs=999), "progress": interrupt},
-        ResultStatus.UNDECIDED, "Unknown (no violation in 1 random runs; interrupted)",
+        ResultStatus.UNDECIDED, "Unknown (no violation in 1 random run; interrupted)",
     ),
     "a witness that is not found, as agreed": (
         nine.over(looking), {}, ResultStatus.UNDECIDED, "Unknown (not reached in 3 random runs)"
@@ -119,7 +119,7 @@ MEANS = {
                                 "should be broken, but: Holds (exhaustive)"),
     "a mistake is not caught in time": (
         must_break(below_two.over(counting)), {"max_worlds": 1}, ResultStatus.UNDECIDED,
-        "should be broken, but: Unknown (the state budget ran out after 1 states)",
+        "should be broken, but: Unknown (the state budget ran out after 1 state)",
     ),
 }  # fmt: skip
 

@@ -142,9 +142,9 @@ def test_long_output_and_many_changes_are_cut_with_a_count(more):
         "work runs",
         *["  stdout: a"] * 19,
         "  stdout: b",
-        *["  (+1 more lines; happysim replay shows all)"] * more,
+        *["  (+1 more line; happysim replay shows all)"] * more,
         *["  x: 0 -> 1"] * 8,
-        *["  (+1 more changes)"] * more,
+        *["  (+1 more change)"] * more,
     ]
 
 
