@@ -13,6 +13,7 @@ from typing import Any, NamedTuple, Protocol
 
 from happysim.content.value_diff import Edit
 from happysim.model.choice import Choice
+from happysim.model.drawn import Drawn
 from happysim.model.raised import Line
 
 
@@ -57,6 +58,7 @@ class ProgramStep(NamedTuple):
         reply: What a server answered in this step.
         line: The line of the user's code that sent the request.
         picks: The random draws and other decisions in it, except those with the default outcome.
+        decisions: Those of `picks` that are not random draws.
         arrivals: In a simulation, a step for each packet that the program receives in this one,
             and for each further timer that fires.
     """
@@ -70,6 +72,7 @@ class ProgramStep(NamedTuple):
     reply: str = ""
     line: str = ""
     picks: tuple[Any, ...] = ()
+    decisions: tuple[Any, ...] = ()
     arrivals: tuple[ProgramStep, ...] = ()
 
 
@@ -220,6 +223,7 @@ class Activity(NamedTuple):
 
     cause: Cause | None = None
     slices: tuple[Slice, ...] = ()
+    draws: tuple[Drawn, ...] = ()
 
 
 class Observation(Protocol):

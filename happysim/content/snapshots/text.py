@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import random  # noqa: TID251 - only for its class
 import re
-from collections import Counter
+from collections import Counter, OrderedDict, defaultdict, deque
 from functools import lru_cache
 from typing import Any
 
@@ -97,6 +98,8 @@ class DisplayedTexts(Texts):
         self.aliases: dict[str, str] = {}
         # By the text of a container or an object: its tag, and its parts with their paths.
         self._parts: dict[str, tuple[str, list[tuple[str, str]]]] = {}
+        # The texts of random generators, whose state is 625 numbers.
+        self._generators: set[str] = set()
         super().__init__(root)
 
     def change(self, new: DisplayedTexts, path: str) -> tuple[str, str] | None:
@@ -112,7 +115,9 @@ class DisplayedTexts(Texts):
         """Split the change of `path`, from the text `was` here to `now` in `new`, into edits."""
         (tag, old), (other, fresh) = self._parts.get(was, ("", [])), new._parts.get(now, ("", []))
         found = []
-        if tag != other or len(was) + len(now) <= SHORT:
+        if was != now and was in self._generators and now in new._generators:
+            found.append(Edit(path, "Random(...)", "another state"))
+        elif tag != other or len(was) + len(now) <= SHORT:
             pass
         elif tag == tree.SET or (tag == tree.LIST and len(old) != len(fresh)):
             one, two = (Counter(text for _, text in each) for each in (old, fresh))
@@ -121,7 +126,7 @@ class DisplayedTexts(Texts):
                 found.append(Edit(path, gone, "", How.REMOVED))
             if two - one:
                 found.append(Edit(path, "", added, How.ADDED))
-        else:
+        elif tag != tree.TUPLE or len(old) == len(fresh):
             before, after = dict(old), dict(fresh)
             for key in before | after:
                 found += self.edits(new, path + key, before.get(key, UNSET), after.get(key, UNSET))
@@ -156,7 +161,23 @@ class DisplayedTexts(Texts):
         if tag in (tree.DICT, tree.LIST, tree.SET):
             keyed = pairs(texts) if tag == tree.DICT else enumerate(texts)
             self._parts[whole] = tag, [(f"[{key}]", text) for key, text in keyed]
+        elif tag == tree.TUPLE:
+            names = getattr(parts[0].value, "_fields", ())
+            keys = [f".{name}" for name in names] or [f"[{at}]" for at in range(len(parts) - 1)]
+            self._parts[whole] = tag, [*zip(keys, texts[1:], strict=False)]
+        elif tag == tree.REDUCED:
+            self._open_reduced(whole, parts[0].value, items=texts[4], entries=texts[5])
         return whole
+
+    def _open_reduced(self, whole: str, kind: type, items: str, entries: str) -> None:
+        """Record the parts of `whole`, if its class `kind` is like a list or a dict."""
+        if issubclass(kind, random.Random):
+            self._generators.add(whole)
+        elif kind is deque:
+            self._parts[whole] = tree.LIST, self._parts[items][1]
+        elif kind in (defaultdict, OrderedDict):
+            keyed = (self._parts[entry][1] for _, entry in self._parts[entries][1])
+            self._parts[whole] = tree.DICT, [(f"[{key}]", text) for (_, key), (_, text) in keyed]
 
     def _repeated(self, text: str) -> str:
         return text if len(text) <= _DISPLAYED_MAX else ""

@@ -24,15 +24,18 @@ from happysim.content.styled_text import clip
 from happysim.front.reporting.aftermath import with_aftermath
 from happysim.model.external_control import children_stopped
 from happysim.model.message_class import unwrapped
+from happysim.model.raised import raised_in
 from happysim.sandbox.intercept import patched
 from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import Run
+from happysim.spec.liveness.recovery_search import recoveries_in
+from happysim.spec.property import Property
 from happysim.spec.suite import Suite
 from happysim.spec.verdict import Broken, Holds, Verdict
 from happysim.trace.message_origins import never_taken
 from happysim.trace.minimize import has_times
 from happysim.trace.render.cluster_steps import cluster_of
-from happysim.trace.render.dependencies import fields_read, last_inputs
+from happysim.trace.render.dependencies import fields_read, last_inputs, last_unmet
 from happysim.trace.render.diagram import diagram
 from happysim.trace.render.outline import Outline, outline_of
 from happysim.trace.render.timed_facts import readable
@@ -141,9 +144,12 @@ class _Picture:
         stops_short = (
             is_stuck and not self.has_programs and (run.stall is not None or has_times(verdict))
         )
+        misses_goal = is_stuck or bool(recoveries_in(verdict.of))
         lacks_reason = run.wrong == "" and (is_long or self.has_programs)
         if verdict.broken and (stops_short or lacks_reason):
             run = _with_values(run, verdict)
+        elif misses_goal and run.wrong and raised_in(run.wrong) is None:
+            run = _with_goal_values(run, verdict.of)
         self.run = run
 
         # By the number of a step: the lines to print below it.
@@ -213,10 +219,26 @@ def _lines_below(run: Run, given: _LinesByStep | None) -> _LinesByStep:
 
 def _with_values(run: Run, verdict: Verdict) -> Run:
     """Add to the reason of `run` the last values of the fields that its property reads."""
-    read = last_values(run, of_servers=False)
-    text = _listed(read if run.world.tables.has_programs else fields_read(run, verdict.of))
+    text = _values_read(run, verdict.of)
     label = "\nThe goal reads " if run.wrong and text else ""
     return replace(run, wrong=f"{run.wrong}{label}{text}")
+
+
+def _with_goal_values(run: Run, prop: Property) -> Run:
+    """Add to the reason of `run` the values that the goal of `prop` reads where it is unmet."""
+    number = last_unmet(run, prop)
+    if number is None:
+        return run
+    prefix = Run(run.schedule[:number], run.worlds[: number + 1], judged=prop)
+    text = _values_read(prefix, prop)
+    when = "" if number == len(run.schedule) else f", after step {number},"
+    return replace(run, wrong=f"{run.wrong}\nThe goal reads{when} {text}") if text else run
+
+
+def _values_read(run: Run, prop: Property) -> str:
+    if run.world.tables.has_programs:
+        return _listed(last_values(run, of_servers=False))
+    return _listed(fields_read(run, prop))
 
 
 def _listed(values: Iterable[str]) -> str:

@@ -12,6 +12,7 @@ from typing import Any
 
 from happysim.content.overriding import overriding
 from happysim.errors import HappysimError
+from happysim.model.drawn import Drawn
 from happysim.model.program_step import Activity, Cause, Observation, Slice
 from happysim.programs.observing.actors import Actors
 from happysim.programs.observing.instances import Instances, moves_in
@@ -47,6 +48,7 @@ class _Observation:
     def step(self, take: Callable[[], object], reads_values: bool) -> Activity:
         causes: list[Cause | None] = []
         slices: list[Slice] = []
+        draws: list[Drawn] = []
         for cache, move in moves_in(self._programs, take):
             name = cache.config.name
             if move.step_input[0] == BEGIN or name not in self._actors:
@@ -58,7 +60,8 @@ class _Observation:
             if (failure := self._observers[name].failure) is not None:
                 raise HappysimError(f"happysim could not observe it: {failure!r}") from failure
             slices += self._slices
-        return Activity(next(iter(causes), None), tuple(slices))
+            draws += self._observers[name].draws
+        return Activity(next(iter(causes), None), tuple(slices), tuple(draws))
 
     def _attach(self, instance: Instance) -> None:
         name = instance.config.name
@@ -88,6 +91,7 @@ class _Observation:
         """
         observer = self._current = self._observers[name]
         self._slices.clear()
+        observer.draws.clear()
         with observer.guarded():
             observer.read_values(reads_values)
             causes.append(observer.cause(*move.step_input[:2]))

@@ -17,6 +17,7 @@ from types import CodeType, FrameType, ModuleType
 from typing import Any
 
 from happysim.content.value_diff import Edit
+from happysim.model.drawn import Drawn, emulated_draw
 from happysim.model.program_step import (
     Actor,
     Called,
@@ -46,6 +47,7 @@ from happysim.programs.threads.thread import ProgramThread
 from happysim.sandbox.cpython import locals_of
 from happysim.sandbox.ownership import Owner
 from happysim.sandbox.stacks import variables_of
+from happysim.sandbox.virtual_system import VirtualSystem
 
 _RUN_HANDLE = asyncio.Handle._run.__code__
 _SLEEPS = (asyncio.sleep.__code__, ThreadScheduler.stall.__code__)
@@ -58,12 +60,13 @@ class Observer:
     """Profiles the program `instance`, and appends a slice whenever a task or thread stops.
 
     A slice is one uninterrupted stretch of execution, with its effects. `failure` is an exception
-    of the observer itself, if it has raised one.
+    of the observer itself, if it has raised one. `draws` collects the calls of `random`.
     """
 
     def __init__(self, instance: Instance, actors: Actors, slices: list[Slice]) -> None:
         self.instance, self.actors, self.slices = instance, actors, slices
         self.failure: Exception | None = None
+        self.draws: list[Drawn] = []
         self._loop, self._ownership = instance.loop, instance.config.ownership
         self._reader = Reader(self._ownership, bool(instance.config.servers))
         self._effects: list[_Effect] = []
@@ -182,6 +185,10 @@ class Observer:
         site = site_of([variables_of(frame)["caller"]], self._ownership)
         if time_us is not None and (site.own or site.library) and not site.is_command:
             self._readings[self._actor()] = time_us
+
+    def _emulate(self, frame: FrameType, result: object) -> None:
+        if drawn := emulated_draw(frame, result):
+            self.draws.append(drawn)
 
     def _begin_handle(self, frame: FrameType, _: object) -> None:
         if self._effects or self._has_run_code:
@@ -361,5 +368,6 @@ _HOOKS: dict[tuple[int, str], Callable[[Observer, FrameType, Any], None]] = {
     (id(Network.send.__code__), "call"): Observer._send,
     (id(Loop.expect.__code__), "return"): Observer._expect,
     (id(Clock.read_us.__code__), "return"): Observer._read_clock,
+    (id(VirtualSystem.emulate.__code__), "return"): Observer._emulate,
     (id(Session._run_recorded.__code__), "call"): Observer._execute,
 }

@@ -105,18 +105,22 @@ class ActorNames:
         return is_first
 
     def _source(self, line: Line) -> str:
-        """Return the source of `line`, with the lines around it that its brackets need."""
-        first = last = line.number
-        text = _code(line.file, first)
-        for _ in range(_SOURCE_LINES_MAX):
-            depths = [0, *accumulate((each in "([{") - (each in ")]}") for each in text)]
-            if min(depths) < 0:
-                first -= 1
-                text = _joined(_code(line.file, first), text)
-            elif depths[-1] > 0:
-                last += 1
-                text = _joined(text, _code(line.file, last))
-        return clip(text.removesuffix(":"), _SOURCE_MAX, self._dots)
+        return clip(source_of(line), _SOURCE_MAX, self._dots)
+
+
+def source_of(line: Line) -> str:
+    """Return the source of `line`, with the lines around it that its brackets need."""
+    first = last = line.number
+    text = _code(line.file, first)
+    for _ in range(_SOURCE_LINES_MAX):
+        depths = [0, *accumulate((each in "([{") - (each in ")]}") for each in text)]
+        if min(depths) < 0:
+            first -= 1
+            text = _joined(_code(line.file, first), text)
+        elif depths[-1] > 0:
+            last += 1
+            text = _joined(text, _code(line.file, last))
+    return text.removesuffix(":")
 
 
 def _library_place(line: Line) -> str:

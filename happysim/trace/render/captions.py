@@ -20,7 +20,9 @@ from happysim.model.program_step import StepKind
 from happysim.search.schedule import Run
 from happysim.sim.runtime.event_queue import NS
 from happysim.trace.changes import reset_timers
+from happysim.trace.render.client_calls import call_notes
 from happysim.trace.render.cluster_steps import cluster_of
+from happysim.trace.render.draws import DrawTexts, draws_of
 from happysim.trace.render.field_edits import step_edits, timers_of
 from happysim.trace.render.folding import Observed, continues, with_origins
 from happysim.trace.render.narrator import Narrator
@@ -108,6 +110,7 @@ class Look(NamedTuple):
 def captions(run: Run, columns: Sequence[str], look: Look) -> Iterator[Caption]:
     """Yield the text for each row of a diagram of `run`, whose processes are `columns`."""
     programs = _Programs(run, columns, look)
+    draw_texts = DrawTexts(look.dots, is_brief=look.brief is not None)
     moved: dict[str, int] = {}  # the last step of each process
     facts, delays = facts_of(run), set[tuple[str, str, str]]()
     for number, (choice, sent) in enumerate(zip(run.schedule, senders_of(run), strict=True), 1):
@@ -123,7 +126,9 @@ def captions(run: Run, columns: Sequence[str], look: Look) -> Iterator[Caption]:
             yield from programs.captions(number)
             continue
         before, after = _around(run, number)
-        drawn = drawn_in(choice, run, look.brief is not None)
+        draws = () if look.detail is Detail.STATES else draws_of(run, number)
+        explained = replace(choice, choosing=draw_texts.text(draws) or choice.choosing)
+        drawn = drawn_in(explained, run, look.brief is not None)
         read, others = _notes(run, number, look, facts is not None) if after else ([], [])
         caption = Caption(
             number,
@@ -203,13 +208,15 @@ class _Programs:
         )
         self._programs = programs_in(run.worlds[0])
         self._servers = ServerEdits(run.worlds[0], look.becomes, look.dots)
+        self._draw_texts = DrawTexts(look.dots, is_brief=look.brief is not None)
         self._group: list[Observed] = []
 
     def captions(self, number: int) -> Iterator[Caption]:
         """Yield the caption of the row that ends with step `number`, if a row ends there."""
         if cluster := self._cluster:
             late = cluster.late.get(number, "")
-            values = [_OWNER.sub("", each) for each in self._values_read(number, ())]
+            values = self._call_notes(number)
+            values += [_OWNER.sub("", each) for each in self._values_read(number, ())]
             edits = (_new_value(each, self._look) for each in cluster.edits.get(number, ()))
             notes = [*dict.fromkeys([*values, *edits])]
             made = self._caption(number, number, cluster.texts.get(number, ""), notes)
@@ -229,7 +236,8 @@ class _Programs:
             text = text._replace(notes=(*text.notes[bool(first.origin) :], *effects), details=())
         # In a row that is cut short, the values that the property reads come first and stay whole.
         read = () if is_whole else (self._values_read(each.number, ()) for each in group)
-        kept = [*dict.fromkeys(chain(*read, () if is_whole else text.causes))]
+        calls = (self._call_notes(each.number) for each in group)
+        kept = [*dict.fromkeys(chain(*calls, *read, () if is_whole else text.causes))]
         notes = [*kept, *text.notes]
         for each in group:
             notes += self._values_read(each.number, text.paths)
@@ -243,10 +251,20 @@ class _Programs:
                 return
             event = "reply"
         caption = self._caption(first.number, number, event, [*dict.fromkeys(notes)])
-        suffix = picks_text(first.step)
+        suffix = self._picks_text(first)
         yield replace(
             caption, suffix=suffix, details=text.details, is_whole=is_whole, kept=len(kept)
         )
+
+    def _call_notes(self, number: int) -> list[str]:
+        before, after = _around(self._run, number)
+        return [] if after is None else [*call_notes(before, after)]
+
+    def _picks_text(self, observed: Observed) -> str:
+        """Describe the picks of a step, with each random draw as its program has seen it."""
+        step = observed.step
+        drawn = self._draw_texts.text(observed.activity.draws) if step.picks else ""
+        return picks_text(step._replace(picks=(drawn, *step.decisions)) if drawn else step)
 
     def _is_reply_shown(self, reply: Observed) -> bool:
         """Return whether the diagram already shows a server's `reply` beside its request."""
@@ -344,11 +362,11 @@ def states_of(world: World, columns: Sequence[str]) -> tuple[int, ...]:
 def _notes(run: Run, number: int, look: Look, is_timed: bool) -> tuple[list[str], list[str]]:
     """Return the changes of fields and timers in step `number`, except the obvious ones.
 
-    The first list has those of the fields in `look.brief`; the others then lack their old values.
-    If it `is_timed` by a `Timing`, omit the timers that it set.
+    The first list has those of the history and of the fields in `look.brief`; the others then lack
+    their old values. If it `is_timed` by a `Timing`, omit the timers that it set.
     """
     choice, (before, after) = run.schedule[number - 1], run.worlds[number - 1 : number + 1]
-    read, notes, found = list[str](), list[str](), step_edits(run, number)
+    read, notes, found = [*call_notes(before, after)], list[str](), step_edits(run, number)
     for slot, name in enumerate(before.tables.names):
         prefix = "" if name == choice.node else f"{name}."
         for _, field, edit in (each for each in found if each.node == name):

@@ -163,6 +163,21 @@ def fields_read(run: Run, prop: Property) -> Iterator[str]:
             yield from (f"{name}.{each} = {texts[each]}" for each in paths)
 
 
+def last_unmet(run: Run, prop: Property) -> int | None:
+    """Return the last step of `run`, or of its cycle, after which the goal of `prop` is False.
+
+    Returns None if the goal explains itself, by a message or an `assert`, or is a monitor.
+    """
+    goal, last = _goal_of(prop), len(run.schedule)
+    if goal.sort is Sort.MONITOR or len(run.worlds) == last:  # The last step may have raised.
+        return None
+    with suppress(PropertyError):
+        for number in range(last, last - (run.cycle or 1), -1):
+            if (reason := goal.judge(run.worlds[number])) is not None:
+                return None if reason else number
+    return None
+
+
 def _goal_of(prop: Property) -> Property:
     """Return the goal that `prop` asks for if it is made by `recovers`, and otherwise `prop`."""
     return next((each.goal for each in recoveries_in(prop)), prop)

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import cache
+from itertools import accumulate
+from operator import itemgetter
 from typing import NamedTuple
 
 from happysim.content.freeze import Frozen
 from happysim.content.snapshots.snapshot import displayed, snapshots_in
 from happysim.content.snapshots.text import DisplayedTexts
-from happysim.content.value_diff import Edit, edits
+from happysim.content.value_diff import UNSET, Edit, edits
 from happysim.model.adopted import CLOCK_PATH
 from happysim.model.choice import Kind
 from happysim.search.schedule import Run
@@ -20,6 +22,8 @@ from happysim.worlds.world import World
 
 # Changes of these are not listed, because a step's mark or event shows them, or `timers_of` does.
 _IMPLIED = frozenset({STATUS, SYNCED, DISK, "answers", "unsynced", "timers"})
+# Each reading advances an adopted object's clock by a microsecond, which a diagram rounds away.
+_CLOCK_DIGITS = 3
 
 
 class FieldEdit(NamedTuple):
@@ -56,7 +60,7 @@ def step_edits(run: Run, number: int) -> list[FieldEdit]:
     restart has the differences between them, which are what the crash has lost.
     """
     choice, (before, after) = run.schedule[number - 1], run.worlds[number - 1 : number + 1]
-    found = [*field_edits(before, after)]
+    found = _essential([*field_edits(before, after)])
     earlier = run.schedule[:number] if choice.is_crash or choice.kind is Kind.RESTART else ()
     if not (crashes := [n for n, e in enumerate(earlier) if e.is_crash and e.node == choice.node]):
         return found
@@ -64,7 +68,35 @@ def step_edits(run: Run, number: int) -> list[FieldEdit]:
     adopted = {k for k, e in fields_of(up, up.tables.slot_of[choice.node]).items() if is_adopted(e)}
     since = () if choice.is_crash else field_edits(up, after)
     lost = [e for e in since if e.node == choice.node and e.field.partition(".")[0] in adopted]
-    return [*(each for each in found if each.field not in adopted), *lost]
+    return [*(each for each in found if each.field not in adopted), *_essential(lost)]
+
+
+def _essential(found: list[FieldEdit]) -> list[FieldEdit]:
+    """Tidy the edits `found` of adopted objects for a diagram.
+
+    If an attribute gets another object, that edit comes before those inside it, and the attributes
+    that only the old object had are left out. An object's clock comes last, if it has moved.
+    """
+    positions = {(change.node, change.field): at for at, change in enumerate(found)}
+    ranked: list[tuple[list[int], FieldEdit]] = []
+    clocks: list[FieldEdit] = []
+    for change in found:
+        if change.field.endswith(CLOCK_PATH):
+            was, now = _seconds(change.edit.before), _seconds(change.edit.after)
+            if was != now:
+                clocks.append(change._replace(edit=Edit(change.field, was, now)))
+            continue
+        # The positions of the edits of the objects around it, outermost first, and then its own.
+        paths = accumulate(change.field.split("."), "{}.{}".format)
+        rank = [positions[change.node, path] for path in paths if (change.node, path) in positions]
+        if change.edit.after != UNSET or len(rank) == 1:
+            ranked.append((rank, change))
+    ranked.sort(key=itemgetter(0))
+    return [*(change for _, change in ranked), *clocks]
+
+
+def _seconds(clock: str) -> str:
+    return f"{round(float(clock), _CLOCK_DIGITS):.15g} s"
 
 
 def _edits(field: str, old: Frozen, new: Frozen) -> list[Edit]:

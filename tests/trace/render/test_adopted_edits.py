@@ -1,11 +1,15 @@
 """A diagram shows the real changes of adopted objects, whatever text a trace has for them."""
 
 import json
+import random
+import time
+from collections import defaultdict, deque
 from pathlib import PurePosixPath
 
 import pytest
 
 from happysim import Node, World, action, adopt, always, on
+from happysim.sans_io import connect
 from happysim.search.schedule import follow
 from happysim.trace.file.record import record
 from happysim.trace.render.dependencies import fields_read, last_inputs
@@ -134,3 +138,72 @@ def test_a_property_reads_the_attributes_that_it_names_or_else_the_changed_ones(
     run = follow(talliers(), ["act b much", "act a much", "act a little"])
     assert list(fields_read(run, always(talliers)(holds))) == values
     assert list(last_inputs(run)) == ["impl.big = 100"]
+
+
+class Follower:
+    def __init__(self):
+        self.deadline, self.vote = 5, None
+
+
+class Candidate:
+    def __init__(self):
+        self.vote = "a"
+
+
+class Peer:
+    def __init__(self):
+        long = "an element that is long, and stays as it is"
+        self.role = Follower()
+        self.generator = random.Random(1)
+        self.queue = deque([long])
+        self.seen = defaultdict(int, {long: 0})
+        self.pair = long, 0
+
+    def change(self):
+        self.role = Candidate()
+        self.generator.random()
+        self.queue.append(1)
+        self.seen["b"] += 1
+        self.pair = self.pair[0], 1
+
+
+class PeerHolder(Node):
+    impl: Peer = adopt(Peer())
+
+    @action
+    def change(self, host):
+        self.impl.change()
+
+
+def test_a_row_has_neither_internals_nor_unchanged_parts():
+    row = diagram(follow(World.of(PeerHolder("a")), ["act a change"]), width=400).splitlines()[2]
+    assert row.rpartition("  ")[2].split(", ") == [
+        "impl.role: Follower(...) → Candidate(...)",
+        "impl.role.vote: None → 'a'",
+        "impl.generator: Random(...) → another state",
+        "impl.queue: + [1]",
+        "impl.seen['b']: unset → 1",
+        "impl.pair[1]: 0 → 1",
+    ]
+
+
+class Timed:
+    def __init__(self, name, peers, send):
+        self.send, self.at = send, 0
+
+    def receive(self, message):
+        self.at = time.monotonic()
+
+    def expire(self):
+        self.at = time.monotonic()
+        self.send("a", 1)
+
+
+def test_a_clock_is_shown_only_if_it_moves_by_more_than_its_readings():
+    world = World.of(connect(Timed, receive="receive", timeouts=["expire"])("a"))
+    fired = world.after("fire a expire")
+    steps = ["fire a expire", next(each for each in fired.choices() if each.source)]
+    rows = diagram(follow(world, steps), width=200).splitlines()
+    assert "impl.(clock): 0 s → 2 s" in rows[2]
+    assert "impl.at" in rows[3]
+    assert "(clock)" not in rows[3]

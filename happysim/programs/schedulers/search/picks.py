@@ -33,6 +33,8 @@ _PERIOD, _SAMPLE_PERIOD = 16, 64
 # A streak of least or of greatest values lasts for this many draws of a step.
 _STREAK_MAX = 64
 _SEED = "seed "
+# How a trace names the values that the first search tries for a large draw.
+_NAMED = "least", "middle", "greatest"
 # The picks of which a narrowed search takes only the usual outcome.
 _NARROWED = PickKind.OVERLAP, PickKind.CLOCK, PickKind.VALUE
 
@@ -146,7 +148,7 @@ class Picks:
         self._count += 1
         self.has_picked = True
         most = _SAMPLE_BRANCHES_MAX if self._sample else branches_max
-        named = {"least": 0, "middle": outcomes // 2, "greatest": outcomes - 1}
+        named = dict(zip(_NAMED, (0, outcomes // 2, outcomes - 1), strict=True))
         options: Sequence[Any]
         if outcomes <= OUTCOMES_MAX and self._branches * outcomes <= most:
             options = range(outcomes)
@@ -221,6 +223,11 @@ class Picks:
         if self._rest is not None:
             self._rest = self._rest.removeprefix(f"{text_of(pick)}, ")
         return pick
+
+
+def is_draw(pick: object) -> bool:
+    """Return whether `pick`, as a trace has it, is the value of a random draw."""
+    return type(pick) in (int, float) or pick in _NAMED
 
 
 def _shown(number: int, outcomes: int) -> float:

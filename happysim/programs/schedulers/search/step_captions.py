@@ -20,6 +20,7 @@ from happysim.programs.packets import Packet
 from happysim.programs.pending_event import Pending
 from happysim.programs.scheduler import PACES
 from happysim.programs.schedulers.search.pauses import is_resume
+from happysim.programs.schedulers.search.picks import is_draw
 from happysim.programs.schedulers.search.program_search import BEGINS, GOES_ON, ProgramSearch
 from happysim.programs.schedulers.search.search_scheduler import EARLY
 from happysim.programs.schedulers.search.server_transition import is_start
@@ -78,7 +79,8 @@ def step_of(
             others = dict.fromkeys(e.text for e in due if not e.is_thread and e.text != step.detail)
             arrived += [step._replace(detail=f"also due: {each}") for each in others]
         step = step._replace(arrivals=tuple(arrived))
-    return step._replace(picks=tuple(each for each in picks if not _is_usual(each)))
+    picks = tuple(each for each in picks if not _is_usual(each))
+    return step._replace(picks=picks, decisions=tuple(each for each in picks if not is_draw(each)))
 
 
 def _is_usual(pick: object) -> bool:
