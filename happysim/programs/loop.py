@@ -48,6 +48,8 @@ _ARRIVED, _FIRED = -math.inf, -1e300
 _ADDRESS = re.compile(r"\b0x[0-9a-f]{6,}\b")
 _LOGGED_MAX = 5
 # On recent versions of Python, the `await` of a job that has ended already does not suspend.
+# A search follows the running Python, and so differs between versions: trying that order on all
+# would report races that cannot happen, and trying it on none would miss real ones.
 _SEES_ENDED_JOBS = "_get_running_loop" in names_in(vars(asyncio.futures)["_chain_future"].__code__)
 
 

@@ -560,6 +560,29 @@ def test_a_job_may_run_before_a_pending_cancellation_reaches_its_await() -> None
     assert outcomes_of(job_of_a_cancelled_task, overlaps=unlimited) == {(), ("job",)}
 
 
+class PromptPool(futures.ThreadPoolExecutor):
+    """Its jobs end before `submit` returns, as a short one may in any pool."""
+
+    def submit(self, *arguments):
+        job = super().submit(*arguments)
+        job.result()
+        return job
+
+
+async def suspends_for_a_job(pool=None):
+    loop, turns = asyncio.get_running_loop(), []
+    loop.call_soon(turns.append, 1)
+    await loop.run_in_executor(pool, str)
+    return bool(turns)
+
+
+@pytest.mark.slow
+def test_the_await_of_a_job_may_go_straight_on_only_if_it_does_on_this_python() -> None:
+    with PromptPool() as pool:
+        after_prompt_job = asyncio.run(suspends_for_a_job(pool))
+    assert outcomes_of(suspends_for_a_job) == {True, after_prompt_job}
+
+
 async def two_jobs(has_pool):
     order, pool = [], futures.ThreadPoolExecutor(2) if has_pool else None
     for _ in range(sized(1, 2)):  # The second time, the pool's workers are idle.
