@@ -107,7 +107,7 @@ ORDERS = {
         "type_calls watchdog signals",
     ],
     "programs": [
-        "horizon library",
+        "comprehensions horizon library",
         "compiled_writes config errors fidelity frames packets pending_event",
         "scheduler",
         "heap internal_errors server_engine tasks",

@@ -13,6 +13,8 @@ from happysim.model.host_ping import HostPing
 OLD_CLOCKS = ContextVar("OLD_CLOCKS", default=False)
 # Likewise `Scenario.has_old_pace`.
 OLD_PACE = ContextVar("OLD_PACE", default=False)
+# Likewise `Scenario.has_old_names`.
+OLD_NAMES = ContextVar("OLD_NAMES", default=False)
 
 
 class Site:

@@ -12,6 +12,7 @@ from types import CoroutineType, FrameType
 from typing import Any
 
 from happysim.model.raised import Place, Stack, error_stack
+from happysim.programs.comprehensions import function_name
 from happysim.programs.library import library_of
 from happysim.sandbox.ownership import Owner, Ownership
 from happysim.sandbox.ownership import package_of as package_of  # noqa: PLC0414 - a re-export
@@ -41,6 +42,11 @@ def ownership_in(task: asyncio.Task[Any]) -> Ownership:
     loop: Any = task.get_loop()
     ownership: Ownership = loop.config.ownership
     return ownership
+
+
+def step_name(frame: FrameType, loop: Any) -> str:
+    """Return the name that the function in `frame` has in the steps and states of `loop`."""
+    return function_name(frame, loop.config.has_old_names)
 
 
 def frames_of(task: asyncio.Task[Any]) -> list[FrameType]:
@@ -128,7 +134,7 @@ def place(frame: FrameType | None, line: int | None = None) -> str:
     if frame is None:
         return ""
     file = frame.f_code.co_filename.rpartition("/")[2]
-    return f"{file}, line {line or frame.f_lineno}, in {frame.f_code.co_name}"
+    return f"{file}, line {line or frame.f_lineno}, in {function_name(frame)}"
 
 
 def place_of_error(error: BaseException, ownership: Ownership) -> str:

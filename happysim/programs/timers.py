@@ -18,7 +18,7 @@ from typing import Any
 from happysim.model.note import assumption
 from happysim.programs.clock import ROUGHLY, Clock
 from happysim.programs.config import EVERYWHERE, ProgramConfig, seconds
-from happysim.programs.frames import own_caller, own_frame, package_of
+from happysim.programs.frames import own_caller, own_frame, package_of, step_name
 from happysim.programs.library import library_of
 from happysim.programs.pending_event import Pending
 from happysim.programs.scheduler import UNSCHEDULED, Scheduler
@@ -144,13 +144,13 @@ class TimedLoop(asyncio.BaseEventLoop):
         """
         task = asyncio.current_task(self)
         frame = None if task is None else own_frame(task) or own_caller(self.config.ownership)
-        return "" if frame is None else f", in {frame.f_code.co_name}"
+        return "" if frame is None else f", in {step_name(frame, self)}"
 
     def longer_sleep(self) -> int:
         """Return by how many microseconds the `slow` option lets the calling sleep overrun."""
         slow, name = self.config.slow, self.config.name
         frame = own_caller(self.config.ownership) if slow else None
-        function = "" if frame is None else frame.f_code.co_name
+        function = "" if frame is None else step_name(frame, self)
         longer = slow.get(function, slow.get(EVERYWHERE, 0))
         how = f"up to {seconds(longer)} longer than" if longer else "exactly as long as"
         self.note(

@@ -13,7 +13,7 @@ from happysim.errors import HappysimError, ScenarioError
 from happysim.model.external_control import one_scenario
 from happysim.model.program_form import TIMED
 from happysim.model.raised import AfterRaise
-from happysim.model.site import OLD_CLOCKS, OLD_PACE
+from happysim.model.site import OLD_CLOCKS, OLD_NAMES, OLD_PACE
 from happysim.sandbox.annotations import signature
 from happysim.sandbox.function_marks import FunctionMark
 from happysim.sandbox.intercept import watch
@@ -194,6 +194,9 @@ class Scenario:
     # For a trace of an earlier release: the programs of a suite pause at every lock and poll on
     # time, and their clients do not wait between calls.
     has_old_pace: bool = field(default=False, compare=False, repr=False, kw_only=True)
+    # For a trace of an earlier release: a program's steps and states name a comprehension, such as
+    # `<listcomp>`, instead of the function around it.
+    has_old_names: bool = field(default=False, compare=False, repr=False, kw_only=True)
     # For a trace of an earlier release: a simulated program's draws come from a single stream.
     has_old_draws: bool = field(default=False, compare=False, repr=False, kw_only=True)
     # Whether daemons go on after the other programs have ended, as liveness assumes.
@@ -314,12 +317,14 @@ class Scenario:
         watch()
         sandbox = ScenarioSandbox(self.function)
         clocks, pace = OLD_CLOCKS.set(self.has_old_clocks), OLD_PACE.set(self.has_old_pace)
+        names = OLD_NAMES.set(self.has_old_names)
         try:
             with one_scenario():
                 made = sandbox.run(dict(self.arguments))
         finally:
             OLD_CLOCKS.reset(clocks)
             OLD_PACE.reset(pace)
+            OLD_NAMES.reset(names)
         vars(self)["is_drawn"] = "chance" in sandbox.kinds
         worlds = made if isinstance(made, Mapping) else {"": made}
         for world in worlds.values():

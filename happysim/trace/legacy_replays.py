@@ -17,6 +17,7 @@ from happysim.trace.divergence.legacy_programs import (
     by_hash,
     programs_of,
     with_old_clocks,
+    with_old_names,
     with_old_pace,
 )
 from happysim.trace.divergence.legacy_snapshots import holds_snapshots, with_current_texts
@@ -40,7 +41,10 @@ def follow_under_best_rules(trace: Trace, prop: Property, replay: _Replay) -> Re
     best = replay(trace, prop)
     if best.exact:
         return best
-    if holds_snapshots(best.run):
+    if older := with_old_names(prop, trace):
+        prop = older  # The rules below are of still earlier releases, which had these names too.
+        best = min(best, replay(trace, prop), key=_distance)
+    if not best.exact and holds_snapshots(best.run):
         best = min(best, _replay_legacy(trace, prop, replay), key=_distance)
     if not best.exact and (older := with_old_pace(prop, trace)):
         best = min(best, replay(trace, older), key=_distance_then_violation)

@@ -15,6 +15,7 @@ from types import CodeType, FrameType
 from zlib import crc32
 
 from happysim.model.draws import TOKEN, TOKEN_BITS, Draw
+from happysim.programs.comprehensions import COMPREHENSIONS
 from happysim.programs.frames import callers
 from happysim.programs.scheduler import Scheduler
 from happysim.sandbox.intercept import sandboxed
@@ -28,8 +29,6 @@ _SEEDS = 1 << TOKEN_BITS
 _RANDOM_MODULES = frozenset({"random", "secrets", "uuid"})
 # The names of the draws that pass through no function of those modules.
 _DIRECT = {TOKEN: "token", FLOAT_OUTCOMES: "random"}
-# Since Python 3.12, these have no frame of their own.
-_COMPREHENSIONS = frozenset({"<listcomp>", "<setcomp>", "<dictcomp>"})
 _LAYOUT = re.compile(r"""#.*|[\s"']""")
 # By the id of a code object and an offset in it: that object, its name, and the line's text.
 _LINES: dict[tuple[int, int], tuple[CodeType, str, bytes]] = {}
@@ -80,7 +79,7 @@ def site_of_draw(ownership: Ownership, outcomes: int) -> str:
                 checksum = crc32(line, checksum)
         elif not caller and frame.f_globals.get("__name__") in _RANDOM_MODULES:
             function = _name_of(code)
-        is_in_comprehension = code.co_name in _COMPREHENSIONS
+        is_in_comprehension = code.co_name in COMPREHENSIONS
     return f"{caller or 'program'}.{function}#{checksum & 0xFFFF:04x}"
 
 

@@ -6,7 +6,7 @@ import asyncio
 from typing import Any
 
 from happysim.programs.config import ProgramConfig
-from happysim.programs.frames import frames_of, own_frame, package_of
+from happysim.programs.frames import frames_of, own_frame, package_of, step_name
 from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.states.captions.task_text import is_shown, waits_for
 from happysim.programs.tasks import BY_USER, PRIVATELY, Task
@@ -24,7 +24,7 @@ def cancel_text(task: Task) -> str:
     """Return the name of the choice that cancels `task`."""
     frame, what = own_frame(task), waits_for(task)
     # A task with no frame of the user's goes by its own function.
-    name = frame.f_code.co_name if frame and is_shown(task) else _function_name(task)
+    name = step_name(frame, task.get_loop()) if frame and is_shown(task) else _function_name(task)
     waiter = task._fut_waiter  # type: ignore[attr-defined]
     woken = ", after its wake-up" if waiter is not None and waiter.done() else ""
     return f"{name or 'a task'} is cancelled{what and f' in {what}'}{woken}"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
+from happysim.programs.comprehensions import function_name
 from happysim.programs.errors import Stuck
 from happysim.programs.frames import frames_of, own_frame, ownership_in, place
 from happysim.programs.states.captions.details import with_waits
@@ -57,7 +58,7 @@ def deadlock_of(instance: Instance) -> Exception | None:
     texts = {_task_wait(task) for task in named or tasks}
     blocked = [(each.title, *thread_waits(each, config.ownership)) for each in threads]
     texts |= {
-        f"{title} waits{what and f' in {what}'} ({at.f_code.co_name}, line {at.f_lineno})"
+        f"{title} waits{what and f' in {what}'} ({function_name(at)}, line {at.f_lineno})"
         for title, at, what in blocked
         if at
     }
@@ -72,11 +73,11 @@ def _task_wait(task: asyncio.Task[Any]) -> str:
     """Say what the blocked `task`, which waits in the program's code, awaits and where."""
     frame = own_frame(task)
     assert frame is not None
-    function = frame.f_code.co_name
+    function = function_name(frame)
     if call := waits_for(task):
         return f"{function} awaits {call} in line {frame.f_lineno}"
     # A bare future says little, so name the task's own function too.
     ownership = ownership_in(task)
     own_frames = [outer for outer in frames_of(task) if is_own(ownership, outer)]
-    outermost = own_frames[-1].f_code.co_name
+    outermost = function_name(own_frames[-1])
     return f"{outermost} awaits a future ({function}, line {frame.f_lineno})"

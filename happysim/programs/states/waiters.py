@@ -13,6 +13,7 @@ from collections.abc import Hashable, Iterable
 from types import FrameType
 from typing import Any
 
+from happysim.programs.comprehensions import qualified_function_name
 from happysim.programs.frames import frames_of, package_of
 from happysim.programs.threads.switching import is_own
 from happysim.programs.threads.thread import ProgramThread
@@ -40,7 +41,7 @@ def traced_line() -> Hashable:
     frame: FrameType | None = sys._getframe(1)
     while frame is not None and frame.f_trace is None:
         frame = frame.f_back
-    return frame and (frame.f_code.co_qualname, frame.f_lineno)
+    return frame and (qualified_function_name(frame), frame.f_lineno)
 
 
 def _site(inner_first: Iterable[FrameType], loop: Any) -> Hashable:
@@ -53,7 +54,7 @@ def _site(inner_first: Iterable[FrameType], loop: Any) -> Hashable:
         if package_of(frame) == "happysim":
             called = frame.f_code.co_name
         elif is_own(loop.config.ownership, frame):
-            return frame.f_code.co_qualname, frame.f_lineno, called
+            return qualified_function_name(frame), frame.f_lineno, called
     return None
 
 

@@ -26,7 +26,15 @@ from happysim.content.plain_text import count_of
 from happysim.model.note import assumption
 from happysim.programs.config import seconds
 from happysim.programs.errors import ProgramError, StartAgain, is_assertion
-from happysim.programs.frames import callers, is_aside, nearest_own, own_caller, package_of, place
+from happysim.programs.frames import (
+    callers,
+    is_aside,
+    nearest_own,
+    own_caller,
+    package_of,
+    place,
+    step_name,
+)
 from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.pending_event import Pending
 from happysim.programs.scheduler import UNSCHEDULED
@@ -402,7 +410,7 @@ class ThreadScheduler:
     def _in_function(self) -> str:
         frame = own_caller(self.loop.config.ownership)
         is_shown = frame is not None and is_own(self.loop.config.ownership, frame)
-        return f", in {frame.f_code.co_name}" if frame and is_shown else ""
+        return f", in {step_name(frame, self.loop)}" if frame and is_shown else ""
 
     def _pause(
         self, me: ProgramThread, is_ready: Callable[[], object], why: Wait, text: str = ""

@@ -16,6 +16,7 @@ from happysim.worlds.world import World
 _OF_ONE_NODE = re.compile(r"fire (\S+) next( choosing .*)?")
 # An object's clock, or a time soon after its start in 2024, in any decimal unit.
 _DATE = re.compile(r"\(clock\)|\b1\.?70[45]\d{4}")
+_COMPREHENSION = re.compile(r"<(list|set|dict)comp>")
 
 
 def programs_of(world: World) -> frozenset[str]:
@@ -51,6 +52,13 @@ def with_old_clocks(prop: Property, trace: Trace) -> Property | None:
     older = replace(prop.scenario, has_old_clocks=True)
     has_date = _DATE.search(repr((trace.first, trace.steps)))
     return replace(prop, scenario=older, case_of=prop) if has_date else None
+
+
+def with_old_names(prop: Property, trace: Trace) -> Property | None:
+    """Return `prop` with `Scenario.has_old_names`, or None if `trace` names no comprehension."""
+    if not _COMPREHENSION.search(repr(trace.steps)):
+        return None
+    return replace(prop, scenario=replace(prop.scenario, has_old_names=True), case_of=prop)
 
 
 def with_old_pace(prop: Property, trace: Trace) -> Property | None:

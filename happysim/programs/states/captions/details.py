@@ -10,6 +10,7 @@ from types import AsyncGeneratorType, CoroutineType, FrameType, GeneratorType
 from typing import Any
 
 from happysim.model.raised import Details, Line, Place, Stack, lines_of
+from happysim.programs.comprehensions import function_name
 from happysim.programs.frames import name_of, package_of
 from happysim.programs.states.captions.task_text import called_in, shown_frame, task_text
 from happysim.programs.threads.fingerprint import paused
@@ -56,7 +57,7 @@ def _caption(task: object) -> str:
     if not issubclass(type(task), asyncio.Task):
         return ""
     frame = shown_frame(task)  # type: ignore[arg-type]
-    return "" if frame is None else name_of(task) or frame.f_code.co_name
+    return "" if frame is None else name_of(task) or function_name(frame)
 
 
 def _title(task: asyncio.Task[Any]) -> str:
@@ -65,7 +66,7 @@ def _title(task: asyncio.Task[Any]) -> str:
     frame = getattr(task.get_coro(), "cr_frame", None)
     # The task of a test begins in a wrapper of ours, whose name would mean nothing to the user.
     if frame is not None and package_of(frame) == "happysim" and (own := shown_frame(task)):
-        return f"task {own.f_code.co_name}()"
+        return f"task {function_name(own)}()"
     return f"task {getattr(task.get_coro(), '__name__', '')}()"
 
 

@@ -4,11 +4,20 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
+from functools import partial
 from types import FrameType
 from typing import Any
 
-from happysim.programs.frames import frames_of, nearest_own, own_frame, ownership_in, package_of
+from happysim.programs.comprehensions import COMPREHENSIONS, function_variables
+from happysim.programs.frames import (
+    frames_of,
+    nearest_own,
+    own_frame,
+    ownership_in,
+    package_of,
+    step_name,
+)
 from happysim.programs.threads.fingerprint import paused
 from happysim.programs.threads.switching import ThreadScheduler, is_own
 from happysim.programs.threads.thread import ProgramThread
@@ -42,7 +51,9 @@ def task_text(task: asyncio.Task[Any]) -> str:
     """
     frame = shown_frame(task)
     # A task that is running is paused with its thread.
-    return _frame_text(frame, locals_of(frame)) if frame and frame.f_back is None else ""
+    if frame is None or frame.f_back is not None:
+        return ""
+    return _frame_text(frame, partial(frames_of, task), locals_of, task.get_loop())
 
 
 def task_texts(tasks: Iterable[asyncio.Task[Any]]) -> list[str]:
@@ -52,9 +63,13 @@ def task_texts(tasks: Iterable[asyncio.Task[Any]]) -> list[str]:
 
 def thread_texts(threads: ThreadScheduler) -> list[str]:
     """Describe each thread that is paused in the program's code, as `thread 1: like, line 7`."""
-    ownership = threads.loop.config.ownership
-    frames = ((each, thread_waits(each, ownership)[0]) for each in paused(threads))
-    return sorted(f"{each.title}: {_frame_text(at, variables_of(at))}" for each, at in frames if at)
+    texts = []
+    for thread in paused(threads):
+        frame, _ = thread_waits(thread, threads.loop.config.ownership)
+        if frame is not None:
+            text = _frame_text(frame, thread.strand.frames, variables_of, threads.loop)
+            texts.append(f"{thread.title}: {text}")
+    return sorted(texts)
 
 
 def thread_waits(thread: ProgramThread, ownership: Ownership) -> tuple[FrameType | None, str]:
@@ -78,13 +93,23 @@ def called_in(frame: FrameType) -> str:
     return name and f"{name.replace('__enter__', 'acquire').replace('lock.', 'Lock.')}()"
 
 
-def _frame_text(frame: FrameType, variables: dict[str, Any]) -> str:
+def _frame_text(
+    frame: FrameType,
+    stack: Callable[[], list[FrameType]],
+    read: Callable[[FrameType], dict[str, Any]],
+    loop: Any,
+) -> str:
+    """Describe `frame`, which is among those that `stack` returns. `read` returns its variables."""
+    variables = read(frame)
+    if frame.f_code.co_name in COMPREHENSIONS and not loop.config.has_old_names:
+        frames = stack()
+        variables = next(function_variables(frames[frames.index(frame) :], read), variables)
     held = [
         f"{name}={text}"
         for name, value in sorted(variables.items())
         if type(value) in _SHOWN and (text := _text(value))
     ]
-    place = f"{frame.f_code.co_name}, line {frame.f_lineno}"
+    place = f"{step_name(frame, loop)}, line {frame.f_lineno}"
     return f"{place}: {', '.join(held)}" if held else place
 
 
