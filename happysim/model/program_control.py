@@ -51,12 +51,14 @@ class WrongMerge(HappysimError):
 class ProgramEffort:
     """The `steps` of programs that a search has computed, with sums over the states after them.
 
-    Unlike the replays that led to those steps, these counts depend on no kernel or worker.
+    Unlike the replays that led to those steps, these counts depend on no kernel or worker, and
+    not on the version of Python.
     """
 
     steps: int = 0
     threads: int = 0
-    state_bytes: int = 0
+    # In the unit of `programs/states/state_size.py`.
+    state_size: int = 0
 
 
 class ProgramControl(Protocol):

@@ -23,7 +23,6 @@ from benchmarks.half_fixes import HALF_FIXES
 from happysim import Property, explore, portfolio, show, shrink
 from happysim.model.choice import Choice
 from happysim.search.liveness.lassos import run_of
-from happysim.search.runs import work as prices
 from happysim.search.shrinking.deadline import Deadline
 from happysim.spec import budget as budgets
 from happysim.spec.liveness import dead_states
@@ -57,8 +56,6 @@ def transcript_of(case: Callable[[], list[str]]) -> str:
         mock.patch.object(budgets, "CAP_FACTOR", math.inf),  # That cap is on time.
         # The usual evidence for a dead state takes seconds, and only repeats the same rounds.
         mock.patch.object(dead_states, "_LONG_WORK", 2000),
-        # The size of a program's state depends on the Python version and on the process.
-        mock.patch.multiple(prices, _BUDGET_BYTE=0, _BUDGET_RUN_BYTE=0),
     ):
         text = "\n".join(case())
     return _without_line_numbers(text) + "\n"

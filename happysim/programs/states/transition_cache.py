@@ -41,6 +41,7 @@ from happysim.programs.states.replay import (
     recorder,
     replay,
 )
+from happysim.programs.states.state_size import size_of_state
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.watchdog import end_if_late
 
@@ -56,6 +57,9 @@ _CHECKED_FIRST, _CHECKED_EVERY = 8, 61
 # A merge is a step into a known state by a new path. The first merges are all audited, and then one
 # in _AUDITED_EVERY; see `audit.py`.
 _AUDITED_FIRST, _AUDITED_EVERY = 8, 61
+# Measuring a state is slower than hashing it. So after the first ones, one in _SIZED_EVERY is
+# measured, and stands for those that follow.
+_SIZED_FIRST, _SIZED_EVERY = 8, 61
 
 
 class _QuestionNode(NamedTuple):
@@ -84,6 +88,7 @@ class TransitionCache:
         self._named = self._merge_count = 0
         self.has_threads = False
         self.effort = ProgramEffort()
+        self._hashed_count = self._latest_size = 0
         # The uncached steps of the latest random run, and the number of states in all such runs.
         self.live: LiveSteps | None = None
         self.live_count = 0
@@ -220,9 +225,7 @@ class TransitionCache:
                 self._paused.limit(most)
             self._named += name not in self.known
             after = self.known.get(name) or LocalState(name, may_pause=fingerprinter.may_pause)
-        self.effort.steps += 1
-        self.effort.threads += len(instance.loop.threads.all)
-        self.effort.state_bytes += len(fingerprinter.encoding)
+        self._count_effort(fingerprinter)
         order = list(map(instance.keys.index, fingerprinter.keys))
         move = Recorded(before, after, step_input, tuple(answers), order, fingerprinter.numbering)
         if instance.loop.network.sent or instance.sandbox.records:
@@ -242,6 +245,16 @@ class TransitionCache:
                 self.merges.append(move)
         after.incoming.append(move)
         return move, after.is_up and after.may_pause
+
+    def _count_effort(self, fingerprinter: Fingerprinter) -> None:
+        """Add a step to `effort`. `fingerprinter` has the state after it, hashed or not."""
+        self.effort.steps += 1
+        self.effort.threads += len(fingerprinter.instance.loop.threads.all)
+        if fingerprinter.encoding:
+            self._hashed_count += 1
+            if self._hashed_count <= _SIZED_FIRST or self._hashed_count % _SIZED_EVERY == 0:
+                self._latest_size = size_of_state(fingerprinter)
+            self.effort.state_size += self._latest_size
 
     def _name(
         self,

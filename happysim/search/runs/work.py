@@ -75,10 +75,10 @@ BUDGET_GRAPH_STEP, BUDGET_PLAIN_GRAPH_STEP = 0.4, 60
 BUDGET_LASSO_STEP, BUDGET_STUCK = 100, 9
 # In a search of programs: a state, the listing of its steps, and the computation of a new step.
 BUDGET_PROGRAM_STATE, BUDGET_PROGRAM_CALL, BUDGET_PROGRAM_STEP = 60, 100, 220
-# The extra work of a new step for each thread of its program, and for each byte of its state. A
+# The extra work of a new step for each thread of its program, and for each item of its state. A
 # step of a run has no fingerprint and no replay, so it costs only the second values.
-_BUDGET_THREAD, _BUDGET_BYTE = 350, 0.12
-_BUDGET_RUN_THREAD, _BUDGET_RUN_BYTE = 80, 0.008
+_BUDGET_THREAD, _BUDGET_ITEM = 350, 0.7
+_BUDGET_RUN_THREAD, _BUDGET_RUN_ITEM = 80, 0.05
 # A step of a timed run of programs, and the start of such a run.
 BUDGET_TIMED_PROGRAM_STEP, BUDGET_PROGRAM_START = 350, 2000
 # In the search over sets of local states: a first question about a step or a message, the class of
@@ -171,7 +171,7 @@ def budget_of_programs(tables: Tables) -> int:
     if tables.programs is None:
         return 0
     effort = tables.programs.effort
-    extra = _BUDGET_THREAD * effort.threads + _BUDGET_BYTE * effort.state_bytes
+    extra = _BUDGET_THREAD * effort.threads + _BUDGET_ITEM * effort.state_size
     return BUDGET_PROGRAM_STEP * effort.steps + int(extra)
 
 
@@ -179,7 +179,7 @@ def budget_of_run_step(tables: Tables) -> int:
     """Return what it counts for a step of a run of these programs, from their states so far."""
     assert tables.programs is not None
     effort = tables.programs.effort
-    extra = _BUDGET_RUN_THREAD * effort.threads + _BUDGET_RUN_BYTE * effort.state_bytes
+    extra = _BUDGET_RUN_THREAD * effort.threads + _BUDGET_RUN_ITEM * effort.state_size
     return BUDGET_PROGRAM_STEP + int(extra / max(1, effort.steps))
 
 

@@ -59,7 +59,7 @@ class Control(ProgramControl):
         return ProgramEffort(
             sum(each.steps for each in every),
             sum(each.threads for each in every),
-            sum(each.state_bytes for each in every),
+            sum(each.state_size for each in every),
         )
 
     @property
