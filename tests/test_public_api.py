@@ -129,6 +129,12 @@ def test_every_old_module_path_gives_the_module_at_its_new_place() -> None:
     assert happysim.trace.format.TraceError is happysim.TraceError
 
 
+def test_the_fault_budgets_can_be_imported_from_their_earlier_module() -> None:
+    from happysim.model.choice import Faults, unlimited  # noqa: PLC0415
+
+    assert (Faults, unlimited) == (happysim.Faults, happysim.unlimited)
+
+
 def paths_in_text(path: Path) -> list[str]:
     """Return the dotted paths of the package that a source file has in strings."""
     source = path.read_text(encoding="utf-8")

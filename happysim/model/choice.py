@@ -6,7 +6,8 @@ import enum
 import re
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import Any
+from importlib import import_module
+from typing import TYPE_CHECKING
 
 from happysim.model.crash_point import PATTERN, CrashPoint
 from happysim.model.disk import budget_of
@@ -257,3 +258,12 @@ def _split(text: str, mark: re.Pattern[str]) -> tuple[str, str]:
     """
     found = next((each for each in mark.finditer(text) if each["text"] is not None), None)
     return (text, "") if found is None else (text[: found.start()], found["text"])
+
+
+if not TYPE_CHECKING:  # A type checker would accept any name from this module.
+
+    def __getattr__(name: str) -> object:
+        """Keep the fault budgets importable from here. Their own module imports this one."""
+        if name not in ("Faults", "unlimited"):
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        return getattr(import_module("happysim.model.faults"), name)
