@@ -6,7 +6,6 @@ import select
 import socket
 import threading
 import time
-from contextvars import ContextVar
 
 import pytest
 
@@ -184,20 +183,13 @@ def test_random_faults_wait_for_a_slow_start():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("is_old", [False, True])
-def test_a_trace_of_either_pace_replays(is_old, tmp_path, monkeypatch, capsys):
+def test_a_trace_has_no_switch_at_a_free_lock_and_replays(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    name = f"polling_{int(is_old)}"
-    (tmp_path / f"{name}.py").write_text(f"from {__name__} import *\nsuite = election(wait=0.05)\n")
-    with monkeypatch.context() as patch:
-        if is_old:
-            patch.setattr(
-                "happysim.programs.schedulers.node.OLD_PACE", ContextVar("old", default=True)
-            )
-        target = f"{name}.py::suite.single_leader_per_term[2_nodes]"
-        assert main(["check", target, "--save", "saved"]) == 1
+    (tmp_path / "polling.py").write_text(f"from {__name__} import *\nsuite = election(wait=0.05)\n")
+    target = "polling.py::suite.single_leader_per_term[2_nodes]"
+    assert main(["check", target, "--save", "saved"]) == 1
     (trace,) = (tmp_path / "saved").rglob("*.trace")
-    assert ("goes on" in trace.read_text()) == is_old
+    assert "goes on" not in trace.read_text()
     capsys.readouterr()
     assert main(["replay", str(trace)]) == 1
     assert "as recorded" in capsys.readouterr().out
