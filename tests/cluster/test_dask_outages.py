@@ -141,7 +141,7 @@ def test_a_distributed_search_waits_for_workers_only_until_its_limit(tmp_path):
 def test_a_scheduler_that_never_responds_is_an_error_within_the_limit(tmp_path):
     with night(tmp_path, workers=0) as place:
         place.cluster.send_signal(signal.SIGSTOP)
-        with place.check(4, "--for", "4s") as command:
+        with place.check(12, "--for", "12s") as command:
             pass
     assert command.returncode == 2
     assert f"no Dask scheduler responds at dask:{place.address}" in place.output

@@ -23,6 +23,7 @@ from happysim.kernel.contract import Plan
 from happysim.kernel.switch import VARIABLE, kernel
 from happysim.programs.program import program
 from happysim.search.checkpoint import Checkpointer
+from happysim.search.past_exceptions import exception_in
 from happysim.search.property_checker import PropertyChecker
 from happysim.search.strategies.bfs import Bfs
 from happysim.worlds.tables.tables import Tables
@@ -105,7 +106,8 @@ def outcome(case: Case, options: Options, by: Bfs) -> Any:
         for prop, each in report.verdicts.items()
     ]
     counts = report.worlds, report.steps, report.depth, report.complete, report.stopped
-    return verdicts, counts, report.warnings
+    # Only a search with a checkpoint goes on past an exception, and so can warn of unused faults.
+    return verdicts, counts, () if exception_in(report) else report.warnings
 
 
 @pytest.mark.slow

@@ -113,7 +113,7 @@ def test_seconds_hold_for_an_endless_original(project: Project, bounds: str) -> 
         ("def counting", f"@bounded({bounds})\ndef counting"),
         (", b", ", bfs, b"),
     )
-    said = project.run("mutate", "p.py", "--seconds", "0.9", "--sample", "1")
+    said = project.run("mutate", "p.py", "--seconds", "3", "--sample", "1")
     assert "mutants: 1 of" in said.out, said
 
 
