@@ -325,9 +325,11 @@ def not_negative(world):
     return world["b"].value >= 0
 """
 BUILT_IN = [name for name, make in POLICIES.items() if make.__module__.startswith("happysim.")]
+# Induction finds no runs from the initial state.
+FINDERS = [name for name in BUILT_IN if name != "induction"]
 
 
-@pytest.mark.parametrize("strategy", sized(["guided"], BUILT_IN))
+@pytest.mark.parametrize("strategy", sized(["guided"], FINDERS))
 def test_choices_are_found_saved_and_replayed(strategy, tmp_path, monkeypatch, capsys) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("sys.dont_write_bytecode", True)  # The file changes within one second.
