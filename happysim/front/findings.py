@@ -67,6 +67,7 @@ class Entry:
         is_known: Whether a trace of its kind, saved before the check, still fails.
         trace: Its shortest trace.
         steps: The length of that.
+        reason: The message of its violation.
         is_own: Whether `Findings` has saved that trace, and so may replace it.
     """
 
@@ -77,6 +78,7 @@ class Entry:
     is_known: bool = False
     trace: Path | None = None
     steps: int | None = None
+    reason: str = ""
     is_own: bool = False
 
     @property
@@ -86,8 +88,11 @@ class Entry:
 
     @property
     def text(self) -> str:
-        """The first line of its first description."""
-        return self.findings[0].text.partition("\n")[0]
+        """The first line of its description. That of a violation is the one that its trace has."""
+        first = self.findings[0]
+        is_violation = first.outcome is JobOutcome.FOUND
+        text = self.reason if is_violation and self.reason else first.text
+        return text.partition("\n")[0]
 
     @property
     def lacks_message(self) -> bool:
@@ -99,6 +104,7 @@ class Entry:
 class _SavedTrace(NamedTuple):
     path: Path
     steps: int
+    reason: str
 
 
 @dataclass
@@ -174,7 +180,7 @@ class Findings:
             return
         verdict = verdict_of(replayed)
         assert isinstance(verdict, Broken)
-        saved = _SavedTrace(path, len(verdict.schedule))
+        saved = _SavedTrace(path, len(verdict.schedule), verdict.reason)
         failed = verdict.of if verdict.of.sort is Sort.NO_RAISE else prop
         key = _key_of(group, failed, kind_of_verdict(verdict))
         if is_hang(verdict.reason):
@@ -220,7 +226,8 @@ class Findings:
             command = source.repeat(finding.job) if finding.job else ""
             self.entries[key] = entry = Entry(name, scenario, command)
             if key in self._known:
-                entry.is_known, (entry.trace, entry.steps) = True, self._known[key]
+                entry.is_known = True
+                entry.trace, entry.steps, entry.reason = self._known[key]
         entry = self.entries[key]
         if finding not in entry.findings:
             entry.findings.append(finding)
@@ -234,6 +241,7 @@ class Findings:
         if entry.is_own and entry.trace not in (None, shown.trace):
             entry.trace.unlink(missing_ok=True)
         entry.trace, entry.steps, entry.is_own = shown.trace, steps, is_own
+        entry.reason = shown.verdict.reason
 
     def _show(self, entry: Entry, finding: Finding, source: Source, seconds: float | None) -> None:
         """Shrink and save the run of `finding`. Draw it, unless `entry` has been drawn before."""

@@ -62,6 +62,14 @@ def night(project, *options, verdict=TWO_BUGS, hook="pass", seed="1"):
     return said, json.loads(said.out)
 
 
+@pytest.mark.usefixtures("one_job_here")
+def test_a_finding_is_described_by_the_message_of_its_trace(project):
+    path = project.root / "summary.md"
+    for seed in "12":
+        night(project, "--markdown", path.name, verdict='a < 2 or f"b is at {b}"', seed=seed)
+        assert "b is at 0" in path.read_text()
+
+
 def test_each_kind_gets_its_shortest_trace_and_is_known_until_it_is_fixed(project):
     said, first = night(project, "--new-only", "--markdown", "summary.md")
     assert said.code == 1
