@@ -53,10 +53,18 @@ def raise_as_property_error(prop: Judged, error: BaseException) -> NoReturn:
         raise PropertyError(f"property {prop.name}: {error}", of=prop) from error
     detail = f": {error}" if str(error) else ""
     raise PropertyError(
-        f"property {prop.name} raised {type(error).__name__}{detail}; a property returns True, "
-        "False or a message that says what is wrong",
-        of=prop,
+        f"property {prop.name} raised {type(error).__name__}{detail}; {_advice_on(error)}", of=prop
     ) from error
+
+
+def _advice_on(error: BaseException) -> str:
+    is_of_none = isinstance(error, AttributeError) and error.name and error.obj is None
+    if is_of_none:
+        return (
+            "if that is a node's `impl`, it is None until it has started and while it is down, so "
+            "test `node.is_up` first"
+        )
+    return "a property returns True, False or a message that says what is wrong"
 
 
 def invalid_answer_error(prop: Judged, answer: object) -> PropertyError:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from happysim import check
+from happysim import PropertyError, always, check
 from happysim.errors import HappysimError
 from happysim.front.reporting.errors_as_text import error_as_text, short_path
 from tests.support.project import Project
@@ -80,3 +80,11 @@ def test_a_path_is_shown_as_short_as_it_can_be(
     assert short_path(tmp_path / "a" / "b.py") == "a/b.py"
     assert short_path(tmp_path.parent / "b.py") == str(tmp_path.parent / "b.py")
     assert short_path(Path("a/b.py")) == "a/b.py"
+
+
+def test_an_attribute_of_none_gets_advice_on_nodes_that_are_not_up() -> None:
+    prop = always(lambda: None)(lambda world: world.role)
+    with pytest.raises(PropertyError, match="until it has started and while it is down"):
+        prop.ask(prop.function, None)
+    with pytest.raises(PropertyError, match="a property returns True, False or a message"):
+        prop.ask(prop.function, 7)
