@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import enum
 import re
+import sys
 from dataclasses import dataclass, field
 from functools import cached_property
-from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 from happysim.model.crash_point import PATTERN, CrashPoint
@@ -263,7 +263,7 @@ def _split(text: str, mark: re.Pattern[str]) -> tuple[str, str]:
 if not TYPE_CHECKING:  # A type checker would accept any name from this module.
 
     def __getattr__(name: str) -> object:
-        """Keep the fault budgets importable from here. Their own module imports this one."""
+        """Forward the public names that earlier versions defined here to the top level."""
         if name not in ("Faults", "unlimited"):
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        return getattr(import_module("happysim.model.faults"), name)
+        return getattr(sys.modules["happysim"], name)

@@ -117,7 +117,9 @@ class Case:
     def search(self, *properties: Property, **options: Any) -> Report:
         scenario = properties[0].scenario if properties else self.scenario
         given = {"within": self.within, "assuming": self.assuming, "by": state_sets()}
-        return explore(scenario, *properties, beyond_bound=False, **given | options)
+        # With `past_exceptions`, an exception would end a search, and only a small one follow it.
+        alone = {"beyond_bound": False, "past_exceptions": False}
+        return explore(scenario, *properties, **alone | given | options)
 
     def by_bfs(self, *properties: Property, **options: Any) -> Report:
         within = options.pop("within", self.within)

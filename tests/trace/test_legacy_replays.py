@@ -25,6 +25,7 @@ def replayed(missing=0, exact=False, broken=False):
         ("with_old_pace", replayed(1), replayed(2, broken=True), False),
         ("with_old_pace", replayed(1), replayed(1, broken=True), True),
         ("with_old_pace", replayed(1), replayed(1), False),
+        ("with_old_names", replayed(1), replayed(exact=True), True),
         ("by_hash", replayed(2), replayed(1), False),
         ("by_hash", replayed(2), replayed(exact=True), True),
         ("with_old_clocks", replayed(), replayed(exact=True), True),
@@ -34,7 +35,7 @@ def replayed(missing=0, exact=False, broken=False):
 )
 def test_the_closer_replay_wins(rule, today, older, is_preferred, monkeypatch):
     monkeypatch.setattr(legacy_replays, "holds_snapshots", lambda run: False)
-    for name in ("with_old_pace", "by_hash", "with_old_clocks"):
+    for name in ("with_old_names", "with_old_pace", "by_hash", "with_old_clocks"):
         monkeypatch.setattr(legacy_replays, name, lambda prop, trace: None)
     monkeypatch.setattr(legacy_replays, rule, lambda prop, trace: "the older property")
     best = legacy_replays.follow_under_best_rules(

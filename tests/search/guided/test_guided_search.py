@@ -103,6 +103,7 @@ def test_a_search_is_saturated_if_half_of_its_runs_saw_nothing_new(runs, quiet_r
     search = search_of()
     search.tally = Tally(runs=runs, quiet_runs=quiet_runs)
     saturated = f"no new kind of state in the last {quiet_runs:,} guided runs"
+    saturated = saturated.replace(" 1 guided runs", " 1 guided run")
     assert search.outlook == (saturated if is_saturated else "new states were still turning up")
 
 
