@@ -329,7 +329,7 @@ WRONG = {
     "no bounds": ("realise a.trace --drift 1", r"a\.trace: cannot be read as a trace"),
     "a folder as a trace": ("show .", r"\.: cannot be read as a trace: it is a folder; name one"),
     "not a trace": ("shrink p.py", r"p\.py, line 1: not a trace: it should begin with `happysim"),
-    "two traces": ("shrink a.trace b.trace", r"unrecognized arguments: b\.trace"),
+    "two traces": ("shrink a.trace b.trace", r"shrink takes one trace"),
 }  # fmt: skip
 
 
