@@ -86,7 +86,8 @@ class Simulation(RunChecks):
     - A run that takes steps forever while no time passes ends with an error.
 
     Args:
-        world: The initial state.
+        world: The initial state. If it is in mid-run, its pending timers start again. Without a
+            `Timing`, each gets the delay that it was last set with while the world was built.
         seed: Seeds all random draws. Each link, node and fault has its own stream.
         properties: The properties to check; the run stops at the first violation. `always`,
             `step_always`, `reachable` and monitors are checked after every step. `linearizable`,
@@ -195,7 +196,7 @@ class Simulation(RunChecks):
         return self.broken is not None or not self.event_queue.queue
 
     def __bool__(self) -> bool:
-        """True, but an assertion raises `TypeError` if a property is violated."""
+        """Always True, except that `assert run` raises `TypeError` if a property is violated."""
         if self.broken is None:
             return True
         problem = f"{self.broken[0].name} is violated; test `run.broken is None`, not the run"
@@ -235,7 +236,7 @@ class Simulation(RunChecks):
             self._run_to(until)
             return self.broken is None
         limit = self.now + _duration(within, "run_until(within=...)")
-        with rare_collection(_GC_THRESHOLD):
+        with rare_collection(_GC_THRESHOLD), no_collection(self.initial_world.tables.has_programs):
             while not wanted(self.world):
                 due = self.event_queue.next_at
                 if self.broken is not None or due is None or due > limit:
@@ -244,7 +245,7 @@ class Simulation(RunChecks):
         return True
 
     def step(self) -> bool:
-        """Process the next event. Return False if there is none, or a property is violated."""
+        """Process the next event. Return False if there is none, or after an earlier violation."""
         if self.broken is not None or not self._sandbox.run(self.event_queue.step):
             return False
         self._update_broken()
@@ -255,7 +256,8 @@ class Simulation(RunChecks):
         """Process the events up to the time `limit` in nanoseconds, or to the first violation."""
         if self.broken is None:
             tables = self.initial_world.tables
-            # Programs need virtual locks, and a garbage collection would run their finalizers.
+            # Patching the locks of programs once is faster than doing so for each of their steps.
+            # A garbage collection would run their finalizers.
             locks = tables.programs.patching_locks() if tables.programs else nullcontext()
             with rare_collection(_GC_THRESHOLD), no_collection(tables.has_programs), locks:
                 self._sandbox.run(self.event_queue.run_until, limit)

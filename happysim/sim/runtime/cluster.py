@@ -10,6 +10,7 @@ from happysim.content.freeze import thaw
 from happysim.content.prng import Random
 from happysim.content.random_streams import floats
 from happysim.errors import ScenarioError
+from happysim.model.host_arguments import DEFAULT_RANGE
 from happysim.model.link import Link
 from happysim.model.site import Site
 from happysim.sim.runtime.client import LiveClient
@@ -24,6 +25,7 @@ from happysim.step.local_step import NEW
 from happysim.step.process import NodeProcess
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.client_history.history import History
+from happysim.worlds.schedule_steps import schedule_start
 from happysim.worlds.world import World
 
 Process = LiveNode | LiveClient
@@ -149,11 +151,16 @@ class Cluster:
         if isinstance(live, LiveNode):
             if state.status == NEW:
                 self._plan_start(live)
-            for name in state.timers:
-                low, high = map(ns_of, live.process.site.delays.get(name, (1.0, 1.0)))
+            for name, seconds in self._initial_timers.get(live.name, {}).items():
+                low, high = map(ns_of, seconds or DEFAULT_RANGE)
                 low, high = self.declared.drawn_delay_ns(name, low, high)
                 live.timers.resume(name, low, high - low)
             live.resume_actions()
+
+    @cached_property
+    def _initial_timers(self) -> dict[str, dict[str, tuple[float, float] | None]]:
+        """By node: the timers that are pending in the initial world, with their delays if known."""
+        return schedule_start(self.initial_world).timers
 
     # -- lookup ----------------------------------------------------------------------------------
 
