@@ -122,7 +122,7 @@ def _reports_on(properties: list[Property], options: Mapping[str, Any]) -> dict[
     budget = PolicyOptions(None, {}, budget=limits.pop("budget", None)).default_budget
     queue = []
     for scenario, group, policy in group_by_policy(properties, lambda own: by or own):
-        recording, home = replace(scenario, errors={}), sys.modules.get(group[0].module)
+        recording, home = scenario.collecting_errors(), sys.modules.get(group[0].module)
         queue.append(QueuedSearch(Search(recording, group, policy, limits, home, budget=budget)))
     with closing(Runner(Observer())) as runner:
         runner.run(queue)

@@ -6,12 +6,19 @@ and queues each state that is new.
 Three integers describe a state:
 
 - `key` is the state itself: all its numbers, packed into one.
-- `local_key` leaves out the messages and the fault state. Results of properties are cached by it.
+- `local_key` has only the local states of all processes, and the history. Most properties read
+  nothing else, so their results are cached by it.
 - `index` is its position in the order of visits.
 
-A `Model` supplies the steps, a `Checker` evaluates the properties, a `Plan` has the limits, and an
-`Exploration` is the result; `contract.py` declares them. Packing, caching, symmetry reduction and
-the depth limit are in `packed/`, and this file can be read without them.
+A `Model` supplies the steps, and a `Checker` evaluates the properties and keeps their violations. A
+`Plan` has the limits and an `Exploration` the counts; both say "worlds" for states. `contract.py`
+declares all four.
+
+Three helpers from `packed/` make it fast:
+
+- `Packing` turns the numbers of a state into its key, and back.
+- `CachedChecks` calls the checker, unless it knows the answer.
+- `Steps` lists the successors of a key, up to the plan's limit on the depth.
 """
 
 from __future__ import annotations
@@ -70,7 +77,8 @@ class ReferenceSearch:
             key, local_key = self.packing.initial_keys(model, numbers, plan.histories)
             if key not in self.seen:
                 self.visit(key, local_key, _NO_PARENT, depth=1)
-        self.steps = steps_within_depth(model, self)
+        # It shares the attributes above, and must see the initial states in the queue.
+        self.successors = steps_within_depth(model, self)
 
     def advance(self, expanded: int | None = None) -> Exploration:
         """Search until `expanded` states in all are expanded, or by default to the end."""
@@ -93,29 +101,36 @@ class ReferenceSearch:
 
     def expand(self, key: int, local_key: int, index: int, depth: int) -> None:
         """Take every enabled step from the state `key`."""
-        # For speed, `leaving` counts and omits the steps for which there is nothing else to do.
-        steps = self.steps.leaving(key, local_key, index, depth)
+        # For speed, `leaving` omits steps to visited states that need no check, and counts them.
+        steps = self.successors.leaving(key, local_key, index, depth)
         for next_key, next_local_key, has_step_properties in steps:
-            if next_key in self.seen or self.visit(next_key, next_local_key, index, depth + 1):
+            is_visited = next_key in self.seen
+            if not is_visited:
+                is_visited = self.visit(next_key, next_local_key, index, depth + 1)
+            if is_visited:
                 self.found.steps += 1
-            elif self.found.stopped is not None:  # Its target is left out because the search ends.
-                continue
-            # The step is checked even if its target is excluded, because it starts in a real run.
-            if has_step_properties:
+
+            # A step that leaves the state constraint is still checked, because it starts inside.
+            # A step whose target is left out because the search has stopped is not.
+            if has_step_properties and (is_visited or self.found.stopped is None):
                 self.checks.check_step(index, key, local_key, next_key, next_local_key)
+
         # A state is quiescent if only faults are enabled in it.
-        if self.checker.judges_quiescence and self.steps.is_quiescent(key, index):
+        if self.checker.judges_quiescence and self.successors.is_quiescent(key, index):
             self.checks.check_quiescent(index, key)
 
     def visit(self, key: int, local_key: int, parent: int, depth: int) -> bool:
-        """Check and queue the new state `key`. Return False if it is excluded from the search."""
+        """Check and queue the new state `key`. Return False if it is left out instead."""
         index = len(self.keys)
+        # This checks the state constraint, which is the user's `within=` or `assuming=`, and then
+        # the properties. A violation is kept under `index`, and counts only if the state is stored.
         meets_constraint = self.checks.check_state(index, key, local_key)
-        if not meets_constraint:  # The user's `within=` or `assuming=` rejects it.
+        if not meets_constraint:
             return False
         if index == self.plan.worlds:  # The limit on the number of states is reached.
-            self.found.stopped = self.found.stopped or "worlds"
+            self.stop("worlds")
             return False
+
         self.seen.add(key)
         self.keys.append(key)
         self.parents.append(parent)
@@ -123,6 +138,11 @@ class ReferenceSearch:
         if depth > self.found.depth:  # noqa: PLR1730 - `max` is slower
             self.found.depth = depth
         return True
+
+    def stop(self, reason: str) -> None:
+        """End the search for `reason`, unless it has ended for another one."""
+        if self.found.stopped is None:
+            self.found.stopped = reason
 
     def path(self, index: int) -> list[Numbers]:
         """Return the states from an initial state to the one at `index`, both included."""
@@ -138,9 +158,9 @@ class ReferenceSearch:
         self.update_counts()
         plan = self.plan
         if plan.seconds is not None and time.perf_counter() - self.started > plan.seconds:
-            self.found.stopped = "seconds"
+            self.stop("seconds")
         if plan.memory_mib is not None and used_mib() > plan.memory_mib:
-            self.found.stopped = "memory"
+            self.stop("memory")
         if self.progress is not None:
             self.progress(self.found)
 
@@ -148,13 +168,14 @@ class ReferenceSearch:
         """Bring the counts of states in `found` up to date."""
         self.found.worlds = len(self.keys)
         self.found.waiting = len(self.queue)
+        # With symmetry reduction, one stored state stands for several.
         self.found.in_full = count_without_symmetry(self.seen)
 
     def finish(self) -> Exploration:
         """End the search, and return its final counts and its paths."""
-        if self.queue and self.found.stopped is None:
-            self.found.stopped = "interrupt"
-        self.steps.finish()
+        if self.queue:
+            self.stop("interrupt")
+        self.successors.finish()
         self.update_counts()
         return self.found
 

@@ -122,7 +122,7 @@ class Node:
         copy_mutable_defaults(cls)
         if is_program(cls):
             cls.happysim_cached = {}
-        # Each check makes a class for its programs, which mostly inherits all fields.
+        # Each check makes a class for its programs. If that adds no fields, this is needless.
         if not is_program(cls) or annotations_of(cls):
             dataclass(eq=False)(cls)
         _describe_fields(cls)
@@ -162,6 +162,7 @@ class Node:
         return ""
 
     def _answer_host_ping(self, host: Host, sender: str, ping: HostPing) -> None:
+        """Handle a `HostPing`. `handlers.py` registers this method by its name."""
         host.send(sender, HostPong(ping.sequence, ping.origin))
 
 

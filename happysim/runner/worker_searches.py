@@ -64,7 +64,7 @@ class Search:
     def scenario_copy(self) -> Scenario:
         """Return the scenario for one turn. If it records errors, each turn has its own record."""
         scenario = self.scenario
-        return scenario if scenario.errors is None else replace(scenario, errors={})
+        return scenario if scenario.errors is None else scenario.collecting_errors()
 
     @property
     def takes_jobs(self) -> bool:

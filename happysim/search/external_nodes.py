@@ -76,7 +76,7 @@ def errors_traced(
         yield
     except ExternalError as error:
         if scenario.errors is None and "worlds" in vars(scenario):
-            recording = replace(scenario, errors={})
+            recording = scenario.collecting_errors()
             vars(recording)["worlds"] = scenario.worlds
             recording = recording.with_new_tables()
             recording.tables.errors = recording.errors

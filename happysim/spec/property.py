@@ -1,19 +1,22 @@
 """Property: the user's function of a world, with its scenario and its sort, such as `always`.
 
-A search calls `judge` on each state. It returns `GO_ON` (None), or else a string for a *find*: the
-message of a violation, which may be empty, or `GOAL_REACHED` for the sort `reachable`.
+A search looks for a state that violates the property or, if the sort is `reachable`, for one that
+satisfies it. It calls `judge` to learn whether it has found that state. None means "no, go on". A
+string means "yes", and is the verdict's message. That may be empty, so test it with `is not None`.
 
-    the function                     for most sorts      for `reachable`
+    judge                       handles an error in the property itself, and calls
+        ask                     which runs the user's function in a sandbox, and then calls
+            meaning             if that function has returned, or
+            meaning_of_error    if it has raised.
+
+    the user's function              for most sorts      for `reachable`
     -------------------------------  ------------------  ------------------
-    returns True                     GO_ON               GOAL_REACHED
-    returns False                    an empty message    GO_ON
-    returns a message                that message        PropertyError
-    returns None, and has asserts    GO_ON               GOAL_REACHED
-    fails an assertion               its explanation     GO_ON
+    returns True                     go on               found
+    returns False                    found               go on
+    returns a message                found, with it      PropertyError
+    returns None, and has asserts    go on               found
+    fails an assertion               found, explained    go on
     returns or raises anything else  PropertyError       PropertyError
-
-So callers test the result with `is not None`. `ask` calls the function. `meaning` has the rows for
-a return, and `meaning_of_error` those for an exception.
 
 The base class `Traits` tells the engines where and how a property is checked.
 """
@@ -53,8 +56,10 @@ __all__ = ["Property", "PropertyError", "Sort"]
 # What the function of a property returns: True, False, a message, or None if it uses `assert`.
 Answer = bool | str | None
 
+# The results of `judge`, besides a message.
 GO_ON: Final = None
-GOAL_REACHED: Final = ""
+FOUND: Final = ""
+
 _REACHABLE = Sort.REACHABLE  # Looking up an enum member is slow in Python 3.11.
 # Unlike True, it does not survive pickling, so a worker prepares its copy of a property again.
 _THIS_PROCESS = object()
@@ -95,7 +100,7 @@ class Property(Traits):
     pytestmark: list[Any] = field(default_factory=list, repr=False)
     # The options of a liveness property, such as its fairness rules.
     liveness: Liveness = field(default=Liveness(), repr=False)
-    # For a case made by `parametrize`: the property that its file declares.
+    # For a variant, such as a case of `parametrize`: the property that its file declares.
     case_of: Property | None = field(default=None, repr=False)
     # Whether it was collected from a `Suite`, and so is named `suite.invariant[scenario]`.
     is_in_suite: bool = field(default=False, repr=False)
@@ -119,11 +124,15 @@ class Property(Traits):
         try:
             return self.ask(self.function, *worlds)
         except PropertyError as error:
-            # It is raised again, unless the search is being repeated to find a run to that error.
+            # Normally this raises it again. A search that wants a run to that error uses
+            # `Scenario.collecting_errors`, and then gets the error's text as a violation.
             return collect_or_raise(error, worlds[0])
 
     def ask(self, function: Callable[..., Any], *arguments: Any) -> str | None:
-        """For the engine: call `function` in this property's sandbox, and interpret its result."""
+        """For the engine: call `function` in this property's sandbox, and interpret its result.
+
+        It is `self.function`, or another part of the property, such as its `when=` or its monitor.
+        """
         if self._prepared_in is not _THIS_PROCESS:
             self.prepare()
         try:
@@ -136,30 +145,30 @@ class Property(Traits):
         """For the engine: interpret `said`, which the function has returned for `world`."""
         if said is None and self._checks_by_asserting(world):
             said = True  # None of its assertions has failed.
+
         if self.sort is _REACHABLE:
-            if said is True:
-                return GOAL_REACHED
-            if said is False:
-                return GO_ON
-            raise invalid_answer_error(self, said)
+            if not isinstance(said, bool):
+                raise invalid_answer_error(self, said)
+            return FOUND if said else GO_ON
+
         if said is True:
             return GO_ON
-        # `violation` returns its message, except in a long check that has reported it already.
-        if said is False:
-            return violation(self, "")
-        if isinstance(said, str) and said:
-            return violation(self, said)
-        raise invalid_answer_error(self, said)
+        is_message = isinstance(said, str) and said != ""
+        if said is not False and not is_message:
+            raise invalid_answer_error(self, said)
+        # A long check reports each kind of violation once. After that, `violation` says to go on.
+        return violation(self, said if is_message else FOUND)
 
     def meaning_of_error(self, error: BaseException, function: object) -> str | None:
         """For the engine: interpret `error`, which `function` has raised."""
         raise_unless_failed_assertion(self, error, function)
         if self.sort is not _REACHABLE:
             return violation(self, explain(error))
-        if only_asserts(self.function):
-            return GO_ON
-        # This goal also returns a value, so its assertion may be meant as a check. That is unclear.
-        raise ambiguous_goal_error(self, error) from error
+        # A goal is written either with `assert` or with `return`. In one that has both, a failed
+        # assertion could mean "not reached yet" or "a bug", so the user has to choose.
+        if not only_asserts(self.function):
+            raise ambiguous_goal_error(self, error) from error
+        return GO_ON
 
     def blame(self, error: BaseException) -> NoReturn:
         """For the engine: raise `PropertyError` for an `error` in one of its functions."""
@@ -175,10 +184,11 @@ class Property(Traits):
         return self._is_known_to_assert
 
     def prepare(self) -> None:
-        """For the engine: make `type(world["a"])` in the function give the node's own class.
+        """For the engine: do what is needed before the first call, once in each process.
 
-        It would give the class of a read-only view. This is done at the first use in each process,
-        because the function's helpers may be defined after the property.
+        A property sees read-only views of the nodes. This makes `type(world["a"])` in its functions
+        give the node's own class instead. It cannot be done earlier, because their helpers may be
+        defined after the property.
         """
         if self._prepared_in is not _THIS_PROCESS:
             redirect_type_calls([self.function, self.liveness.when, self.liveness.view])

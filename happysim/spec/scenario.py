@@ -215,6 +215,10 @@ class Scenario:
         every = tuple(dict.fromkeys((*self.pasts, *pasts)))
         return self if every == self.pasts else replace(self, pasts=every)
 
+    def collecting_errors(self) -> Scenario:
+        """For the engine: return a scenario in which errors of user code count as violations."""
+        return replace(self, errors={})
+
     def with_endless_daemons(self, is_endless: bool) -> Scenario:
         """For the engine: return a scenario whose daemons go on forever, or else stop."""
         if is_endless == self.is_endless:

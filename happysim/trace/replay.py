@@ -9,11 +9,11 @@
 
 The `Effort` says how far stages 2 and 3 go:
 
-    effort   used for              searches                     to remove a doubt
-    -------  --------------------  ---------------------------  -------------------------------
-    MATCH    drawing a saved run   nearby, if the run differs   does nothing
-    NEARBY   a check that follows  nearby                       does nothing
-    FULL     a regression test     nearby, then the scenario    searches more; tries hash seeds
+    effort   used for                      searches                    to remove a doubt
+    -------  ----------------------------  --------------------------  ------------------------
+    MATCH    drawing a saved run           nearby, if the run differs  nothing
+    NEARBY   a replay before a full check  nearby                      nothing
+    FULL     a regression test             nearby, then the scenario   more search; hash seeds
 
 The result is a `Replayed`. It is `broken` if any stage has found a violation, and `exact` if
 every saved step was taken and has led to the recorded state.
@@ -56,26 +56,20 @@ def replay(
     searched once. A run that leads to an error of a handler, or of the property, is a violation.
     `announce` gets a line before other hash seeds are tried, which is slow.
 
-    Raises `TraceError` as `resolve` does, if the scenario lacks the trace's initial state, and if
-    the trace names something that no longer exists and no violation is found.
+    Raises `TraceError` if the trace's property, scenario or initial state no longer exists. It also
+    does if a step names something that no longer exists, and no violation is found.
     """
     shared = shared or SharedSearch(root)
     # Intercept clocks and I/O for the sandbox, and end the processes of external nodes afterwards.
     with patched(), children_stopped():
         prop = saved_property(trace, root)
         try:
-            # If the run differs, this tries the rules of earlier releases of happysim too.
-            followed = follow_under_best_rules(trace, prop, _follow_and_compare)
-            replayed = _search_for_bug(followed, effort, shared)
+            replayed = _follow_and_search(trace, prop, effort, shared)
         except (ProtocolError, PropertyError) as error:
-            # The user's code misuses happysim, or the property raises. A run to that error helps
-            # more than its traceback, so start again and let it count as a violation.
-            if prop.sort is Sort.REACHABLE:  # Such a trace shows a success, and has no violations.
+            if not _counts_as_violation(error, prop):
                 raise
-            if isinstance(error, NoClock):  # The run is untimed, so the code is not at fault.
-                raise
-            followed = _follow_and_compare(trace, _with_errors_as_violations(prop))
-            replayed = _search_for_bug(followed, effort, shared)
+            # A run to that error helps more than its traceback, so start again and find one.
+            replayed = _follow_and_search(trace, _with_errors_as_violations(prop), effort, shared)
 
     # The last doubt needs new processes: the bug may show only under another PYTHONHASHSEED.
     if effort is Effort.FULL:
@@ -83,8 +77,32 @@ def replay(
     return replayed
 
 
-def _follow_and_compare(trace: Trace, prop: Property) -> Replayed:
-    """Stage 1: take the steps of `trace`, and compare each state with the recorded one."""
+def _follow_and_search(
+    trace: Trace, prop: Property, effort: Effort, shared: SharedSearch
+) -> Replayed:
+    """Go through the three stages."""
+    # 1. This calls `_follow` once, or several times for a trace from an earlier release.
+    before_search = follow_under_best_rules(trace, prop, _follow)
+
+    # 2. The search does nothing if the run still fails.
+    search = BugSearch(
+        before_search.trace,
+        before_search.prop,
+        before_search.run,
+        before_search.exact,
+        effort,
+        shared,
+    )
+    after_search = before_search.with_search(search.result())
+    if after_search.broken:
+        return after_search
+
+    # 3. It may replace that search by a larger one, so it needs both results.
+    return questioned_pass(before_search, after_search, search, effort)
+
+
+def _follow(trace: Trace, prop: Property) -> Replayed:
+    """Take the steps of `trace`, and compare each state with the recorded one."""
     prop.scenario.renew()  # Discard its cached steps.
     start = start_of(trace, prop)
     run = take_saved_steps(trace, prop, start)
@@ -100,16 +118,13 @@ def _follow_and_compare(trace: Trace, prop: Property) -> Replayed:
     )
 
 
-def _search_for_bug(followed: Replayed, effort: Effort, shared: SharedSearch) -> Replayed:
-    """Stages 2 and 3: return `followed` with what a search for its bug has found."""
-    search = BugSearch(followed.trace, followed.prop, followed.run, followed.exact, effort, shared)
-    replayed = followed.with_search(search.result())  # It searches only if the run has passed.
-    if replayed.broken:
-        return replayed
-    return questioned_pass(followed, replayed, search, effort)
+def _counts_as_violation(error: ProtocolError | PropertyError, prop: Property) -> bool:
+    """Return whether a run to `error`, in a handler or in `prop`, is a counterexample."""
+    if prop.sort is Sort.REACHABLE:  # Its trace shows a success, and has no violations.
+        return False
+    return not isinstance(error, NoClock)  # The run is untimed, so the code is not at fault.
 
 
 def _with_errors_as_violations(prop: Property) -> Property:
-    """Return a copy of `prop` whose scenario collects errors in a dict, instead of raising them."""
-    collecting = replace(prop.scenario, errors={})
-    return replace(prop, scenario=collecting, case_of=prop)  # Reports still name the original.
+    """Return a variant of `prop` that such an error violates. Reports still name the original."""
+    return replace(prop, scenario=prop.scenario.collecting_errors(), case_of=prop)

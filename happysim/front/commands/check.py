@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 from contextlib import closing
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -168,7 +167,7 @@ def _check(options: argparse.Namespace, console: Console) -> int:
     for number, (scenario, group, policy) in enumerate(groups):
         path = homes[group[0]]
         search = Search(
-            replace(scenario, errors={}),
+            scenario.collecting_errors(),
             group,
             policy,
             limits,

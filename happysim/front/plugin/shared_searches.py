@@ -416,7 +416,7 @@ class SharedSearches(Observer):
         options |= self._options
         items = [self.items[each] for each in properties]
         search = Search(
-            replace(scenario, errors={}),
+            scenario.collecting_errors(),
             properties,
             policy,
             options,

@@ -83,7 +83,7 @@ class ExplorerModel:
         scenario, properties, self.start, path, verdict = subject
         # With `errors`, a bug in a handler or a property is shown at the step that hits it.
         pasts = (past for prop in properties for past in prop.scenario.pasts)
-        self.scenario = replace(scenario.keeping(pasts), errors={})
+        self.scenario = scenario.keeping(pasts).collecting_errors()
         self.properties = {prop.name: prop for prop in properties}
         self.folder, self.seconds, self._hosted = folder, seconds, hosted
         # A path alone does not show that a goal stayed unmet, so the verdicts are kept.

@@ -1,20 +1,17 @@
-"""`shrink`: minimizes a counterexample, by calling each shrinking algorithm that applies to it.
+"""`shrink`: minimizes a counterexample.
 
-A simulated run that depends on its times, a run under a `Timing` and a lasso (a run that ends in a
-cycle) each have a shrinker of their own. Any other run goes through the stages of `shrink_untimed`:
+A schedule determines its run. So each shrinker edits the schedule, replays it, and keeps the edit
+if the property is still violated. The edits that are valid depend on the kind of run, and `shrink`
+chooses the shrinker for that kind. The usual one is `shrink_untimed`, at the end of this file.
 
-1. `programs.py` simplifies a random run of programs.
-2. `delta_debugger.py` deletes steps, until none can be deleted alone. The run is then `minimal`.
-3. `shortest.py` searches exhaustively for a shorter run. If that search ends, it is `shortest`.
-4. If it does not end, `local_search.py` tries larger changes.
-5. The delta debugger reorders the steps, so that they are easier to read.
-
-Each result is validated. If it is not a counterexample, an earlier one is returned.
+`first_valid` then replays each result independently. If a shrinker has a bug and its result is not
+a counterexample, an earlier one is returned.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from enum import Enum, auto
 
 from happysim.model.choice import Choice, Kind
 from happysim.model.external_control import children_stopped
@@ -30,6 +27,16 @@ from happysim.spec.verdict import Broken, Verdict
 from happysim.worlds.timed_world import TimedWorld
 
 _Progress = Callable[[tuple[Choice, ...]], None]
+
+
+class _RunKind(Enum):
+    """The kinds of run that the docstring of `shrink` lists, and the one that it rejects."""
+
+    UNTIMED = auto()
+    LASSO = auto()
+    UNDER_TIMING = auto()
+    SIMULATED = auto()
+    MISSED_DEADLINE = auto()
 
 
 @survives_memory_error
@@ -50,21 +57,16 @@ def shrink(
     The result has the fewest faults that were found, and then the fewest steps. How it is found
     depends on the kind of run:
 
-    1. A simulated run that depends on its times or on a program's random draws goes to
-       `shrink_in_time`, and keeps them. Any other simulated run loses its times, and is of kind 4.
-    2. A run under a `Timing` stays one that the timing allows, with exact clocks and quick messages
-       if the violation permits. It is not proved minimal.
-    3. A lasso loses steps of its stem and of its cycle, and stays fair. It gets the local search of
-       kind 4, but is not proved shortest, and `progress` is not called.
-    4. Any other run loses steps, and an exhaustive search looks for a shorter one. If that does not
-       end, a local search removes needless elections, clients and reconfigurations.
-
-    Note:
-        Among runs of equal length, up to 40 steps, it prefers the one with the fewest delayed
-        messages: those that are in flight while a timer fires or a later message overtakes them.
-        If `broken` is `shortest`, it is only reordered, and only if it has at most 200 steps.
-        The local search skips programs, external nodes and handlers that read clocks. A random run
-        of programs first loses needless faults, clients, calls and idle periods.
+    - An *untimed* run is the usual kind. It loses steps, and an exhaustive search looks for a
+      shorter one. If that does not end, a local search tries larger changes, such as leaving out a
+      whole round of a protocol.
+    - A *lasso*, which is a run that ends in a cycle, loses steps of its stem and of its cycle, and
+      stays fair. It gets the local search too, but is not proved shortest, and `progress` is not
+      called.
+    - A run *under a `Timing`* stays one that the timing allows, with exact clocks and quick
+      messages if the violation permits. It is not proved minimal.
+    - A *simulated* run goes to `shrink_in_time` if it depends on its times or on a program's random
+      draws. Otherwise it loses its times, and is untimed.
 
     Args:
         broken: The verdict to shrink.
@@ -82,8 +84,16 @@ def shrink(
         quick: End each costly pass soon after its last gain, as `happysim check` and pytest do.
 
     Raises:
-        ValueError: If the verdict is not `Broken` or has no schedule, if it is a missed deadline
-            of a liveness property, or if the schedule no longer violates the property.
+        ValueError: If the verdict is not `Broken` or has no schedule, or if the schedule no longer
+            violates the property. Also if it is a missed deadline of a liveness property, and
+            would lose its times; use `shrink_in_time` for that.
+
+    Note:
+        Among runs of equal length, up to 40 steps, it prefers the one with the fewest delayed
+        messages: those that are in flight while a timer fires or a later message overtakes them.
+        If `broken` is `shortest`, it is only reordered, and only if it has at most 200 steps.
+        The local search skips programs, external nodes and handlers that read clocks. A random run
+        of programs first loses needless faults, clients, calls and idle periods.
     """
     if not isinstance(broken, Broken):
         raise ValueError(f"{broken!r} is not broken, so there is nothing to shrink")
@@ -93,39 +103,57 @@ def shrink(
             "schedule to shrink"
         )
     deadline = Deadline(seconds, quick)
-    if _needs_simulation(broken):
-        from happysim.trace.timed.shrink import shrink_in_time  # noqa: PLC0415 - it imports this
+    match _kind_of(broken):
+        case _RunKind.UNTIMED:
+            return shrink_untimed(broken, deadline, prove_worlds, effort_max, progress, prove_by)
+        case _RunKind.LASSO:
+            searches_locally = prove_worlds > 0
+            shrunk = shrink_lasso(broken, effort_max, deadline, searches_locally)
+            return deadline.noted(first_valid(shrunk, broken))
+        case _RunKind.UNDER_TIMING:
+            shrunk = _shrink_timed(broken, progress, effort_max, deadline)
+            return deadline.noted(first_valid(shrunk, broken))
+        case _RunKind.SIMULATED:
+            from happysim.trace.timed.shrink import shrink_in_time  # noqa: PLC0415 - it imports us
 
-        return shrink_in_time(broken, progress=progress, seconds=seconds, quick=quick)
-    if is_under_timing(broken):
-        shrunk = _shrink_timed(broken, progress, effort_max, deadline)
-        return deadline.noted(first_valid(shrunk, broken))
-    if broken.cycle is not None:
-        searches_locally = prove_worlds > 0
-        shrunk = shrink_lasso(broken, effort_max, deadline, searches_locally)
-        return deadline.noted(first_valid(shrunk, broken))
-    if broken.of.sort is Sort.EVENTUALLY:
-        raise ValueError(
-            f"{broken.of.name} is a liveness property that missed its deadline; a shorter untimed "
-            "run would not show that, so there is nothing to shrink"
-        )
-    return shrink_untimed(broken, deadline, prove_worlds, effort_max, progress, prove_by)
+            return shrink_in_time(broken, progress=progress, seconds=seconds, quick=quick)
+        case _RunKind.MISSED_DEADLINE:
+            raise ValueError(
+                f"{broken.of.name} is a liveness property that missed its deadline; a shorter "
+                "untimed run would not show that, so there is nothing to shrink"
+            )
 
 
-def _needs_simulation(broken: Broken) -> bool:
-    """Return whether `broken` is a simulated run whose violation depends on its times or draws."""
-    scenario = broken.of.scenario
-    schedule = broken.schedule
+def _kind_of(broken: Broken) -> _RunKind:
+    """Return the kind of the run of `broken`."""
     # The scenario of a simulated run is `loose`, and each of its steps has a time.
-    if not (scenario.loose and schedule and schedule[0].at is not None):
-        return False
-    if scenario.tables.declared.timing is not None:
-        return True
-    # Only a simulation can fail by waiting, or replay a program's random draws.
-    if schedule[-1].kind is Kind.WAIT or any(choice.drawing for choice in schedule):
-        return True
-    if broken.of.sort is Sort.EVENTUALLY:  # A missed deadline is not shrunk; `shrink` says so.
-        return False
+    schedule = broken.schedule
+    is_simulated = broken.of.scenario.loose and schedule and schedule[0].at is not None
+    if is_simulated and _replays_only_in_time(broken):
+        return _RunKind.SIMULATED
+    has_deadline = broken.of.sort is Sort.EVENTUALLY
+    if is_simulated and not has_deadline and _has_read_the_time(broken):
+        return _RunKind.SIMULATED
+
+    if is_under_timing(broken):
+        return _RunKind.UNDER_TIMING
+    if broken.cycle is not None:
+        return _RunKind.LASSO
+    if has_deadline:
+        return _RunKind.MISSED_DEADLINE
+    return _RunKind.UNTIMED
+
+
+def _replays_only_in_time(broken: Broken) -> bool:
+    """Return whether the simulated run of `broken` needs something that an untimed one lacks."""
+    has_timing = broken.of.scenario.tables.declared.timing is not None
+    fails_by_waiting = broken.schedule[-1].kind is Kind.WAIT
+    has_random_draws = any(choice.drawing for choice in broken.schedule)
+    return has_timing or fails_by_waiting or has_random_draws
+
+
+def _has_read_the_time(broken: Broken) -> bool:
+    """Return whether the property of `broken` has read the time in some state of its run."""
     worlds = run_of(broken).worlds
     return any(isinstance(world, TimedWorld) and world.is_time_read for world in worlds)
 
@@ -151,14 +179,18 @@ def shrink_untimed(
     prove_by: Policy | None = None,
 ) -> Broken:
     """Shrink the counterexample `broken` to a safety property, ignoring time; see `shrink`."""
-    shrinker = UntimedShrinker(broken, deadline, effort_max, progress)
+    shrinker = UntimedShrinker(broken, deadline, effort_max, progress)  # It keeps the best run.
     shrinker.simplify_programs()
+    # Delete steps until none can be deleted alone. The run is then `minimal`.
     after_deleting = shrinker.delete_steps()
+    # Look at all shorter runs. If that search ends, the run is `shortest`.
     shrinker.search_exhaustively(prove_worlds, prove_by)
     if prove_worlds > 0:
         shrinker.search_locally()
+    # This changes no length. It only makes the run easier to read.
     reordered = shrinker.reorder_steps()
 
+    # The best result first, then that of the simplest stage, and last the run as it was.
     valid = first_valid(reordered, after_deleting, broken)
     valid = deadline.noted(valid)  # A note says if the time ran out.
     return with_timer_note(valid)  # Another says if the timers' declared delays rule the run out.
