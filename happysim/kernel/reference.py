@@ -17,8 +17,10 @@ declares all four.
 Three helpers from `packed/` make it fast:
 
 - `Packing` turns the numbers of a state into its key, and back.
-- `CachedChecks` calls the checker, unless it knows the answer.
-- `Steps` lists the successors of a key, up to the plan's limit on the depth.
+- `CachedChecks` calls the checker, unless it knows the answer. It stops the search once every
+  property is decided.
+- `Steps` lists the successors of a key, up to the plan's limit on the depth. It counts the steps
+  that it omits. Only for a depth-first search with such a limit does it also queue states again.
 """
 
 from __future__ import annotations
@@ -60,7 +62,6 @@ class ReferenceSearch:
         self.progress = progress
         self.found = Exploration(path=self.path)
         self.packing = Packing(starts[0])
-        # It stops the search once every property is decided.
         self.checks = CachedChecks(checker, plan, self.packing, self.found)
 
         # The keys of the visited states.
@@ -68,7 +69,8 @@ class ReferenceSearch:
         # By index: the key of each visited state, and the index of the state that led to it.
         self.keys: list[int] = []
         self.parents: MutableSequence[int] = array("q")
-        # The (key, local_key, index, depth) of each state that waits to be expanded.
+        # The (key, local_key, index, depth) of each state that waits to be expanded. A depth counts
+        # the states of a path, so that of an initial state is 1.
         self.queue: deque[tuple[int, int, int, int]] = deque()
 
         self.started = time.perf_counter()
@@ -77,7 +79,7 @@ class ReferenceSearch:
             key, local_key = self.packing.initial_keys(model, numbers, plan.histories)
             if key not in self.seen:
                 self.visit(key, local_key, _NO_PARENT, depth=1)
-        # It shares the attributes above, and must see the initial states in the queue.
+        # This comes last, because `Steps` reads the initial states from the queue.
         self.successors = steps_within_depth(model, self)
 
     def advance(self, expanded: int | None = None) -> Exploration:
@@ -104,15 +106,17 @@ class ReferenceSearch:
         # For speed, `leaving` omits steps to visited states that need no check, and counts them.
         steps = self.successors.leaving(key, local_key, index, depth)
         for next_key, next_local_key, has_step_properties in steps:
-            is_visited = next_key in self.seen
-            if not is_visited:
-                is_visited = self.visit(next_key, next_local_key, index, depth + 1)
-            if is_visited:
-                self.found.steps += 1
+            if next_key in self.seen:
+                target_is_stored = True
+            else:
+                target_is_stored = self.visit(next_key, next_local_key, index, depth + 1)
 
-            # A step that leaves the state constraint is still checked, because it starts inside.
-            # A step whose target is left out because the search has stopped is not.
-            if has_step_properties and (is_visited or self.found.stopped is None):
+            if target_is_stored:
+                self.found.steps += 1
+            elif self.found.stopped is not None:
+                continue  # The search is ending, and this step is not a part of it.
+            # A step that leaves the state constraint is checked too, because it starts inside.
+            if has_step_properties:
                 self.checks.check_step(index, key, local_key, next_key, next_local_key)
 
         # A state is quiescent if only faults are enabled in it.
@@ -120,14 +124,14 @@ class ReferenceSearch:
             self.checks.check_quiescent(index, key)
 
     def visit(self, key: int, local_key: int, parent: int, depth: int) -> bool:
-        """Check and queue the new state `key`. Return False if it is left out instead."""
+        """Check the new state `key`, then store and queue it. Return whether it was stored."""
         index = len(self.keys)
         # This checks the state constraint, which is the user's `within=` or `assuming=`, and then
-        # the properties. A violation is kept under `index`, and counts only if the state is stored.
+        # the properties. The checker keeps a violation with `index`, to get its path later.
         meets_constraint = self.checks.check_state(index, key, local_key)
         if not meets_constraint:
             return False
-        if index == self.plan.worlds:  # The limit on the number of states is reached.
+        if index == self.plan.worlds:  # There is no room, so the caller ignores its violations.
             self.stop("worlds")
             return False
 

@@ -122,7 +122,7 @@ class Node:
         copy_mutable_defaults(cls)
         if is_program(cls):
             cls.happysim_cached = {}
-        # Each check makes a class for its programs. If that adds no fields, this is needless.
+        # Each check makes a class for its programs, which needs `dataclass` only for new fields.
         if not is_program(cls) or annotations_of(cls):
             dataclass(eq=False)(cls)
         _describe_fields(cls)

@@ -253,7 +253,10 @@ class Simulation(RunChecks):
 
     @patched()
     def _run_to(self, limit: int) -> Simulation:
-        """Process the events up to the time `limit` in nanoseconds, or to the first violation."""
+        """Process the events up to the time `limit` in nanoseconds, or to the first violation.
+
+        It does what many calls of `step` do, but sets up the sandbox's patches only once.
+        """
         if self.broken is None:
             tables = self.initial_world.tables
             # Patching the locks of programs once is faster than doing so for each of their steps.

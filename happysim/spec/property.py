@@ -10,13 +10,15 @@ string means "yes", and is the verdict's message. That may be empty, so test it 
             meaning_of_error    if it has raised.
 
     the user's function              for most sorts      for `reachable`
-    -------------------------------  ------------------  ------------------
+    -------------------------------  ------------------  -------------------------
     returns True                     go on               found
     returns False                    found               go on
-    returns a message                found, with it      PropertyError
+    returns a non-empty message      found, with it      PropertyError
     returns None, and has asserts    go on               found
-    fails an assertion               found, explained    go on
+    fails an assertion               found, explained    go on, if it only asserts
     returns or raises anything else  PropertyError       PropertyError
+
+A long check reports each kind of violation once. After that, `unless_skipped` says to go on.
 
 The base class `Traits` tells the engines where and how a property is checked.
 """
@@ -45,7 +47,7 @@ from happysim.spec.judging.errors import (
 )
 from happysim.spec.judging.sort import Sort
 from happysim.spec.judging.traits import Traits
-from happysim.spec.judging.violations import violation
+from happysim.spec.judging.violations import unless_skipped
 from happysim.spec.liveness.fairness import Fairness, Liveness, Strength
 from happysim.spec.scenario import Scenario, ScenarioLike, scenario_of
 from happysim.worlds.views.nodes_by_name import NodesByName
@@ -61,7 +63,7 @@ GO_ON: Final = None
 FOUND: Final = ""
 
 _REACHABLE = Sort.REACHABLE  # Looking up an enum member is slow in Python 3.11.
-# Unlike True, it does not survive pickling, so a worker prepares its copy of a property again.
+# The token by which `prepare` knows its process. Pickling makes another object of it.
 _THIS_PROCESS = object()
 
 
@@ -131,7 +133,8 @@ class Property(Traits):
     def ask(self, function: Callable[..., Any], *arguments: Any) -> str | None:
         """For the engine: call `function` in this property's sandbox, and interpret its result.
 
-        It is `self.function`, or another part of the property, such as its `when=` or its monitor.
+        It is `self.function`, or another part of the property, such as its monitor. The table
+        applies to each, so for a `when=` the result is None if that condition is true.
         """
         if self._prepared_in is not _THIS_PROCESS:
             self.prepare()
@@ -156,14 +159,13 @@ class Property(Traits):
         is_message = isinstance(said, str) and said != ""
         if said is not False and not is_message:
             raise invalid_answer_error(self, said)
-        # A long check reports each kind of violation once. After that, `violation` says to go on.
-        return violation(self, said if is_message else FOUND)
+        return unless_skipped(self, said if is_message else FOUND)
 
     def meaning_of_error(self, error: BaseException, function: object) -> str | None:
         """For the engine: interpret `error`, which `function` has raised."""
         raise_unless_failed_assertion(self, error, function)
         if self.sort is not _REACHABLE:
-            return violation(self, explain(error))
+            return unless_skipped(self, explain(error))
         # A goal is written either with `assert` or with `return`. In one that has both, a failed
         # assertion could mean "not reached yet" or "a bug", so the user has to choose.
         if not only_asserts(self.function):

@@ -11,8 +11,8 @@ The `Effort` says how far stages 2 and 3 go:
 
     effort   used for                      searches                    to remove a doubt
     -------  ----------------------------  --------------------------  ------------------------
-    MATCH    drawing a saved run           nearby, if the run differs  nothing
-    NEARBY   a replay before a full check  nearby                      nothing
+    MATCH    drawing a saved run           nearby, if the run differs  does nothing
+    NEARBY   a replay before a full check  nearby                      does nothing
     FULL     a regression test             nearby, then the scenario   more search; hash seeds
 
 The result is a `Replayed`. It is `broken` if any stage has found a violation, and `exact` if
@@ -56,8 +56,8 @@ def replay(
     searched once. A run that leads to an error of a handler, or of the property, is a violation.
     `announce` gets a line before other hash seeds are tried, which is slow.
 
-    Raises `TraceError` if the trace's property, scenario or initial state no longer exists. It also
-    does if a step names something that no longer exists, and no violation is found.
+    Raises `TraceError` if the trace's property, scenario or initial state no longer exists, or
+    if a step names something that no longer exists, and no violation is found.
     """
     shared = shared or SharedSearch(root)
     # Intercept clocks and I/O for the sandbox, and end the processes of external nodes afterwards.

@@ -35,8 +35,8 @@ class _RunKind(Enum):
     UNTIMED = auto()
     LASSO = auto()
     UNDER_TIMING = auto()
-    SIMULATED = auto()
-    MISSED_DEADLINE = auto()
+    NEEDS_ITS_TIMES = auto()
+    LATE_GOAL = auto()
 
 
 @survives_memory_error
@@ -57,20 +57,19 @@ def shrink(
     The result has the fewest faults that were found, and then the fewest steps. How it is found
     depends on the kind of run:
 
-    - An *untimed* run is the usual kind. It loses steps, and an exhaustive search looks for a
-      shorter one. If that does not end, a local search tries larger changes, such as leaving out a
+    - An *untimed* run is the usual kind. Steps are deleted, and an exhaustive search looks for a
+      shorter run. If that does not end, a local search tries larger changes, such as leaving out a
       whole round of a protocol.
-    - A *lasso*, which is a run that ends in a cycle, loses steps of its stem and of its cycle, and
-      stays fair. It gets the local search too, but is not proved shortest, and `progress` is not
-      called.
+    - A *lasso* is a run that ends in a cycle. Steps of its stem and of its cycle are deleted, as
+      long as it stays fair. It gets the local search too, but is not proved shortest.
     - A run *under a `Timing`* stays one that the timing allows, with exact clocks and quick
       messages if the violation permits. It is not proved minimal.
-    - A *simulated* run goes to `shrink_in_time` if it depends on its times or on a program's random
-      draws. Otherwise it loses its times, and is untimed.
+    - A simulated run *needs its times* if its violation depends on them, or on a program's random
+      draws. It goes to `shrink_in_time`. Any other simulated run is shrunk as an untimed one.
 
     Args:
         broken: The verdict to shrink.
-        progress: Called with each better schedule.
+        progress: Called with each better schedule, except for a lasso.
         prove_worlds: After shrinking, a breadth-first search of at most this many states looks for
             a shorter counterexample with no more faults. The verdict's `shortest` says whether
             that search was exhaustive. With 0, neither this search nor the local search runs. A
@@ -113,11 +112,11 @@ def shrink(
         case _RunKind.UNDER_TIMING:
             shrunk = _shrink_timed(broken, progress, effort_max, deadline)
             return deadline.noted(first_valid(shrunk, broken))
-        case _RunKind.SIMULATED:
+        case _RunKind.NEEDS_ITS_TIMES:
             from happysim.trace.timed.shrink import shrink_in_time  # noqa: PLC0415 - it imports us
 
             return shrink_in_time(broken, progress=progress, seconds=seconds, quick=quick)
-        case _RunKind.MISSED_DEADLINE:
+        case _RunKind.LATE_GOAL:
             raise ValueError(
                 f"{broken.of.name} is a liveness property that missed its deadline; a shorter "
                 "untimed run would not show that, so there is nothing to shrink"
@@ -126,30 +125,32 @@ def shrink(
 
 def _kind_of(broken: Broken) -> _RunKind:
     """Return the kind of the run of `broken`."""
-    # The scenario of a simulated run is `loose`, and each of its steps has a time.
-    schedule = broken.schedule
-    is_simulated = broken.of.scenario.loose and schedule and schedule[0].at is not None
-    if is_simulated and _replays_only_in_time(broken):
-        return _RunKind.SIMULATED
-    has_deadline = broken.of.sort is Sort.EVENTUALLY
-    if is_simulated and not has_deadline and _has_read_the_time(broken):
-        return _RunKind.SIMULATED
-
+    if _is_simulated(broken) and _needs_its_times(broken):
+        return _RunKind.NEEDS_ITS_TIMES
     if is_under_timing(broken):
         return _RunKind.UNDER_TIMING
     if broken.cycle is not None:
         return _RunKind.LASSO
-    if has_deadline:
-        return _RunKind.MISSED_DEADLINE
+    if broken.of.sort is Sort.EVENTUALLY:  # Without a cycle, only a late goal violates it.
+        return _RunKind.LATE_GOAL
     return _RunKind.UNTIMED
 
 
-def _replays_only_in_time(broken: Broken) -> bool:
-    """Return whether the simulated run of `broken` needs something that an untimed one lacks."""
+def _is_simulated(broken: Broken) -> bool:
+    """Return whether a simulation made the run: its scenario is `loose`, and it has times."""
+    schedule = broken.schedule
+    return broken.of.scenario.loose and bool(schedule) and schedule[0].at is not None
+
+
+def _needs_its_times(broken: Broken) -> bool:
+    """Return whether the simulated run of `broken` can be repeated only in a simulation."""
     has_timing = broken.of.scenario.tables.declared.timing is not None
     fails_by_waiting = broken.schedule[-1].kind is Kind.WAIT
     has_random_draws = any(choice.drawing for choice in broken.schedule)
-    return has_timing or fails_by_waiting or has_random_draws
+    if has_timing or fails_by_waiting or has_random_draws:
+        return True
+    is_of_safety = broken.of.sort is not Sort.EVENTUALLY
+    return is_of_safety and _has_read_the_time(broken)
 
 
 def _has_read_the_time(broken: Broken) -> bool:
@@ -180,12 +181,12 @@ def shrink_untimed(
 ) -> Broken:
     """Shrink the counterexample `broken` to a safety property, ignoring time; see `shrink`."""
     shrinker = UntimedShrinker(broken, deadline, effort_max, progress)  # It keeps the best run.
-    shrinker.simplify_programs()
+    shrinker.simplify_programs()  # This does nothing unless the run is of programs.
     # Delete steps until none can be deleted alone. The run is then `minimal`.
     after_deleting = shrinker.delete_steps()
     # Look at all shorter runs. If that search ends, the run is `shortest`.
     shrinker.search_exhaustively(prove_worlds, prove_by)
-    if prove_worlds > 0:
+    if prove_worlds > 0:  # Otherwise the user wants no search at all.
         shrinker.search_locally()
     # This changes no length. It only makes the run easier to read.
     reordered = shrinker.reorder_steps()

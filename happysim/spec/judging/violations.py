@@ -8,7 +8,7 @@ from happysim.spec.judging.errors import PropertyError
 from happysim.spec.judging.judged import Judged
 
 
-def violation(prop: Judged, message: str) -> str | None:
+def unless_skipped(prop: Judged, message: str) -> str | None:
     """Return `message`, or None if the search is skipping such failures of `prop`.
 
     Raises `PropertyError` if the failure may be due only to a time that a program read earlier.
