@@ -131,7 +131,7 @@ class ReferenceSearch:
         meets_constraint = self.checks.check_state(index, key, local_key)
         if not meets_constraint:
             return False
-        if index == self.plan.worlds:  # There is no room, so the caller ignores its violations.
+        if index == self.plan.worlds:  # There is no room, so no verdict uses its violations.
             self.stop("worlds")
             return False
 

@@ -66,7 +66,7 @@ class Host(HostHooks):
     """A handler's interface to the outside: messages, timers, clocks, randomness and the disk.
 
     Each handler receives a host as its first argument after `self`. The host is valid until the
-    handler returns. Using it later raises `ProtocolError`.
+    handler returns. Sending or setting a timer later raises `ProtocolError`.
     """
 
     # The base class declares the slots that its hooks use, such as `_events` and `_forged`.

@@ -19,7 +19,8 @@ This file builds a run and advances it. A run has these parts:
 - `recorder` writes the schedule. It is None unless the user asks for one.
 
 The base class `RunChecks` evaluates the properties after each step, and stops the queue at a
-violation or an exception. After advancing the queue, `_update_broken` shows that in `broken`.
+violation or an exception. After advancing the queue, `_update_broken` shows that in `broken`. Its
+own base class `Controls` has `now`, `nodes` and the methods that inject faults, such as `crash`.
 
 Source of the idea: FoundationDB's simulation (Zhou et al. 2021) and Jefferson 1985 for the name.
 """
@@ -224,7 +225,8 @@ class Simulation(RunChecks):
 
         Returns:
             True if the time or the condition was reached. False if a property was violated first,
-                no event is left, or `within` ran out. The time is then that of the last event.
+                or if a condition is still false when no event is left or `within` runs out. The
+                time is then that of the last event.
 
         Raises:
             ScenarioError: If the time is in the past.
@@ -235,7 +237,7 @@ class Simulation(RunChecks):
                 raise ScenarioError(f"run_until({wanted!r}): the time is already {self.seconds} s")
             self._run_to(until)
             return self.broken is None
-        limit = self.now + _duration(within, "run_until(within=...)")
+        limit = self.now + _duration(within, "run_until", "within=")
         with rare_collection(_GC_THRESHOLD), no_collection(self.initial_world.tables.has_programs):
             while not wanted(self.world):
                 due = self.event_queue.next_at
@@ -324,9 +326,10 @@ class Simulation(RunChecks):
         return Summary.of(self.cluster)
 
 
-def _duration(seconds: object, what: str) -> int:
+def _duration(seconds: object, method: str, keyword: str = "") -> int:
+    call = f"{method}({keyword}{seconds!r})"
     if not isinstance(seconds, int | float) or isinstance(seconds, bool):
-        raise ScenarioError(f"{what}({seconds!r}): a time is a number of seconds")
+        raise ScenarioError(f"{call}: a time is a number of seconds")
     if not 0 <= seconds < float("inf"):
-        raise ScenarioError(f"{what}({seconds!r}): a time must be finite and not negative")
+        raise ScenarioError(f"{call}: a time must be finite and not negative")
     return ns_of(seconds)

@@ -133,8 +133,8 @@ class Property(Traits):
     def ask(self, function: Callable[..., Any], *arguments: Any) -> str | None:
         """For the engine: call `function` in this property's sandbox, and interpret its result.
 
-        It is `self.function`, or another part of the property, such as its monitor. The table
-        applies to each, so for a `when=` the result is None if that condition is true.
+        It is `self.function`, or another part of the property, such as its monitor. A condition
+        such as `when=` is wrapped to return only True or False, and gives None if it is true.
         """
         if self._prepared_in is not _THIS_PROCESS:
             self.prepare()

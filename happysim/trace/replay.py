@@ -53,11 +53,12 @@ def replay(
 
     `root` is the project's folder. A replay that finds no violation is evidence of a fix only with
     `Effort.FULL`. Replays of unchanged code may pass the same `shared`, so that a scenario is
-    searched once. A run that leads to an error of a handler, or of the property, is a violation.
-    `announce` gets a line before other hash seeds are tried, which is slow.
+    searched once. `announce` gets a line before other hash seeds are tried, which is slow.
 
-    Raises `TraceError` if the trace's property, scenario or initial state no longer exists, or
-    if a step names something that no longer exists, and no violation is found.
+    A run to an error of a handler or of the property is a violation; see `_counts_as_violation`.
+
+    Raises `TraceError` if the trace's property, scenario or initial state no longer exists. A
+    step that names something which no longer exists raises it only if no violation is found.
     """
     shared = shared or SharedSearch(root)
     # Intercept clocks and I/O for the sandbox, and end the processes of external nodes afterwards.

@@ -5,8 +5,8 @@ These rules are the semantics that searching, simulation, shrinking and diagrams
 1. A step runs one handler on one node, to its end or to a crash inside it (`model/crash_point.py`).
    The handler sees its own fields, its message and its host, and nothing else.
 2. Each possible next step is a *choice*: deliver a message, fire a pending timer, let a client
-   invoke a call, run an action whose guard holds, or inject a fault that has budget left. There are
-   no other steps.
+   invoke a call, run an action whose guard holds, start or restart a node, inject a fault that has
+   budget left, or end one. There are no other steps.
 3. Delay is not a choice. A message is delayed while it is not chosen, and lost if it never is.
 4. A delivery that leaves its node unchanged and has no effect only consumes the message. A search
    omits such steps if that cannot change its result: if the network is unordered or duplicating,

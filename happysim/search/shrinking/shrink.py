@@ -64,8 +64,8 @@ def shrink(
       long as it stays fair. It gets the local search too, but is not proved shortest.
     - A run *under a `Timing`* stays one that the timing allows, with exact clocks and quick
       messages if the violation permits. It is not proved minimal.
-    - A simulated run *needs its times* if its violation depends on them, or on a program's random
-      draws. It goes to `shrink_in_time`. Any other simulated run is shrunk as an untimed one.
+    - A simulated run *needs its times* if it has a `Timing` or a program's random draws, or if its
+      violation depends on the time. It goes to `shrink_in_time`. Any other is shrunk as untimed.
 
     Args:
         broken: The verdict to shrink.
@@ -119,7 +119,7 @@ def shrink(
         case _RunKind.LATE_GOAL:
             raise ValueError(
                 f"{broken.of.name} is a liveness property that missed its deadline; a shorter "
-                "untimed run would not show that, so there is nothing to shrink"
+                "untimed run would not show that, so there is nothing to shrink; use shrink_in_time"
             )
 
 
