@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from itertools import takewhile
 from pathlib import Path
 from types import ModuleType
 
@@ -64,10 +65,23 @@ def name_of(prop: Property) -> str:
 
 def _correct_variant_of(prop: Property, properties: Sequence[Property]) -> str:
     """Return the name of the one of `properties` that checks `prop` on the correct code."""
-    for other in properties:
-        if other.function is prop.function and not other.must_break:
+    correct = [other for other in properties if not other.must_break]
+    for other in correct:
+        if other.function is prop.function:
             return name_of(other)
-    return "-"
+
+    # Each call of a factory such as `converges` makes a new function, with the same code.
+    code = getattr(prop.function, "__code__", None)
+    alike = [other for other in correct if getattr(other.function, "__code__", 0) is code]
+    if not alike:
+        return "-"
+    return name_of(max(alike, key=lambda other: _shared_packages(prop, other)))
+
+
+def _shared_packages(one: Property, other: Property) -> int:
+    """Return the number of packages that hold the modules of both properties."""
+    pairs = zip(home_of(one).split("."), home_of(other).split("."), strict=False)
+    return len([*takewhile(lambda pair: pair[0] == pair[1], pairs)])
 
 
 def _replayed(prop: Property, root: Path) -> str:
