@@ -263,3 +263,18 @@ def test_ctrl_c_keeps_the_verdict_and_is_reported() -> None:
     prop = at_five(interrupt)
     report = explore(prop.scenario, prop)
     assert (report[prop].holds, report.stopped) == (True, "interrupt")
+
+
+class Overflowing(Counter):
+    @action
+    def add(self, host):
+        self.count += 1
+        if self.count > 4:
+            raise OverflowError
+
+
+def test_an_exception_that_both_samples_find_is_one_warning() -> None:
+    fine = always(counters, kind=Overflowing)(lambda world: True)
+    report = explore(fine.scenario, fine)
+    assert report[fine].holds
+    assert sum("OverflowError" in warning for warning in report.warnings) == 1

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from happysim import Faults, Node, Script, Timing, World, on, sleep
+from happysim import Faults, Node, Script, Timing, World, explore, on, program, sleep
 from happysim.errors import ScenarioError
 from happysim.worlds.assembly import SHARED_TIMING, require_timer
 from tests.support.nodes import Counter
@@ -105,3 +105,11 @@ def test_a_timer_must_exist_unless_the_timing_is_that_of_a_whole_suite():
         assert World.of(Timed("a")).tables.declared.timing == Timing(timers={"tick": (1, 2)})
     finally:
         SHARED_TIMING.reset(token)
+
+
+@pytest.mark.parametrize("has_program", [False, True])
+def test_symmetry_is_not_used_beside_a_program_which_may_hold_the_names(has_program):
+    programs = [program("p", lambda: None)] if has_program else []
+    report = explore(World.of(Timed("a"), Timed("b"), *programs, symmetric=("a", "b")))
+    assert report.complete
+    assert (report.in_full is None) == has_program

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from happysim import Broken, always, bfs, explore, portfolio, reachable, replay, uniform
+from happysim import Broken, Holds, always, bfs, explore, portfolio, reachable, replay, uniform
 from happysim.model.choice import Choice
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.timing.strategy import TimedCheck, UnderTiming
 from happysim.spec.budget import Outlook
+from happysim.spec.liveness.stall import Suspicion
 from happysim.spec.scenario import Bounds
 from tests.search.timing.test_searches import below, has_ticks, is_true, ticker
 
@@ -98,3 +99,12 @@ def test_a_sample_names_the_depth_that_was_checked_in_full(stopped, depth, is_de
     check.untimed.declined = {FINE: ""} if is_declined else {}
     reason = check._unknown(FINE, stopped).reason
     assert ("; no violation in any run of up to" in reason) == is_named
+
+
+@pytest.mark.parametrize("is_decided", [False, True])
+def test_a_suspected_stall_is_a_warning_only_while_its_property_is_undecided(is_decided):
+    check = check_of(chosen=uniform(runs=1, workers=1))
+    suspicion = check._suspicions[FINE] = Suspicion("its counter still grows", "", steps=9)
+    if is_decided:
+        check.verdicts[FINE] = Holds(FINE)
+    assert (suspicion.warning(FINE.name) in check.report().warnings) == (not is_decided)
