@@ -107,7 +107,7 @@ def outcome(case: Case, options: Options, by: Bfs) -> Any:
     ]
     counts = report.worlds, report.steps, report.depth, report.complete, report.stopped
     # Only a search with a checkpoint goes on past an exception, and so can warn of unused faults.
-    return verdicts, counts, () if exception_in(report) else report.warnings
+    return verdicts, counts, report.warnings if exception_in(report) is None else ()
 
 
 @pytest.mark.slow

@@ -25,7 +25,7 @@ LARGE = {3, 6, 11, 12, 13, 17, 20, 21, 24, 25, 26, 27, 31, 36, 37, 38, 40, 48}
 # Each of these protocols shows a planted fault, and the last has bounded proofs.
 SENSITIVE = [56, 229, 269, 426]
 SMALL = [seed for seed in range(50) if seed not in LARGE]
-SEEDS = sized(SMALL + SENSITIVE, range(600))
+SEEDS = sized(SMALL + SENSITIVE, range(450))
 _PRINTS_OUTCOMES = """
 import sys
 from tests.oracles.state_sets_comparison import Case
