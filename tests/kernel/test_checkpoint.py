@@ -23,7 +23,6 @@ from happysim.kernel.contract import Plan
 from happysim.kernel.switch import VARIABLE, kernel
 from happysim.programs.program import program
 from happysim.search.checkpoint import Checkpointer
-from happysim.search.past_exceptions import exception_in
 from happysim.search.property_checker import PropertyChecker
 from happysim.search.strategies.bfs import Bfs
 from happysim.worlds.tables.tables import Tables
@@ -92,6 +91,8 @@ def outcome(case: Case, options: Options, by: Bfs) -> Any:
             history=options.history,
             within=BOUNDS[options.within],
             max_worlds=options.max_worlds,
+            # Otherwise a search without a checkpoint would end at an exception, and others go on.
+            past_exceptions=False,
         )
     except KeyboardInterrupt:
         return None
@@ -106,8 +107,7 @@ def outcome(case: Case, options: Options, by: Bfs) -> Any:
         for prop, each in report.verdicts.items()
     ]
     counts = report.worlds, report.steps, report.depth, report.complete, report.stopped
-    # Only a search with a checkpoint goes on past an exception, and so can warn of unused faults.
-    return verdicts, counts, report.warnings if exception_in(report) is None else ()
+    return verdicts, counts, report.warnings
 
 
 @pytest.mark.slow
