@@ -140,7 +140,10 @@ def test_every_scenario_has_a_canary_in_each_style(scenario):
 @pytest.mark.slow_except("LeadsAfterRestart")
 @cases(lambda canary: f"{canary.kind.__name__}-{canary.invariant}")
 def test_a_canary_is_caught(canary, style):
-    member = canary.member(canary.kind, style)
+    # A slow start leaves the quick effort about a dozen runs, which find this for 4 seeds in 5.
+    needs_more_runs = style == "slow" and canary.kind is servers.LeadsAfterRestart
+    options = {"effort": "thorough"} if needs_more_runs else {}
+    member = canary.member(canary.kind, style, **options)
     assert explore(member.scenario, member).verdicts[member].broken
 
 
