@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import dbm.dumb
-import fcntl
 import gzip
 import os
 import shelve
@@ -255,6 +254,7 @@ def test_stores_that_write_when_they_are_closed_are_rejected(tmp_path) -> None:
     ],
 )
 def test_a_file_is_taken_for_a_lock_by_its_content(tmp_path, name, data, is_locked, is_harmless):
+    fcntl = pytest.importorskip("fcntl", reason="file locks need Unix")
     table = pytest.importorskip("multidict._multidict").MultiDict()
     (tmp_path / name).write_bytes(data)
     descriptor = os.open(tmp_path / name, os.O_RDWR)

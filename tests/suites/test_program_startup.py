@@ -63,7 +63,8 @@ def test_the_healthy_run_lasts_until_the_first_election_and_checks_the_invariant
     verdict = unshrunk(election()["single_leader_per_term[2_nodes]"])
     assert verdict.broken
     assert any(re.fullmatch(r"run 0, seed \d+: no faults", each) for each in verdict.notes)
-    assert "polls oversleep" in [e.brief for e in verdict.notes if e.kind is NoteKind.ASSUMPTION]
+    # It has recurred with exact sleeps, so it does not assume that polls oversleep.
+    assert not [note for note in verdict.notes if note.kind is NoteKind.ASSUMPTION]
 
 
 @pytest.mark.slow_except("1_nodes", "random_faults")
@@ -82,6 +83,8 @@ def test_polls_oversleep_only_where_time_does_not_matter(options, name, overslee
     run = Simulation(world_of(scenario_of(election(nodes=1, **options), name))).run(1.005)
     polls = run.world["n1"].app.polls
     assert 5 < polls < 15 if oversleeps else polls == 100
+    notes = run.initial_world.tables.programs.approximations()
+    assert ("polls oversleep" in [note.brief for note in notes]) == oversleeps
     # A lock is not a switch point if nothing else can run.
     assert run.handled < polls + 10
 
