@@ -60,9 +60,9 @@ _IMPORTS = _Imports()
 def loaded_sources() -> dict[str, SourceFile]:
     """Return the source of each loaded module of the user. A file is read only once per import."""
     sources = {}
-    for name, module in list(sys.modules.items()):
+    for name, module in _foreign_modules().items():
         _record(name, module)
-        if type(module) is ModuleType and (source := _SEEN[name].source):
+        if source := _SEEN[name].source:
             sources[name] = source
     return sources
 
@@ -74,29 +74,34 @@ def record_sources() -> None:
     """
     if are_files_faked() or not _IMPORTS.have_happened():
         return
-    modules = sys.modules.copy()
+    modules = _foreign_modules()
     # A module that was imported again under a known name is at the end.
     for name, module in reversed(modules.items()):
-        if type(module) is ModuleType and not _record(name, module):
+        if not _record(name, module):
             break
     for name in modules.keys() - _SEEN.keys():
         _record(name, modules[name])
 
 
-def _record(name: str, module: object) -> bool:
+def _foreign_modules() -> dict[str, ModuleType]:
+    """Return the loaded modules of the user and of libraries, in the order of their imports."""
+    return {
+        name: module
+        for name, module in sys.modules.copy().items()
+        if name.partition(".")[0] not in _NOT_THE_USERS and type(module) is ModuleType
+    }
+
+
+def _record(name: str, module: ModuleType) -> bool:
     """Read the source of `module`, and return True, unless it has been seen since its import."""
-    if type(module) is not ModuleType:
-        return False
     spec, seen = vars(module).get("__spec__"), _SEEN.get(name)
     if seen is not None and seen.identity == id(module) and seen.spec is spec:
         return False
-    _SEEN[name] = _Seen(id(module), spec, _read(name, module))
+    _SEEN[name] = _Seen(id(module), spec, _read(module))
     return True
 
 
-def _read(name: str, module: ModuleType) -> SourceFile | None:
-    if name.partition(".")[0] in _NOT_THE_USERS:
-        return None
+def _read(module: ModuleType) -> SourceFile | None:
     path = str(vars(module).get("__file__"))
     if path.endswith(".py") and not is_installed(path):
         with suppress(OSError):  # It may be in an archive, or deleted.

@@ -43,7 +43,13 @@ def test_the_modules_are_not_gone_through_again_if_none_is_new(model_file, monke
     looked_at = []
     monkeypatch.setattr(sources, "_record", lambda name, module: looked_at.append(name))
     sources.record_sources()
-    assert len(looked_at) < len(sys.modules) / 10
+    assert not looked_at
+
+
+def test_the_modules_of_python_and_happysim_get_no_record(model_file):
+    sources.record_sources()
+    assert "recorded_model" in sources._SEEN
+    assert not sources._SEEN.keys() & {"importlib", sources.__name__}
 
 
 def test_a_module_that_is_imported_again_is_recorded_again(model_file):
