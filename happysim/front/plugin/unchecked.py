@@ -93,6 +93,10 @@ def pytest_testnodedown(node: Any) -> None:
 
 def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
     """Print a warning for each property that was not checked or not collected."""
-    if not config.getoption("collectonly"):
-        for line in config.stash.get(_LINES, []):
-            terminalreporter.line(f"happysim: warning: {line}")
+    warnings = config.stash.get(_LINES, [])
+    if not warnings or config.getoption("collectonly"):
+        return
+    screen = import_module("happysim.front.plugin.terminal").reporter_of(config).screen
+    for warning in warnings:
+        for line in screen.wrapped(f"happysim: warning: {warning}"):
+            terminalreporter.line(line)

@@ -65,6 +65,15 @@ def test_what_cannot_be_checked_is_named(project, run):
     result.stdout.no_fnmatch_line("*did not collect*")
 
 
+def test_the_warning_fits_the_terminal(project, run, monkeypatch):
+    monkeypatch.setenv("COLUMNS", "80")
+    project.count("checks/lost.py", "@always(counting)\n" + P.replace("p(", "forgotten("))
+    lines = run("-q").outlines
+    assert "name it on the command line" in " ".join(line.strip() for line in lines)
+    (first,) = (line for line in lines if line.startswith("happysim: warning"))
+    assert len(first) <= 80
+
+
 @pytest.mark.slow
 def test_an_action_that_only_a_later_scenario_enables_passes_strict_mode(project, run):
     text = """
