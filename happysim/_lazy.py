@@ -16,6 +16,7 @@ from typing import Any
 
 from happysim.content.garbage_collection import rare_collection
 from happysim.sandbox.intercept import sandboxed
+from happysim.sandbox.own_definitions import record_definitions
 
 # More than any import of the package allocates. Hardly any of them become garbage.
 _OBJECTS_OF_IMPORTS = 1_000_000
@@ -32,6 +33,8 @@ class Package(ModuleType):
 
     def __setattr__(self, name: str, value: object) -> None:
         # The import system calls this to bind a submodule in its package.
+        if isinstance(value, ModuleType) and value.__name__ == f"{self.__name__}.{name}":
+            record_definitions(value)
         if type(value) is ModuleType and hasattr(value, "__path__"):
             value.__class__ = Package
         super().__setattr__(name, value)

@@ -1,0 +1,140 @@
+"""`SearchKey`, and the roots from which it is computed."""
+
+from __future__ import annotations
+
+import sys
+import time
+import warnings
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from happysim.content.describe import digest
+from happysim.kernel.switch import kernel
+from happysim.sandbox import other_tools
+from happysim.sandbox.intercept import patched
+from happysim.sandbox.ownership import Owner
+from happysim.sandbox.patching import PATCHES
+from happysim.sandbox.reachable_code import ReachableCode
+from happysim.search.search_key import installed
+from happysim.search.search_key.code_walk import CodeWalk
+from happysim.search.search_key.object_state import Unordered, scenario_settings
+from happysim.search.search_key.outside_data import CannotKey
+from happysim.search.search_key.value_walk import shown_name
+from happysim.spec.property import Property
+from happysim.spec.scenario import Scenario
+
+
+@dataclass(frozen=True)
+class SearchKey:
+    """The digests of the `parts` of a search, by name. It has no values, which may be secrets."""
+
+    parts: Mapping[str, str]
+
+    @property
+    def digest(self) -> str:
+        """One digest of all parts."""
+        return digest(ascii(sorted(self.parts.items())))
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the key as plain JSON values."""
+        return {"digest": self.digest, "parts": dict(self.parts)}
+
+    @classmethod
+    def from_json(cls, data: object) -> SearchKey:
+        """Return the key for which `to_json` gave `data`. Raises `ValueError` if it is damaged."""
+        if isinstance(data, dict) and isinstance(data.get("parts"), dict):
+            key = cls(data["parts"])
+            if key.digest == data.get("digest"):
+                return key
+        raise ValueError("the key of the search is damaged")
+
+    def change_since(self, earlier: SearchKey) -> str:
+        """Return a phrase that names a difference from `earlier`, or "" if there is none."""
+        changed = [name for name in self.parts if self.parts[name] != earlier.parts.get(name)]
+        # A part usually comes or goes because another one has changed.
+        names = [name for name in changed if name in earlier.parts]
+        names += changed
+        names += [name for name in earlier.parts if name not in self.parts]
+        if not names:
+            return ""
+        return f"{shown_name(names[0])} has changed"
+
+
+def key_of(scenario: Scenario, properties: Iterable[Property], *options: object) -> SearchKey:
+    """Return the key of a search of `scenario` for `properties`, with any further `options`.
+
+    Raises:
+        CannotKey: If the search may depend on anything that cannot be keyed. An error of the
+            scenario's function is raised as it is.
+    """
+    if other_tools.are_files_faked():
+        raise CannotKey("pyfakefs hides the files of the code")
+    with patched():
+        scenario.worlds  # noqa: B018 - it may set globals, so it runs before they are read
+    if scenario.is_drawn:
+        raise CannotKey("the scenario is random")
+    stated = tuple(properties)
+    try:
+        with PATCHES.lifted():
+            while True:
+                modules_before = len(sys.modules)
+                key = _walked(scenario, stated, options)
+                # An import may have added to a registry that the walk had read already.
+                if len(sys.modules) == modules_before:
+                    return key
+    except CannotKey:
+        raise
+    except Exception as error:  # The walk runs hooks of unknown classes, such as lazy proxies.
+        raise CannotKey(f"reading its code and data raised {type(error).__name__}") from error
+
+
+def _walked(scenario: Scenario, properties: object, options: object) -> SearchKey:
+    walk = CodeWalk()
+    walk.add("Python", (sys.version, sys.platform, sys.flags.optimize, sys.flags.bytes_warning))
+    walk.add("happysim", installed.files_digest("happysim"))
+    walk.add("the kernel", kernel().name)
+    walk.add("the scenario", scenario.worlds)
+    for name, patch in sorted(installed.patches_of_happysim().items()):
+        walk.add(name, patch)
+    walk.has_real_clocks = True
+    walk.add("an option", (options, scenario_settings(scenario)))
+    walk.add("a property", properties)
+    walk.add("the scenario's function", _scenario_code(scenario, walk))
+    _add_settings(walk)
+    _add_libraries(walk)
+    return SearchKey(walk.values.digests)
+
+
+def _scenario_code(scenario: Scenario, walk: CodeWalk) -> object:
+    """Return the code that creates the initial states. The data that it reads is in those."""
+    if any(module.startswith("happysim.sim.") for module in walk.modules):
+        return scenario.function  # A swarm calls it with other arguments.
+    functions = ReachableCode([scenario.function]).functions
+    written = [function for function in functions if function.__code__.co_filename[:1] != "<"]
+    return scenario.name, Unordered([function.__code__ for function in written])
+
+
+def _add_settings(walk: CodeWalk) -> None:
+    """Add the settings of the process that change what the standard library does."""
+    walk.add("the time zone", (time.tzname, time.timezone))
+    walk.add("a limit of Python", (sys.getrecursionlimit(), sys.get_int_max_str_digits()))
+    if any(action == "error" for action, *_ in warnings.filters):
+        filters = [
+            (action, text, kind.__qualname__, module, line)
+            for action, text, kind, module, line in warnings.filters
+        ]
+        walk.add("a warning filter", filters)
+    if "decimal" in walk.modules:
+        walk.add("the decimal context", sys.modules["decimal"].getcontext())
+    if "numpy" in walk.modules:
+        walk.add("numpy's error handling", sys.modules["numpy"].geterr())
+
+
+def _add_libraries(walk: CodeWalk) -> None:
+    modules = [name for name in walk.modules if installed.module_owner(name) is Owner.LIBRARY]
+    packages = set(map(installed.package_name, modules))
+    for package in sorted(packages):
+        walk.add(f"the package {package}", installed.files_digest(package))
+    if packages - {"pytest", "_pytest"}:  # Each rewritten `assert` reaches pytest.
+        walk.add("an installed package", installed.distributions())

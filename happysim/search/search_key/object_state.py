@@ -1,0 +1,282 @@
+"""The state of an object, without the caches and addresses that differ between processes."""
+
+from __future__ import annotations
+
+import copyreg
+import dataclasses
+import enum
+import gc
+import logging
+import os
+import sys
+import weakref
+from collections.abc import Callable, Iterator
+from functools import cached_property
+from typing import Any
+
+from happysim.content.snapshots.snapshot import Snapshot
+from happysim.model.site import Site
+from happysim.sandbox.cpython import ATOMS, attributes_of, base_in_c, behind_proxy, local_values
+from happysim.search.search_key.outside_data import KINDS_OF_IO, CannotKey
+from happysim.spec.property import Property
+from happysim.spec.scenario import Scenario
+from happysim.step.process import NodeProcess
+from happysim.step.script_process import ScriptProcess
+from happysim.worlds.schedule_steps import schedule_start
+from happysim.worlds.tables.tables import Tables
+from happysim.worlds.world import World
+
+# Shells and pytest set these to other values in each session. One counts only if code names it.
+VOLATILE_VARIABLES = frozenset(
+    {"_", "OLDPWD", "SHLVL", "COLUMNS", "LINES", "PYTHONHASHSEED", "PYTEST_CURRENT_TEST"}
+    | {"PYTEST_XDIST_WORKER", "PYTEST_XDIST_WORKER_COUNT", "PYTEST_XDIST_TESTRUNUID"}
+)
+# The newest pickle protocol under which arrays give their data as plain bytes.
+_PICKLE_PROTOCOL = 4
+
+
+@dataclasses.dataclass
+class Unordered:
+    """Values whose order is not part of the key."""
+
+    values: list[Any]
+
+
+def state_of(value: Any) -> Any:
+    """Return the values that, with its class, determine how `value` behaves.
+
+    Raises `CannotKey` if they cannot be read.
+    """
+    if value is sys.modules:
+        raise CannotKey("uses sys.modules")
+    if value is getattr(sys.modules.get("random"), "_inst", None):  # The sandbox gets its draws.
+        return None
+    for base in type(value).__mro__:
+        rule = _RULES.get(base) or _RULES.get(f"{base.__module__}.{base.__qualname__}")
+        if rule is not None:
+            return rule(value)
+    return _data_in_c(value), _attributes(value)
+
+
+def _attributes(value: Any, *omitted: str) -> tuple[Any, ...]:
+    attributes = attributes_of(value)
+    kind = type(value)
+    if str(kind.__module__).startswith("happysim."):
+        cached = [name for name in attributes if type(getattr(kind, name, None)) is cached_property]
+        omitted = (*omitted, *cached, "_hash")
+    return tuple(pair for pair in attributes.items() if pair[0] not in omitted)
+
+
+def _fields(value: Any, *omitted: str) -> tuple[Any, ...]:
+    names = [field.name for field in dataclasses.fields(value)]
+    return tuple(getattr(value, name) for name in names if name not in omitted)
+
+
+def _data_in_c(value: Any) -> Any:
+    base: Any = base_in_c(type(value))
+    if base is object:
+        return None
+    if base in (list, tuple):
+        return tuple(base.__iter__(value))
+    if base is dict:
+        return tuple(dict.items(value))
+    if base in (set, frozenset):
+        return Unordered(list(base.__iter__(value)))
+    if base in ATOMS:
+        return base.__getnewargs__(value)
+    try:
+        reducer = copyreg.dispatch_table.get(type(value))
+        reduced = reducer(value) if reducer else value.__reduce_ex__(_PICKLE_PROTOCOL)
+    except Exception as error:
+        raise CannotKey(f"holds a {type(value).__name__}, whose state cannot be read") from error
+    if isinstance(reduced, str):
+        return reduced
+    return tuple(tuple(part) if isinstance(part, Iterator) else part for part in reduced)
+
+
+# -- happysim ------------------------------------------------------------------------------------
+
+
+def reject_outside_parts(tables: Tables) -> None:
+    """Raise `CannotKey` if some of the behaviour of the processes in `tables` is not in a value."""
+    if tables.has_programs:
+        raise CannotKey("has programs")
+    if tables.externals:
+        raise CannotKey("has external nodes")
+    if allowed := KINDS_OF_IO.intersection(tables.allows):
+        raise CannotKey(f"allows {', '.join(sorted(allowed))}")
+
+
+def _world(world: World) -> Any:
+    """Return the values behind the numbers of `world`, which depend on earlier searches."""
+    tables = world.tables
+    reject_outside_parts(tables)
+    cells = []
+    for slot, number in enumerate(world.cells):
+        cell = tables.cells[slot].values[number]
+        waiting = tables.network.waiting(cell.inbox)
+        inbox = [(tables.envelopes.values[envelope], copies) for envelope, copies in waiting]
+        cells.append((tables.states[slot].values[cell.state], inbox))
+    faults = tables.fault_budgets.values[world.ledger]
+    start = schedule_start(world) if tables.declared.timing else None
+    return tables, cells, faults, world.history, start
+
+
+def _tables(tables: Tables) -> Any:
+    pasts = tables.pasts.pasts if tables.pasts else ()
+    network = (tables.network, tables.topology)
+    return tables.processes, network, tables.faults, tables.declared, tables.symmetric, pasts
+
+
+def _property(stated: Property) -> Any:
+    fields = _fields(stated, "scenario", "pytestmark", "case_of", "declaration")
+    return fields, stated.scenario.pasts
+
+
+def scenario_settings(scenario: Scenario) -> Any:
+    """Return all that `scenario` holds except for its function and the results of searches."""
+    return _fields(scenario, "function", "errors", "kept_apart"), scenario.bounds
+
+
+def _snapshot(snapshot: Snapshot) -> Any:
+    if snapshot.is_opaque:
+        raise CannotKey(f"holds a {snapshot.uncopied}, whose state cannot be read")
+    return snapshot.tree, snapshot.history, snapshot.shared
+
+
+# -- Python and libraries ------------------------------------------------------------------------
+
+
+def _environment(_: object) -> Any:
+    return sorted(pair for pair in os.environ.items() if pair[0] not in VOLATILE_VARIABLES)
+
+
+def _context_variable(variable: Any) -> Any:
+    try:
+        return variable.name, variable.get()
+    except LookupError:
+        return variable.name
+
+
+def _memoized(wrapper: Any) -> Any:
+    """Return the function under `functools.cache`, and the results that it may not give again.
+
+    Those are the mutable ones, and that of a call without arguments, as in `get_settings()`.
+    """
+    held = []
+    for referent in gc.get_referents(wrapper):
+        if type(referent) is dict and referent is not vars(wrapper):
+            for pair in referent.items():
+                held += pair
+        else:
+            held.append(referent)
+    # A bounded cache also holds its links and their class.
+    held = [value for value in held if "_lru_list_elem" not in _class_names(value)]
+    if not any(type(value) is tuple and not value for value in held):
+        held = [value for value in held if not _is_immutable(value)]
+    return wrapper.__wrapped__, Unordered(held)
+
+
+def _class_names(value: Any) -> tuple[str, ...]:
+    if type(value) is type:
+        return (value.__name__,)
+    return (type(value).__name__,)
+
+
+def is_frozen_dataclass(kind: type) -> bool:
+    """Return whether `kind` is a dataclass whose fields cannot be assigned."""
+    return getattr(vars(kind).get("__dataclass_params__"), "frozen", False)
+
+
+def _is_immutable(value: Any) -> bool:
+    if isinstance(value, tuple | frozenset):
+        return all(map(_is_immutable, value))
+    if is_frozen_dataclass(type(value)):
+        return _is_immutable(_fields(value))
+    return type(value) in ATOMS or isinstance(value, str | enum.Enum)
+
+
+def _decimal_context(context: Any) -> Any:
+    traps = sorted(signal.__name__ for signal, is_set in context.traps.items() if is_set)
+    limits = (context.Emin, context.Emax, context.clamp)
+    return context.prec, context.rounding, context.capitals, limits, traps
+
+
+def _logger(logger: logging.Logger) -> Any:
+    return logger.name, logger.getEffectiveLevel(), logger.disabled, logger.filters
+
+
+def _proto_file(file: Any) -> Any:
+    return file.serialized_pb, tuple(map(_proto_file, file.dependencies))
+
+
+def _proto_descriptor(descriptor: Any) -> Any:
+    return descriptor.full_name, _proto_file(descriptor.file)
+
+
+def _descriptor_in_c(descriptor: Any) -> Any:
+    return descriptor.__objclass__, descriptor.__name__
+
+
+def _stateless(_: object) -> None:
+    return None
+
+
+def _of_session(value: object) -> None:
+    raise CannotKey(f"holds pytest's {type(value).__name__}")
+
+
+# By a class, or by its name if it is private or may not be imported.
+_RULES: dict[type | str, Callable[[Any], Any]] = {
+    World: _world,
+    Tables: _tables,
+    NodeProcess: _fields,
+    ScriptProcess: _fields,
+    Site: lambda site: sorted(_attributes(site, "delays", "assumed", "lies")),
+    Property: _property,
+    Scenario: lambda scenario: (scenario.function, scenario_settings(scenario)),
+    Snapshot: _snapshot,
+    staticmethod: lambda method: method.__func__,
+    classmethod: lambda method: method.__func__,
+    property: lambda member: (member.fget, member.fset, member.fdel, _attributes(member)),
+    enum.Enum: lambda member: _attributes(member, "_inverted_"),
+    logging.Logger: _logger,
+    weakref.ref: lambda reference: reference(),
+    weakref.ProxyType: behind_proxy,
+    weakref.CallableProxyType: behind_proxy,
+    weakref.WeakSet: lambda members: Unordered(list(members)),
+    "builtins.method": lambda method: (method.__func__, method.__self__),
+    "builtins.mappingproxy": lambda proxy: tuple(gc.get_referents(proxy)),
+    "builtins.dict_keys": tuple,
+    "builtins.dict_values": tuple,
+    "builtins.dict_items": tuple,
+    "builtins.getset_descriptor": _descriptor_in_c,
+    "builtins.member_descriptor": _descriptor_in_c,
+    "builtins.classmethod_descriptor": _descriptor_in_c,
+    "_contextvars.ContextVar": _context_variable,
+    "_struct.Struct": lambda packer: (packer.format, _attributes(packer)),
+    "_thread._local": lambda local: tuple(local_values([local])[0].items()),
+    "_thread.lock": lambda lock: lock.locked(),
+    "_thread.RLock": _stateless,
+    "_json.Scanner": lambda scanner: (scanner.strict, gc.get_referents(scanner)),
+    "decimal.Context": _decimal_context,
+    "functools._lru_cache_wrapper": _memoized,
+    "functools.singledispatchmethod": lambda method: method.dispatcher,
+    "os._Environ": _environment,
+    "pathlib.PurePath": str,
+    "pathlib._local.PurePath": str,
+    "typing.ForwardRef": lambda reference: reference.__forward_arg__,
+    "annotationlib.ForwardRef": lambda reference: reference.__forward_arg__,
+    "typing.TypeAliasType": lambda alias: alias.__value__,
+    "_pytest.config.Config": _of_session,
+    "_pytest.fixtures.FixtureRequest": _of_session,
+    "_pytest.nodes.Node": _of_session,
+    "google._upb._message.Descriptor": _proto_descriptor,
+    "google._upb._message.EnumDescriptor": _proto_descriptor,
+    "google._upb._message.FileDescriptor": _proto_file,
+    "google.protobuf.message.Message": lambda sent: sent.SerializePartialToString(
+        deterministic=True
+    ),
+    "loguru._logger.Logger": _stateless,
+    "structlog._config.BoundLoggerLazyProxy": _stateless,
+}

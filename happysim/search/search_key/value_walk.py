@@ -1,0 +1,168 @@
+"""Digests of a graph of values, in named parts, so that a change can be named.
+
+A function, a class and a global variable each are a part, to which others refer by its name. A
+mutable object is written where the walk first reaches it, and later as a reference to that place,
+so aliasing is in the key.
+
+Snapshots walk values too, but they keep functions, classes and globals by identity, which means
+nothing in another process.
+"""
+
+from __future__ import annotations
+
+import sys
+from builtins import id
+from collections import ChainMap, Counter, deque
+from collections.abc import Callable, Hashable, MutableMapping
+from contextlib import suppress
+from functools import lru_cache
+from types import BuiltinFunctionType, CodeType, FunctionType, MethodType, ModuleType
+from typing import Any
+
+from happysim.content.describe import digest
+from happysim.errors import HappysimError
+from happysim.sandbox.patching import ORIGINALS
+from happysim.sandbox.type_calls import with_redirected_calls
+from happysim.search.search_key.object_state import Unordered, is_frozen_dataclass, state_of
+from happysim.search.search_key.outside_data import CannotKey
+
+# A walk of this many values takes a few seconds, which a cached pass would hardly save.
+_VALUES_MAX = 2_000_000
+_WRITTEN_AS_TEXT = frozenset({type(None), bool, float, complex, bytes, type(...)})
+_DEFINITIONS = (FunctionType, BuiltinFunctionType, type, ModuleType)
+
+
+class ValueWalk:
+    """Computes the `digests` of parts, by name, and collects the `strings` in them.
+
+    `refer` returns the value that stands for a function, a class or a module. It may add parts.
+    """
+
+    def __init__(self, refer: Callable[[Any], Any]) -> None:
+        self.digests: dict[str, str] = {}
+        self.strings: set[str] = set()
+        self._refer = refer
+        self._waiting: deque[tuple[str, Callable[[], Any]]] = deque()
+        self._names: dict[Hashable, str] = {}
+        self._namesakes: Counter[str] = Counter()
+        # By address: the place of an object, and the object, so that its address is not reused.
+        self._places: MutableMapping[int, tuple[str, object]] = {}
+        self._part = ""
+        self._lines: list[str] = []
+        self._count = 0
+
+    def add_part(self, identity: Hashable, name: str, read: Callable[[], Any]) -> str:
+        """Add the part with the value `read()`, once for each `identity`. Return a unique name."""
+        if identity not in self._names:
+            self._namesakes[name] += 1
+            if self._namesakes[name] > 1:
+                name = f"{name}#{self._namesakes[name]}"
+            self._names[identity] = name
+            self._waiting.append((name, read))
+        return self._names[identity]
+
+    @property
+    def is_finished(self) -> bool:
+        return not self._waiting
+
+    def finish(self) -> None:
+        """Compute the digests of the added parts, and of those that they reach."""
+        while self._waiting:
+            self._part, read = self._waiting.popleft()
+            self._lines = []
+            try:
+                self._write(read())
+            except CannotKey as error:
+                raise CannotKey(f"{shown_name(self._part)} {error}") from error
+            except RecursionError:
+                raise CannotKey(f"{shown_name(self._part)} is nested too deeply") from None
+            self.digests[self._part] = digest("\n".join(self._lines))
+
+    def _write(self, value: Any) -> None:
+        self._count += 1
+        if self._count > _VALUES_MAX:
+            raise CannotKey("holds too much data")
+        kind = type(value)
+        if kind is str:
+            self.strings.add(value)
+            self._lines.append(ascii(value))
+        elif kind is tuple:
+            self._lines.append(f"tuple {len(value)}")
+            for item in value:
+                self._write(item)
+        elif kind is int:
+            self._lines.append(hex(value))  # Python limits the length of decimal numbers.
+        elif kind in _WRITTEN_AS_TEXT:
+            self._lines.append(repr(value))
+        elif kind is Unordered:
+            self._write(tuple(sorted(value.values, key=self._sort_key)))
+        elif kind is CodeType:
+            self._lines.append("code")
+            self._write(_code_state(value))
+        elif id(value) in ORIGINALS:
+            self._write(ORIGINALS[id(value)])
+        elif issubclass(kind, _DEFINITIONS):
+            self._lines.append("definition")
+            self._write(self._refer(value))
+        elif any(value is stream for stream in _output_streams()):
+            self._lines.append("output")
+        else:
+            self._write_object(value)
+
+    def _write_object(self, value: Any) -> None:
+        if id(value) in self._places:
+            self._lines.append(self._places[id(value)][0])
+            return
+        if _has_identity(type(value)):
+            self._places[id(value)] = (f"same as {self._part!a} {len(self._lines)}", value)
+        self._lines.append("object")
+        self._write(type(value))
+        self._write(state_of(value))
+
+    def _sort_key(self, element: Any) -> list[str]:
+        """Return the lines of `element` alone. A tie can only make equal sets get other keys."""
+        if type(element) is str:
+            return [element]
+        alone = ValueWalk(_name_of)
+        alone._places = ChainMap({}, self._places)
+        alone._count = self._count
+        alone._write(element)
+        self._count = alone._count
+        return alone._lines
+
+
+def shown_name(part: str) -> str:
+    """Return the name of `part` without the number that makes it unique."""
+    return part.partition("#")[0]
+
+
+def _name_of(definition: Any) -> Any:
+    if isinstance(definition, ModuleType):
+        return definition.__name__
+    return definition.__module__, definition.__qualname__, getattr(definition, "__code__", None)
+
+
+def _output_streams() -> tuple[object, ...]:
+    return sys.stdout, sys.stderr, sys.__stdout__, sys.__stderr__
+
+
+def _has_identity(kind: type) -> bool:
+    """Return False for immutable classes whose equal objects are shared or not, as caches fill."""
+    if issubclass(kind, tuple | frozenset | MethodType):
+        return False
+    module = str(kind.__module__)
+    if module.startswith("happysim."):
+        return not is_frozen_dataclass(kind) and not issubclass(kind, str)
+    return module != "typing"
+
+
+@lru_cache(maxsize=4096)
+def _code_state(code: CodeType) -> tuple[Any, ...]:
+    """Return `code` without its file and lines, which an edit of other code may move."""
+    # A search makes this change in place. If it cannot, the code stays as it is here too.
+    with suppress(HappysimError):
+        code = with_redirected_calls(code)
+    arguments = (code.co_argcount, code.co_posonlyargcount, code.co_kwonlyargcount)
+    names = (code.co_name, code.co_names, code.co_varnames, code.co_freevars, code.co_cellvars)
+    instructions = (code.co_code, code.co_exceptiontable, code.co_flags)
+    return digest(ascii((arguments, names, instructions))), code.co_consts
