@@ -72,6 +72,8 @@ class Run(NamedTuple):
     quiet_runs: int | None
     hits: tuple[tuple[int, Hit], ...]
     seen: Seen | None = None
+    # What the budget counts beside `work`; see `worlds/tables/surcharges.py`.
+    surcharge: int = 0
 
 
 @dataclass
@@ -87,6 +89,7 @@ class Tally:
     work: int = 0
     depth: int = 0
     quiet_runs: int = 0
+    surcharge: int = 0
 
     def add(self, run: Run) -> None:
         """Count `run`."""
@@ -94,6 +97,7 @@ class Tally:
         self.steps += run.steps
         self.stale_steps += run.stale_steps
         self.work += run.work
+        self.surcharge += run.surcharge
         self.depth = max(self.depth, run.depth)
         self.quiet_runs = self.quiet_runs if run.quiet_runs is None else run.quiet_runs
 
@@ -152,6 +156,8 @@ class Episode:
     def run(self) -> Run | None:
         """Make the next run, and return its counts, or None if there is none to make."""
         tally, tables = self.result.tally, self.search.tables
+        charged = tables.surcharges.total
+        evaluations = tables.surcharges.evaluations
         # `setting_uses_up`, inlined because most runs are only a few steps long.
         uses_up, tables.uses_up = tables.uses_up, self.search.uses_up
         try:
@@ -165,6 +171,7 @@ class Episode:
         steps, calls, checks, _ = self._counts = now
         calls += self.model.idle_ticks.calls if self.model.idle_ticks else 0
         quiet_runs = tally.quiet_runs + 1 if now[1:] == before[1:] else 0
+        tables.surcharges.add_checks(checks - before[2], evaluations)
         run = Run(
             steps - tally.steps,
             max(0, steps - _STEPS_PER_CALL * calls - tally.stale_steps),
@@ -173,6 +180,7 @@ class Episode:
             None if self.model.setup.floods else quiet_runs,
             self._new_hits() if len(self.model.found) > len(self.result.hits) else (),
             self._seen(),
+            tables.surcharges.total - charged,
         )
         tally.add(run)
         is_full = calls + checks >= _FACTS_MAX or steps >= _STEPS_MAX or tally.work > self._work_max

@@ -113,7 +113,8 @@ class GuidedSearch:
     def budget_work(self) -> int:
         """See `Sampler`."""
         calls_and_checks = self.tally.work - GUIDED_STEP * self.tally.steps
-        return int(BUDGET_GUIDED_SHARE * calls_and_checks + BUDGET_GUIDED_STEP * self.tally.steps)
+        ordinary = BUDGET_GUIDED_SHARE * calls_and_checks + BUDGET_GUIDED_STEP * self.tally.steps
+        return int(ordinary) + self.tally.surcharge
 
     @property
     def summary(self) -> str:

@@ -56,9 +56,10 @@ class MeteredTables:
             counted = self._counted[slot, state] = set()
             self.kernel_view.own(slot, state)
         if inbox and tables.receives(slot, state):
-            before = len(counted)
-            counted.update(tables.network.heads(inbox))
-            self._meter.calls += len(counted) - before
+            for envelope in tables.network.heads(inbox):
+                if envelope not in counted:
+                    counted.add(envelope)
+                    self.kernel_view.delivery(slot, state, envelope)
         return made
 
 
@@ -69,10 +70,13 @@ class _MeteredView(KernelView):
 
     def delivery(self, slot: int, state: int, envelope: int) -> list[Effect]:
         self._meter.calls += 1
-        return KernelView.delivery(self, slot, state, envelope)
+        effects = KernelView.delivery(self, slot, state, envelope)
+        self.tables.surcharges.add_call(slot, state, envelope, effects)
+        return effects
 
     def own(self, slot: int, state: int) -> Any:
         made = KernelView.own(self, slot, state)
         self._meter.calls += len(self.tables.events(slot, state)) + len(made[1])
+        self.tables.surcharges.add_call(slot, state, None, made[0])
         self._meter.states[slot].append(state)
         return made

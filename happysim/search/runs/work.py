@@ -8,19 +8,19 @@ So a handler call has several prices, and only those of one section can be compa
 
 from __future__ import annotations
 
-from happysim.content.snapshots.snapshot import Snapshot
 from happysim.search.checked_search import CheckedSearch
 from happysim.spec.budget import SECOND as SECOND  # noqa: PLC0414 - exported
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Property
 from happysim.spec.report import Report
+from happysim.worlds.tables.surcharges import CHECK as CHECK  # noqa: PLC0414 - exported
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 # -- in *work*, which is about a microsecond of CPU time with the native kernel --------------------
 
-# An evaluation of a property, and one in a search by fields.
-CHECK, FIELD_CHECK = 50, 16
+# An evaluation of a property in a search by fields. Any other costs `CHECK`.
+FIELD_CHECK = 16
 # A step of a guided run whose handler call and checks are cached.
 GUIDED_STEP = 15
 # A step of a run of programs.
@@ -57,7 +57,8 @@ _SUITE_PROGRAM_CALL, _SUITE_CALL = 15_000, 600
 # -- in work, as the default budget counts it ------------------------------------------------------
 
 # The prices above divide the time among searches, and were chosen for the bugs that they find.
-# These are fitted to CPU time; `benchmarks/default_budget.py` measures how well.
+# These are fitted to CPU time; `benchmarks/default_budget.py` measures how well. Large states and
+# many properties cost more; see `worlds/tables/surcharges.py`.
 
 # A state and a transition of a search, a call of an action in a search by fields, and a call of an
 # external node.
@@ -105,8 +106,6 @@ STUCK_CALL, STUCK_STATE = 16, 10
 _REPLAYED_CALL = 8
 # It costs one more for this many values in the node's state, which is thawed and frozen again.
 _VALUES_PER_STEP = 8
-# A value inside an adopted object costs as much as this many in fields.
-_ADOPTED = 3
 # The factor on the average call of a world with a traitor, whose initial state does not yet show
 # its other states.
 _WITH_TRAITOR = 2
@@ -136,17 +135,11 @@ NEARBY_CALL, NEARBY_CALL_IF_ALONE = 0.5, 1.0
 SCENARIO_CALL, SCENARIO_MONITOR_CALL = 60, 2
 
 
-def _size(value: object) -> int:
-    if isinstance(value, Snapshot):
-        return _ADOPTED * _size(value.tree)
-    return 1 + sum(map(_size, value)) if isinstance(value, tuple | frozenset) else 1
-
-
 def call_cost(world: World) -> int:
     """Return the cost of calling a handler of the largest process of `world`, in replayed steps."""
     tables = world.tables
-    states = (tables.states[at].values[world.state_number(at)] for at in range(len(world.cells)))
-    sizes = (_size(getattr(each, "fields", ())) for each in states)
+    slots = range(len(world.cells))
+    sizes = (tables.surcharges.state_size(slot, world.state_number(slot)) for slot in slots)
     cost = _REPLAYED_CALL + max(sizes, default=0) // _VALUES_PER_STEP
     if any(node.kind.happysim_is_traitor for node in tables.nodes):
         return _WITH_TRAITOR * cost

@@ -127,12 +127,14 @@ class LocalGraph:
             own, faults = tables.own_effects(slot, number)
             # A handler that chooses runs once for each outcome.
             calls = max(len(tables.events(slot, number)), len(own)) + len(faults)
-            self.work += self._call_price * calls
+            self.work += (self._call_price + tables.surcharges.of_call(slot, number)) * calls
             return [*own, *faults]
         if not tables.receives(slot, number):
             return []
-        effects = tables.delivery_effects(slot, number, self._messages.values[message])
-        self.work += self._call_price * max(1, len(effects))
+        envelope = self._messages.values[message]
+        effects = tables.delivery_effects(slot, number, envelope)
+        price = self._call_price + tables.surcharges.of_call(slot, number, envelope)
+        self.work += price * max(1, len(effects))
         return effects
 
     def _transition(self, slot: int, effect: Effect) -> Transition:

@@ -152,6 +152,7 @@ class Steps:
             if self._fills_rows:
                 tables.own_effects(slot, state)
             effects = tables.event_effects(slot, state, cause)
+        tables.surcharges.add_call(slot, state, cause, effects)
         effects = [each for each in effects if each.cost in (0, IGNORED)]
         if not isinstance(cause, int) and cause.kind == "act":
             # An outcome that changes nothing does not count as taking its action.

@@ -45,6 +45,7 @@ from happysim.worlds.tables.rows import (
     Numbering,
     PairUpdate,
 )
+from happysim.worlds.tables.surcharges import Surcharges
 
 
 class Tables(LocalSteps):
@@ -78,6 +79,7 @@ class Tables(LocalSteps):
         self.first_states: Callable[[int], list[Any]] | None = None
         self.cells = [Numbering() for _ in slots]
         self.fields_by_cell = list(map(FieldsByCell, self.cells, self.states))
+        self.surcharges = Surcharges(self)
         self.fault_budgets = FaultBudgets(processes, faults)
         # Methods of the kernel's `Model` interface.
         self.pay = self.fault_budgets.pay

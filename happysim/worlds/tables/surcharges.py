@@ -1,0 +1,130 @@
+"""What handler calls and checks cost beyond their ordinary prices in `search/runs/work.py`.
+
+Those prices fit a few properties, and states that stay near their initial size. A call thaws and
+freezes its whole state and message, so it gets slower as they grow, and so does a property that
+reads them. Only the budget counts surcharges: they do not change the runs that a seed draws.
+
+Each search charges the calls that its own cache lacks, whether or not the tables have them. So the
+amounts depend on neither the kernel nor earlier searches. Their unit is a nominal microsecond.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from functools import cached_property
+from typing import TYPE_CHECKING, Any
+
+from happysim.content.snapshots.snapshot import Snapshot
+
+if TYPE_CHECKING:
+    from happysim.worlds.tables.rows import Effect
+    from happysim.worlds.tables.tables import Tables
+    from happysim.worlds.world import World
+
+# The ordinary prices of an evaluation of a property, and of a handler call on a small state.
+CHECK = 50
+SMALL_CALL = 64
+# The ordinary price of a check of a state covers this many evaluations.
+ORDINARY_EVALUATIONS = 4
+# A call or a check gets through this many values in a microsecond.
+_VALUES_PER_WORK = 3
+# A value inside an adopted object costs as much as this many in fields.
+_ADOPTED = 3
+# The same for a value of a traitor, which looks through all that it knows for what it can forge.
+_OF_TRAITOR = 8
+_CONTAINERS = frozenset({tuple, frozenset, Snapshot})
+
+
+def size_of(frozen: object) -> int:
+    """Return the number of values in `frozen`, including its containers."""
+    size = 0
+    containers: list[Any] = [(frozen,)]
+    for container in containers:
+        if type(container) is Snapshot:
+            size += _ADOPTED * size_of(container.tree) - 1
+            continue
+        size += len(container)
+        for value in container:
+            if type(value) in _CONTAINERS:
+                containers.append(value)
+    return size
+
+
+class Surcharges:
+    """The surcharges on the states of `tables`. A search pays what `total` gains in its turns.
+
+    Attributes:
+        total: The sum of all surcharges so far.
+        evaluations: The number of evaluations of properties so far.
+    """
+
+    def __init__(self, tables: Tables) -> None:
+        self.total = 0
+        self.evaluations = 0
+        self._tables = tables
+        self._state_sizes: list[dict[int, int]] = [{} for _ in tables.processes]
+        self._message_sizes: dict[int, int] = {}
+        traitors = (node for node in tables.nodes if node.kind.happysim_is_traitor)
+        self._traitors = {tables.slot_of[node.name] for node in traitors}
+
+    def state_size(self, slot: int, state: int) -> int:
+        """Return the number of values in the fields of process `slot` in the local `state`."""
+        size = self._state_sizes[slot].get(state)
+        if size is None:
+            fields = getattr(self._tables.states[slot].values[state], "fields", ())
+            size = self._state_sizes[slot][state] = size_of(fields)
+        return size
+
+    def of_call(self, slot: int, state: int, cause: object = None) -> int:
+        """Return the surcharge on a handler call of process `slot` in the local `state`.
+
+        `cause` is the number of the delivered message. Anything else stands for a step without one.
+        """
+        size = self._state_sizes[slot].get(state) or self.state_size(slot, state)
+        if type(cause) is int:
+            size += self._message_sizes.get(cause) or self._message_size(cause)
+        if slot in self._traitors:
+            size *= _OF_TRAITOR
+        if size <= self._ordinary_size or slot in self._tables.costly_slots:
+            return 0
+        return (size - self._ordinary_size) // _VALUES_PER_WORK
+
+    def add_call(self, slot: int, state: int, cause: object, effects: Iterable[Effect]) -> None:
+        """Charge `of_call` for each of `effects`, because a handler runs again for each outcome."""
+        if surcharge := self.of_call(slot, state, cause):
+            outcomes = sum(not effect.cost for effect in effects)
+            self.total += surcharge * max(1, outcomes)
+
+    def add_evaluation(self, worlds: Sequence[World], reads: Iterable[tuple[Any, ...]]) -> None:
+        """Charge an evaluation of a property for its `reads` of `worlds`; see `Evaluation`."""
+        self.evaluations += 1
+        fields = self._tables.fields_by_cell
+        for read in reads:
+            if read[1] != "field":
+                continue
+            which, _, slot, index = read
+            cell = worlds[which].cells[slot]
+            value = fields[slot][cell][index]
+            if type(value) in _CONTAINERS and self.of_call(slot, self._tables.state(slot, cell)):
+                self.total += max(0, size_of(value) - self._ordinary_size) // _VALUES_PER_WORK
+
+    def add_checks(self, checks: int, evaluations_before: int) -> None:
+        """Charge the evaluations since `evaluations_before` that so many `checks` do not cover."""
+        uncovered = self.evaluations - evaluations_before - ORDINARY_EVALUATIONS * checks
+        if uncovered > 0:
+            self.total += CHECK * uncovered
+
+    @cached_property
+    def _ordinary_size(self) -> int:
+        """The values that the ordinary price of a call covers.
+
+        That price has a microsecond for each initial value, and half of the rest is overhead.
+        """
+        slots = [slot for slot, states in enumerate(self._tables.states) if states]
+        initial = max(self.state_size(slot, 0) for slot in slots)
+        return _VALUES_PER_WORK * (SMALL_CALL // 2 + initial)
+
+    def _message_size(self, message: int) -> int:
+        size = size_of(self._tables.envelopes.values[message].message)
+        self._message_sizes[message] = size
+        return size
