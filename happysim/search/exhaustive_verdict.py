@@ -16,7 +16,7 @@ from happysim.search.property_checker import diverging_in
 from happysim.spec.liveness.divergence import ONLY_QUIESCENT
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
-from happysim.spec.stop_reason import Stop
+from happysim.spec.stop_reason import HANDLER_RAISED, OTHERS_DECIDED, Stop
 from happysim.spec.suite import advice
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 
@@ -53,10 +53,10 @@ def verdict_without_finding(
         stop = Stop(exploration.stopped, after=after, advice=remedy)
         return Unknown(prop, reason=stop.reason)
     if exploration.stopped == "done":
-        return Unknown(prop, reason="the search ended when every other property was decided")
+        return Unknown(prop, reason=OTHERS_DECIDED)
     raised = search.checker.raised_property
     if prop is not raised and raised in search.checker.findings:
-        return Unknown(prop, reason="a handler raised, so some states were not explored")
+        return Unknown(prop, reason=HANDLER_RAISED)
     gap = search.tables.gap or untried_faults(search)
     if not exploration.worlds or gap:
         return Unknown(prop, reason=gap or "no initial state satisfies the constraint `within`")

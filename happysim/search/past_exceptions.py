@@ -29,6 +29,7 @@ from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario, Turn
+from happysim.spec.stop_reason import HANDLER_RAISED
 from happysim.spec.suite import is_of_suite
 from happysim.spec.verdict import Broken, Unknown, Verdict
 
@@ -42,7 +43,6 @@ _STATES_MIN, _RUNS_MIN, _CPU_SECONDS_MIN = 500, 10, 3.0
 _STATES, _STATES_OF_PROGRAMS = 100_000, 2_000
 # The values of `Report.stopped` after which no other search may start.
 _FINAL_STOPS = "interrupt", "memory", "worker", "disk", "disk full"
-_NOT_EXPLORED = "a handler raised, so some states were not explored"
 
 
 def exception_in(report: Report) -> Broken | None:
@@ -64,7 +64,7 @@ def ends_early(bounds: Bounds) -> bool:
 def without_proofs(report: Report) -> Report:
     """Return `report`, of a search that ignored an exception, with no verdict that lacks a run."""
     verdicts = {
-        prop: each if each.unknown or _has_run(each) else Unknown(prop, reason=_NOT_EXPLORED)
+        prop: each if each.unknown or _has_run(each) else Unknown(prop, reason=HANDLER_RAISED)
         for prop, each in report.verdicts.items()
     }
     return replace(report, verdicts=verdicts)
@@ -215,7 +215,7 @@ class FurtherSearches:
             if _has_run(verdict):
                 joined[prop] = verdict
             elif self._exception is not None:
-                joined[prop] = Unknown(prop, reason=_NOT_EXPLORED, notes=joined[prop].notes)
+                joined[prop] = Unknown(prop, reason=HANDLER_RAISED, notes=joined[prop].notes)
         is_turn_over = more.stopped == "seconds" and isinstance(self._bounds.seconds, Turn)
         is_stopped = is_turn_over or more.stopped == "interrupt"
         is_of_runs = first.is_simulated or first.stopped == "runs"

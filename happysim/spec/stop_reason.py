@@ -41,6 +41,8 @@ class Stop:
 
 
 INTERRUPTED = Stop("interrupt").reason
+OTHERS_DECIDED = "the search ended when every other property was decided"
+HANDLER_RAISED = "a handler raised, so some states were not explored"
 
 
 def stop_in(reason: str) -> Stop | None:

@@ -76,7 +76,7 @@ def test_every_kind_of_sample_needs_one_run(project, monkeypatch, member, states
 
     monkeypatch.setattr(turns, "explore", cut_short)
     # Only the end of a state budget is followed by further runs.
-    monkeypatch.setattr(GraphSearch, "_finish_timed_runs", lambda self: None)
+    monkeypatch.setattr(GraphSearch, "_finish_timed_runs", lambda self: ())
     project.count("p.py", SUITE)
     said = project.run("check", f"p.py::suite.{member}", "--seconds", "600")
     assert re.search(f"the time limit of 600 s ended the sample after {made}", said.flat)

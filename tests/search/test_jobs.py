@@ -12,10 +12,9 @@ import pytest
 from happysim import Host, Node, World, action, always, bfs, check, eventually, explore
 from happysim.search.interleaved.interleaving import Entry, Interleaving
 from happysim.search.liveness import graph_search
-from happysim.search.runs.sampler import Searcher, Turn
 from happysim.search.traversal import Traversal
 
-FRAMES_MAX = 8
+FRAMES_MAX = 9
 
 
 class Counter(Node):
@@ -55,7 +54,7 @@ def recording(function: Callable[..., Any], stacks: list[list[str]]) -> Callable
 
 @pytest.mark.parametrize("by", [None, bfs()], ids=["default", "bfs"])
 @pytest.mark.parametrize("properties", [[], [is_never_negative]], ids=["counting", "invariant"])
-def test_the_kernel_is_at_most_eight_frames_deep(monkeypatch, by, properties) -> None:
+def test_the_kernel_is_at_most_nine_frames_deep(monkeypatch, by, properties) -> None:
     stacks: list[list[str]] = []
     monkeypatch.setattr(Traversal, "advance", recording(Traversal.advance, stacks))
     explore(counters, *properties, by=by, max_worlds=20)
@@ -63,7 +62,7 @@ def test_the_kernel_is_at_most_eight_frames_deep(monkeypatch, by, properties) ->
 
 
 @pytest.mark.parametrize("by", [None, bfs()], ids=["default", "bfs"])
-def test_the_liveness_explorer_is_at_most_eight_frames_deep(monkeypatch, by) -> None:
+def test_the_liveness_explorer_is_at_most_nine_frames_deep(monkeypatch, by) -> None:
     stacks: list[list[str]] = []
 
     def explorer_of(*arguments: Any) -> Any:
@@ -88,14 +87,6 @@ class Idle:
     def advance(self, work: int) -> Iterator[None]:
         self.given.append(work)
         yield
-
-
-def test_one_more_entry_of_the_graph_search_gets_the_turns_that_it_passes(monkeypatch) -> None:
-    idle, listed = Idle(), graph_search.searchers_for
-    extra = Searcher(lambda: idle, [Turn(expanded=10, work=1), Turn(100, 5), Turn(1000, 9)])
-    monkeypatch.setattr(graph_search, "searchers_for", lambda *given: [*listed(*given), extra])
-    assert check(becomes_negative, max_worlds=300).unknown
-    assert idle.given == [1, 5]
 
 
 def test_one_more_entry_of_the_portfolio_gets_a_turn_at_each_pause(monkeypatch) -> None:

@@ -14,7 +14,6 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
 from dataclasses import replace
 from itertools import takewhile
 
@@ -47,7 +46,7 @@ _REPEATS_MAX = 16
 
 
 class Passes:
-    """The `Search` of `plan` for the exhaustive `search`. Use it only inside `with started()`.
+    """The `Search` of `plan` for the exhaustive `search`. Use it only inside its `searching`.
 
     It keeps dead messages at least until it has visited more than `head_start` states.
 
@@ -75,12 +74,6 @@ class Passes:
             if _allows_dropping_messages(search, plan):
                 self._trials_left = _TRIALS_MAX
 
-    @contextmanager
-    def started(self) -> Iterator[Search]:
-        """Return a context like that of `Exhaustive.start`."""
-        with self._search.searching(self._plan):
-            yield self
-
     def advance(self, expanded: int | None = None) -> Exploration:
         """See `Search`."""
         assert expanded is not None
@@ -101,6 +94,9 @@ class Passes:
                 if self._search.reduced is None:
                     raise
                 self._start_over()
+            except MemoryError:
+                self._pass = None  # A kernel that has raised cannot be finished.
+                raise
             else:
                 if not self._ends_pass(expanded):
                     return self._explored

@@ -45,6 +45,8 @@ class ProofTurns:
     If `is_by_field`, the model is in one node, where the prover saves no states.
     """
 
+    runs = 0
+
     def __init__(self, search: Exhaustive, is_by_field: bool) -> None:
         self._search, self._is_by_field = search, is_by_field
         self._prover: Prover | None = None
@@ -63,6 +65,11 @@ class ProofTurns:
     def found(self) -> Mapping[Property, Verdict]:
         """The verdicts on the properties that it has violated or reached."""
         return self._prover.findings.verdicts if self._prover else {}
+
+    @property
+    def budget_work(self) -> int:
+        """See `Participant`."""
+        return self._prover.work if self._prover else 0
 
     @property
     def proved(self) -> Mapping[Property, Verdict]:

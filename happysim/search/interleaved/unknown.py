@@ -1,18 +1,44 @@
-"""Says in an `Unknown` verdict what the portfolio had covered when a limit stopped it."""
+"""Joins the verdicts of a breadth-first search with those of the runs beside it."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from happysim.model.note import info
 from happysim.sandbox.watchdog import cause_of
 from happysim.search.runs.sampler import Sampler
-from happysim.spec.property import Sort
+from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds
-from happysim.spec.stop_reason import stop_in
-from happysim.spec.verdict import Unknown
+from happysim.spec.stop_reason import OTHERS_DECIDED, STOPPED, stop_in
+from happysim.spec.verdict import Unknown, Verdict
+
+
+def joined_verdicts(
+    report: Report, found: Mapping[Property, Verdict], bounds: Bounds, samplers: Sequence[Sampler]
+) -> dict[Property, Verdict]:
+    """Return the verdicts of the search's `report`, with those that other searches have `found`.
+
+    If both have a run, the search's is preferred, because it is shortest. If a limit has left a
+    property undecided, its verdict says what the search and the `samplers` have covered.
+    """
+    verdicts = dict(report.verdicts)
+    for prop, verdict in report.verdicts.items():
+        if has_run(verdict):
+            continue
+        if prop in found:
+            verdicts[prop] = found[prop]
+        elif report.stopped == "done":
+            verdicts[prop] = Unknown(prop, reason=OTHERS_DECIDED)
+        elif isinstance(verdict, Unknown) and report.stopped in STOPPED:
+            verdicts[prop] = with_coverage_text(verdict, report, bounds, samplers)
+    return verdicts
+
+
+def has_run(verdict: Verdict) -> bool:
+    """Return whether `verdict` comes with a run: a counterexample, or a witness."""
+    return getattr(verdict, "schedule", None) is not None
 
 
 def with_coverage_text(

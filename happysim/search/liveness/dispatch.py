@@ -9,37 +9,24 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
-from happysim.content.plain_text import count_of
 from happysim.model.note import Note, NoteKind, as_notes
-from happysim.sandbox.watchdog import interruptible
 from happysim.search.checked_search import Progress
-from happysim.search.liveness.graph import ASKED, HOT
 from happysim.search.liveness.graph_search import (
-    DeadStateRuns,
     GraphSearch,
     guided_for,
-    seeks_dead_states,
 )
 from happysim.search.liveness.temporal_search import TemporalSearch
-from happysim.search.option_notes import symmetry_notes
+from happysim.search.liveness.temporal_turns import RunsOnly
 from happysim.spec.evidence import Evidence
 from happysim.spec.policy import LivenessSearch, Policy, capabilities
 from happysim.spec.property import Property, PropertyError
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
-from happysim.spec.search_size import Unit
-from happysim.spec.stop_reason import INTERRUPTED, STOPPED, after_runs
+from happysim.spec.stop_reason import INTERRUPTED, STOPPED
 from happysim.spec.verdict import Unknown
-from happysim.spec.witness import in_runs
-
-# Extra seconds for checking the graph after the time limit.
-_PATIENCE = 2.0
-# With `guided()`, the work of the search for dead states for each step of a random run.
-_WORK_PER_STEP = 200
 
 
 class Job(NamedTuple):
@@ -165,59 +152,11 @@ class _TemporalPolicy:
             return search.conclude(
                 Unknown(prop, reason="no initial state satisfies the constraint `within`")
             )
-        limitations = [f"{prop.name} was searched {each}" for each in self.how.limitations]
+        if self.how.is_exhaustive:
+            return GraphSearch(search, self.how).report()
         guided = guided_for(search, self.how)
-        if not self.how.is_exhaustive and guided is None:
-            verdict = _at_random(search, self.how)
-            is_whole = search.exploration.stopped == "runs"
-            marks = search.marks_in_runs if is_whole else ASKED | HOT
-            warnings = [*search.never_waited(marks, in_runs(search.runs)), *limitations]
-            return replace(search.conclude(verdict, *warnings), runs=search.runs)
-        if not self.how.is_exhaustive:
-            report: Report = guided.report(search, progress)
-            search.check_monitor_class()
-            return report
-        exhaustive = GraphSearch(search, self.how)
-        with _until_interrupted(search):
-            exhaustive.run()
-        warnings = [*exhaustive.vacuous(), *exhaustive.timed_warnings(), *limitations]
-        result = exhaustive.verdict()
-        if not result.broken:
-            notes = symmetry_notes(scenario, bounds, "by the graph search")
-            result = replace(result, notes=(*result.notes, *notes))
-        return search.conclude(result, *warnings)
-
-
-def _at_random(search: TemporalSearch, how: LivenessSearch) -> Unknown:
-    """Make the runs of `how`. Return the `Unknown` to report if they found nothing."""
-    done, most, policy = search.exploration, search.bounds.max_worlds, how.runs
-    guided = DeadStateRuns(search, how.monitors) if seeks_dead_states(search, how) else None
-    counted = guided if getattr(how.monitors, "counts_timed_runs", False) else None
-    with _until_interrupted(search):
-        while search.should_continue() and search.runs < policy.runs:
-            steps = search.random_run(policy, needs_proof=False)
-            if guided:
-                for _ in guided.advance(_WORK_PER_STEP * (done.steps + steps)):
-                    if counted and counted.runs >= policy.runs:
-                        done.stopped = "runs"
-                    if not search.should_continue():
-                        break
-            done.steps, done.depth = done.steps + steps, max(done.depth, steps + 1)
-            done.worlds = done.steps + search.runs
-            if most is not None and done.worlds >= most:
-                done.stopped = "worlds"
-    done.stopped = done.stopped or "runs"
-    timed = f" and {guided.summary}" if guided else ""
-    result = f"no violation in {count_of(search.runs, 'random run')}{timed}"
-    search.runs = max(search.runs, counted.runs if counted else 0)
-    search.note_size(search.runs, Unit.RUNS)
-    return Unknown(search.prop, reason=after_runs(result, done.stopped, runs=search.runs))
-
-
-@contextmanager
-def _until_interrupted(search: TemporalSearch) -> Iterator[None]:
-    try:
-        with search.cleanup, search.setting_uses_up(), interruptible(_PATIENCE):
-            yield
-    except KeyboardInterrupt:
-        search.exploration.stopped = "interrupt"
+        if guided is None:
+            return RunsOnly(search, self.how).report()
+        report: Report = guided.report(search, progress)
+        search.check_monitor_class()
+        return report

@@ -6,11 +6,11 @@ is a cycle in the whole graph; only `Holds` needs all of it.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import ExitStack, closing
+import math
+from contextlib import closing
 from dataclasses import replace
-from functools import partial
-from typing import Any
+from functools import cached_property
+from typing import Any, cast
 
 from happysim.content.plain_text import count_of
 from happysim.model.note import assumption, sampled, vacuous
@@ -19,17 +19,20 @@ from happysim.search.guided.guided_search import GuidedSearch
 from happysim.search.interleaved.shares import Shares, Spent
 from happysim.search.liveness.explorer import PlainExplorer, explorer_of
 from happysim.search.liveness.graph import ASKED, HOT, Path
-from happysim.search.liveness.graph_budget import GraphBudget
-from happysim.search.liveness.stuck_search import StuckSearch, stuck_work
+from happysim.search.liveness.stuck_search import stuck_work
 from happysim.search.liveness.temporal_search import TemporalSearch
+from happysim.search.liveness.temporal_turns import RandomLassos, TemporalTurns
 from happysim.search.liveness.walk import Walk
+from happysim.search.option_notes import symmetry_notes
+from happysim.search.outlook import Frontier, outlook_of
 from happysim.search.runs import work as prices
-from happysim.search.runs.sampler import HEAD_START, Sampler, Searcher, Turn, marks, samplers_of
-from happysim.search.runs.side_jobs import SideJobs
-from happysim.search.runs.walk import RandomStrategy
+from happysim.search.runs.sampler import HEAD_START, Sampler
+from happysim.search.turn_loop import Turns, turn_of
+from happysim.spec.budget import Decision, Outlook
 from happysim.spec.policy import LivenessSearch
+from happysim.spec.report import Report
 from happysim.spec.search_size import Unit
-from happysim.spec.stop_reason import Stop
+from happysim.spec.stop_reason import HANDLER_RAISED, Stop
 from happysim.spec.suite import advice
 from happysim.spec.verdict import Holds, Unknown, Verdict
 
@@ -37,6 +40,8 @@ from happysim.spec.verdict import Holds, Unknown, Verdict
 _WORLDS_PER_TICK, _PROGRAM_WORLDS_PER_TICK, _RUNS_PER_TICK = 256, 16, 16
 # The graph is checked at this many states, and then each time it has grown by this factor.
 _FIRST_CHECK, _GROWTH = 1024, 4
+# The search for dead states gets a turn each time the graph has grown by this factor.
+_PROBE_GROWTH = 1.5
 # Interleaved random runs get one step for this many states.
 _WORLDS_PER_RANDOM_STEP = 64
 # The extra steps of random runs if undeliverable messages can pile up. They are taken once early,
@@ -50,29 +55,6 @@ _WORLDS_MAX = 2**31 - 1
 _TOO_COARSE = "the view is not a sound abstraction: it merges states that behave differently"
 
 
-def searchers_for(search: TemporalSearch, how: LivenessSearch) -> list[Searcher]:
-    """Return the searches that take turns with the graph search, in order, with their shares."""
-    searchers = []
-    # Random runs look for distant cycles. Those that they close have timers, as a rule.
-    if how.runs is not None and not search.space.is_synchronous:
-        turns = (Turn(at - 1, _random_steps_until(at)) for at in marks(_FIRST_CHECK, _GROWTH))
-        searchers.append(Searcher(partial(_RandomLassos, search, how.runs), turns))
-    if _may_pile_up(search, how):
-        once = [Turn(_FIRST_CHECK - 1, _STEPS_FOR_PILES)]
-        searchers.append(Searcher(partial(_RandomLassos, search, how.runs), once))
-    if seeks_dead_states(search, how):
-        work = partial(stuck_work, search.tables, search.bounds)
-        turns = (Turn(at - 1, work(at)) for at in marks(_FIRST_CHECK))
-        searchers.append(Searcher(partial(DeadStateRuns, search, how.monitors), turns))
-    return searchers
-
-
-def seeks_dead_states(search: TemporalSearch, how: LivenessSearch) -> bool:
-    """Return whether the strategy `how` has guided runs that can look for dead states."""
-    is_guided = how.monitors is not None and not search.tables.has_programs
-    return is_guided and search.prop.is_of_liveness
-
-
 def guided_for(search: TemporalSearch, how: LivenessSearch) -> Any:
     """Return the `guided()` strategy of `how` if it can check the property of `search`, or None."""
     prop = search.prop
@@ -81,98 +63,18 @@ def guided_for(search: TemporalSearch, how: LivenessSearch) -> Any:
     return how.monitors if is_safety else None
 
 
-def _random_steps_until(check: int) -> int:
-    """Return the total steps of random runs that follow the checks up to `check` states."""
-    return (_GROWTH * check - _FIRST_CHECK) // (_GROWTH - 1) // _WORLDS_PER_RANDOM_STEP
-
-
-def _may_pile_up(search: TemporalSearch, how: LivenessSearch) -> bool:
-    """Return whether random runs should look for endless retries to an unreachable node.
-
-    Their messages pile up, so they form no cycle in the graph and leave every bound.
-    """
-    space, is_of_liveness = search.space, search.prop.is_of_liveness
-    return how.runs is not None and space.has_piles and is_of_liveness and not space.is_synchronous
-
-
-class _RandomLassos:
-    """A `Sampler` of random runs that look for a fair cycle. Its unit of work is a step.
-
-    The runs are counted in `search`, and all such samplers continue its one series.
-    """
-
-    summary, outlook, notes = "", "", tuple[str, ...]()
-
-    def __init__(self, search: TemporalSearch, policy: RandomStrategy) -> None:
-        self.search, self.policy, self.found = search, policy, search.found
-        self.runs = self.work = self.budget_work = 0
-
-    def advance(self, work: int) -> Iterator[None]:
-        """See `Sampler`. Steps beyond `work` are not charged to the next turn."""
-        while self.work < work:
-            steps = self.search.random_run(self.policy, needs_proof=True)
-            self.runs, self.work = self.runs + 1, min(work, self.work + steps + 1)
-            self.budget_work += prices.BUDGET_LASSO_STEP * (steps + 1)
-            yield
-
-
-class DeadStateRuns:
-    """The `Sampler` of a `StuckSearch` for the `guided()` `policy`. Its findings go to `search`."""
-
-    outlook, notes = "", tuple[str, ...]()
-
-    def __init__(self, search: TemporalSearch, policy: Any) -> None:
-        self.search, self.found = search, search.found
-        # From now on, local states are not numbered in the order of the graph.
-        search.tables.states_in_order = [range(len(each)) for each in search.tables.states]
-        bounds = replace(search.bounds, history=search.history)
-        self.stuck = StuckSearch(search.scenario, search.prop, bounds, policy.seed)
-        self._jobs = search.cleanup.enter_context(
-            closing(SideJobs(search, self.stuck.bounds, policy))
-        )
-
-    @property
-    def runs(self) -> int:
-        """See `Sampler`."""
-        return self.stuck.runs
-
-    @property
-    def budget_work(self) -> int:
-        """See `Sampler`."""
-        return prices.BUDGET_STUCK * self.stuck.work
-
-    @property
-    def summary(self) -> str:
-        """See `Sampler`."""
-        return self.stuck.summary
-
-    def advance(self, work: int) -> Iterator[None]:
-        """See `Sampler`."""
-        stuck, search = self.stuck, self.search
-        # After such a cycle the graph cannot show that the property holds, so it is worth less.
-        while (stuck.work if search.has_untimely_cycle else stuck.worn_work) < work:
-            if stuck.is_saturated:
-                return
-            for start, found in stuck.run_beside(self._jobs):
-                search.note_finding(start, found)
-            search.suspect(stuck.suspicion)
-            yield
-
-
-class GraphSearch:
+class GraphSearch(TemporalTurns):
     """Grows the state graph of `search`, and looks for a fair cycle in it at intervals.
 
-    The `searchers_for` the strategy's `how` take turns with it. A monitor also gets guided
-    runs, with the share that they have beside the search of an invariant.
+    Random runs and the search for dead states take turns with it, if the strategy's `how` has them.
+    A monitor also gets guided runs, with the share that they have for an invariant.
     """
 
     def __init__(self, search: TemporalSearch, how: LivenessSearch) -> None:
-        self.search, self.how = search, how
-        self._cleanup = ExitStack()
-        self.searchers = searchers_for(search, how)
-        self._shares = Shares(search, HEAD_START, is_by_field=False)
-        self._guided: GuidedSearch | None = None
-        self.space, self.graph, self.exploration = search.space, search.graph, search.exploration
+        super().__init__(search, how)
+        self.space = search.space
+        self.graph = search.graph
+        self.exploration = search.exploration
         self.explorer = explorer_of(self.space, self.graph)
         # Maps each initial state of the graph to its index in `search.initial_states`.
         self.starts: dict[int, int] = {}
@@ -180,119 +82,180 @@ class GraphSearch:
             self.starts.setdefault(self.explorer.start(state), at)
         # The evidence that the view is unsound, if there is any.
         self.view_error = ""
-        # It must not refer to `self`: a cycle through the native explorer would never be collected.
-        self._budget = GraphBudget(search, partial(samplers_of, self.searchers))
-        search.is_over_budget = self._budget.is_over
+        self._shares = Shares(search, HEAD_START, is_by_field=False)
+        self._guided: GuidedSearch | None = None
+        # Random runs look for distant cycles. Those that they close have timers, as a rule.
+        self._has_random_runs = how.runs is not None and not self.space.is_synchronous
+        self._frontier = Frontier()
+        self._calls = 0
+        self._level_end = 0
+        self._is_checked = False
 
-    @property
-    def _samplers(self) -> list[Sampler]:
-        """The searches beside the graph that have had a turn."""
-        return [*samplers_of(self.searchers), *filter(None, [self._guided])]
-
-    def run(self) -> None:
-        """Search until a counterexample is found, no state is left, or a limit is reached."""
-        with self._cleanup:
-            self._grow()
-        if not self.search.found and self.exploration.stopped != "memory":
-            self._look_for_lasso()
-        is_bounded = self.exploration.outside or self.exploration.depth_limited
-        if is_bounded and not self.search.found and _may_pile_up(self.search, self.how):
-            self._take_turn(_RandomLassos(self.search, self.how.runs), _STEPS_FOR_PILES)
-        if self.space.is_synchronous and seeks_dead_states(self.search, self.how):
-            self._finish_timed_runs()
-        is_open = self.view_error or self.exploration.stopped or self.search.has_untimely_cycle
-        if self.space.view and not (self.search.found or is_open):
-            for count, step in enumerate(self.explorer.differences()):
-                if step:
-                    self.view_error = f"{_TOO_COARSE}; they differ in `{step}`"
-                if step or (count % _WORLDS_PER_TICK == 0 and not self.search.should_continue()):
-                    break
-
-    def _finish_timed_runs(self) -> None:
-        """Give the search for dead states a last turn, if the graph has decided nothing."""
-        done, stopped = self.exploration, self.exploration.stopped
-        if stopped == "worlds" or (stopped is None and self.search.has_untimely_cycle):
-            bounds = replace(self.search.bounds, within=None, max_depth=None)
-            work = stuck_work(self.search.tables, bounds, max(done.worlds, _LAST_TURN))
-            done.stopped = None
-            for _ in range(self.how.planned.runs if self.how.planned else 0):
-                if self.search.should_continue():
-                    self.search.random_run(self.how.planned, needs_proof=True)
-            self._take_turn(self.searchers[-1].started(), work)
-            done.stopped = done.stopped or stopped
-
-    def _grow(self) -> None:
-        graph = self.graph
-        explorer = self.explorer
+    def turns(self) -> Turns:
+        search = self.search
         done = self.exploration
-        bounds = self.search.bounds
-        level_end, next_check = 0, _FIRST_CHECK
-        per_tick = _PROGRAM_WORLDS_PER_TICK if self.search.tables.has_programs else _WORLDS_PER_TICK
-        while graph.expanded < graph.worlds and self.search.should_continue():
-            if graph.expanded == level_end:
-                level_end, done.depth = graph.worlds, done.depth + 1
-            is_last = done.depth == bounds.max_depth
-            room = 0 if is_last else min(bounds.max_worlds or _WORLDS_MAX, _WORLDS_MAX)
-            with self._budget.counting():
-                explorer.expand(min(level_end, graph.expanded + per_tick), room)
-            done.worlds, done.steps = graph.worlds, graph.steps
-            done.waiting = graph.worlds - graph.expanded
-            done.outside |= explorer.outside
-            done.depth_limited = explorer.full and is_last
-            if explorer.full and not is_last:
-                done.stopped = "worlds"
-            self._note_single_steps()
-            if graph.expanded >= next_check and done.waiting and not self.search.found:
+        next_check = next_probe = _FIRST_CHECK
+        while self.graph.expanded < self.graph.worlds and not (search.found or done.stopped):
+            yield
+            self._expand()
+            if not done.waiting or search.found or done.stopped:
+                continue
+            if self.graph.expanded >= next_check:
                 self._look_for_lasso()
+                yield from self._random_turn(next_check // _WORLDS_PER_RANDOM_STEP)
+                if next_check == _FIRST_CHECK:
+                    yield from self._turn_for_piles()
                 next_check *= _GROWTH
-            if done.waiting and not self._budget.is_finishing:
-                self._give_turns()
+            if self.graph.expanded >= next_probe and self.seeks_dead_states:
+                work = stuck_work(search.tables, self.bounds, next_probe)
+                yield from self._turn(self.dead_states, work)
+                next_probe = math.ceil(next_probe * _PROBE_GROWTH)
+            if guided := guided_for(search, self.how):
+                yield from self._guided_turn(guided)
+        if search.found and self.graph.expanded < self.graph.worlds:
+            done.stopped = "done"
+        self.take_last_findings()
+        if (done.outside or done.depth_limited) and not done.stopped:
+            yield from self._turn_for_piles()
+        if self.space.is_synchronous and self.seeks_dead_states:
+            yield from self._finish_timed_runs()
+        yield from self._check_view()
 
-    def _give_turns(self) -> None:
-        """Give its next turn to each searcher for which that is due."""
-        for each in self.searchers:
-            turn = each.turn
-            if turn and self.graph.expanded > turn.expanded:
-                self._take_turn(each.started(), turn.work)
-                each.end_turn()
-        if guided := guided_for(self.search, self.how):
-            self._give_guided_turn(guided)
+    def _expand(self) -> None:
+        """Expand the next few states of the graph."""
+        graph = self.graph
+        done = self.exploration
+        tables = self.search.tables
+        if graph.expanded == self._level_end:
+            self._level_end = graph.worlds
+            done.depth += 1
+        is_last = done.depth == self.bounds.max_depth
+        room = 0 if is_last else min(self.bounds.max_worlds or _WORLDS_MAX, _WORLDS_MAX)
+        per_tick = _PROGRAM_WORLDS_PER_TICK if tables.has_programs else _WORLDS_PER_TICK
+        misses = tables.misses
+        self.explorer.expand(min(self._level_end, graph.expanded + per_tick), room)
+        self._calls += tables.misses - misses
+        done.worlds = graph.worlds
+        done.steps = graph.steps
+        done.waiting = graph.worlds - graph.expanded
+        done.outside |= self.explorer.outside
+        done.depth_limited = self.explorer.full and is_last
+        if self.explorer.full and not is_last:
+            done.stopped = "worlds"
+        self._frontier.record(graph.expanded, done.waiting, done.depth, self._calls)
+        self._note_single_steps()
 
-    def _give_guided_turn(self, policy: Any) -> None:
-        search, graph, shares = self.search, self.graph, self._shares
+    def _turn(self, sampler: Sampler, work: int) -> Turns:
+        """Make runs of `sampler` until all of them have cost `work`."""
+        yield
+        for _ in turn_of(sampler.advance(work), self.wants_runs):
+            self.search.note_size(sampler.runs, Unit.RUNS)
+            yield
+        if self.search.found:
+            self.exploration.stopped = "done"
+
+    @cached_property
+    def _random_runs(self) -> RandomLassos:
+        runs = RandomLassos(self.search, self.how.runs)
+        self.participants.append(runs)
+        return runs
+
+    def _random_turn(self, steps: int) -> Turns:
+        if self._has_random_runs and not self.search.found:
+            yield from self._turn(self._random_runs, self._random_runs.work + steps)
+
+    def _turn_for_piles(self) -> Turns:
+        """Let random runs look for endless retries to an unreachable node.
+
+        Their messages pile up, so they form no cycle in the graph and leave every bound.
+        """
+        if self.space.has_piles and self.search.prop.is_of_liveness:
+            yield from self._random_turn(_STEPS_FOR_PILES)
+
+    def _guided_turn(self, policy: Any) -> Turns:
+        tables = self.search.tables
+        graph = self.graph
         spent = Spent(prices.MONITOR_STEP * graph.steps, graph.expanded, graph.worlds)
-        if not (at_least := shares.for_waiting_states(spent)) or search.found:
+        at_least = self._shares.for_waiting_states(spent)
+        if not (at_least and self.wants_runs()):
             return
         if (runs := self._guided) is None:
-            search.tables.states_in_order = [range(len(each)) for each in search.tables.states]
-            runs = self._guided = self._cleanup.enter_context(closing(policy.sampler(search)))
-            self._cleanup.callback(self._take_guided_findings, runs)
-            self._budget.guided = runs
-        runs.other_work, runs.may_run_ahead = spent.work, shares.is_far_from_end(spent)
-        if not runs.found:
-            for _ in runs.advance(shares.for_new_states(spent), at_least):
-                if runs.found or (runs.runs % _RUNS_PER_TICK == 0 and not self._wants_runs()):
-                    break
+            tables.states_in_order = [range(len(each)) for each in tables.states]
+            runs = self._guided = self.cleanup.enter_context(closing(policy.sampler(self.search)))
+            self.participants.append(runs)
+        runs.other_work = spent.work
+        runs.may_run_ahead = self._shares.is_far_from_end(spent)
+        parts = runs.advance(self._shares.for_new_states(spent), at_least)
+        for _ in turn_of(parts, lambda: self.wants_runs() and not runs.found):
+            if runs.found or runs.runs % _RUNS_PER_TICK == 0:
+                yield
         # A young search goes on, because it may find a shortest schedule.
-        if not shares.is_young(spent):
-            self._take_guided_findings(runs)
+        if not self._shares.is_young(spent):
+            self.search.found |= runs.found
 
-    def _take_guided_findings(self, runs: GuidedSearch) -> None:
-        for prop, verdict in runs.found.items():
-            self.search.found.setdefault(prop, verdict)
-
-    def _take_turn(self, sampler: Sampler, work: int) -> None:
+    def _finish_timed_runs(self) -> Turns:
+        """Give the search for dead states a last turn, if the graph has decided nothing."""
         search = self.search
-        if not search.should_continue():
-            return
-        for _ in sampler.advance(work):
-            search.found |= sampler.found
-            search.note_size(sampler.runs, Unit.RUNS)
-            if not self._wants_runs():
-                break
+        done = self.exploration
+        if done.stopped == "worlds" or (done.stopped is None and search.has_untimely_cycle):
+            for _ in range(self.how.planned.runs if self.how.planned else 0):
+                yield
+                if not search.found:
+                    search.random_run(self.how.planned, needs_proof=True)
+            bounds = replace(self.bounds, within=None, max_depth=None)
+            work = stuck_work(search.tables, bounds, max(done.worlds, _LAST_TURN))
+            yield from self._turn(self.dead_states, work)
 
-    def _wants_runs(self) -> bool:
-        return self.search.should_continue() and not self._budget.is_finishing
+    def _check_view(self) -> Turns:
+        """Look for states that the view has merged although they differ, before it gives a pass."""
+        is_open = self.view_error or self.exploration.stopped or self.search.has_untimely_cycle
+        if not self.space.view or self.search.found or is_open:
+            return
+        for step in self.explorer.differences():
+            if step:
+                self.view_error = f"{_TOO_COARSE}; they differ in `{step}`"
+                return
+            yield
+
+    def take_last_findings(self) -> None:
+        """Check the graph once more, after it has stopped growing."""
+        if not (self._is_checked or self.search.found or self.found or self.stopped == "memory"):
+            self._is_checked = True
+            self._look_for_lasso()
+
+    # -- the budget ------------------------------------------------------------------------------
+
+    def ask_budget(self) -> Decision:
+        # A complete graph without such a cycle is a proof, of which only a last check is left.
+        if self.graph.expanded == self.graph.worlds and not self.search.has_untimely_cycle:
+            self.decision = Decision.GO_ON
+            return self.decision
+        return super().ask_budget()
+
+    @cached_property
+    def _call_price(self) -> int:
+        return prices.budget_of_call(self.search)
+
+    @property
+    def budget_work(self) -> int:
+        tables = self.search.tables
+        is_native = self.space.is_of_worlds and not tables.joint
+        step = prices.BUDGET_GRAPH_STEP if is_native else prices.BUDGET_PLAIN_GRAPH_STEP
+        of_graph = int(step * self.graph.steps) + self._call_price * self._calls
+        return of_graph + prices.budget_of_programs(tables) + super().budget_work
+
+    def outlook(self) -> Outlook:
+        search = self.search
+        if search.has_untimely_cycle or search.tables.gap:
+            return Outlook.ENDLESS
+        if search.tables.has_programs:
+            return Outlook.ENDING if self._frontier.is_past_peak else Outlook.UNCLEAR
+        # A view merges states, and a patient timer does not fire while its messages are in flight.
+        if search.space.view or search.prop.liveness.has_patience:
+            return self._frontier.outlook
+        return outlook_of(self._frontier, search.scenario, search.bounds.within)
+
+    # -- counterexamples -------------------------------------------------------------------------
 
     def _note_single_steps(self) -> None:
         """Record a violation of the monitor, or an exception in a handler, if there was one."""
@@ -344,6 +307,21 @@ class GraphSearch:
                 return None
         return name, walk
 
+    # -- the report ------------------------------------------------------------------------------
+
+    @property
+    def _samplers(self) -> list[Sampler]:
+        return cast("list[Sampler]", self.participants)
+
+    def conclude(self) -> Report:
+        search = self.search
+        search.found = self.found | search.found
+        self.exploration.stopped = self.stopped or self.exploration.stopped
+        warnings = [*self.vacuous(), *self.timed_warnings(), *self.limitations]
+        verdict = self.verdict()
+        notes = symmetry_notes(search.scenario, self.bounds, "by the graph search")
+        return search.conclude(replace(verdict, notes=(*verdict.notes, *notes)), *warnings)
+
     def verdict(self) -> Verdict:
         """Return the verdict for the case that no counterexample was found."""
         prop, done = self.search.prop, self.exploration
@@ -366,7 +344,7 @@ class GraphSearch:
     def _undecided(self, bounds: str) -> str:
         search, graph, stopped = self.search, self.graph, self.exploration.stopped
         if search.found:
-            return "a handler raised, so some states were not explored"
+            return HANDLER_RAISED
         if self.view_error:
             return self.view_error
         runs = f" and {count_of(search.runs, 'random run')}" if search.runs else ""

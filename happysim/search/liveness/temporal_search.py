@@ -1,16 +1,13 @@
-"""One search for a liveness property or a monitor: its limits, findings and random runs."""
+"""One search for a liveness property or a monitor: its findings and random runs."""
 
 from __future__ import annotations
 
-import time
-from collections.abc import Callable, Sequence
-from contextlib import ExitStack
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import cached_property
 
 from happysim.content.prng import Random
 from happysim.kernel.contract import Exploration
-from happysim.kernel.memory import default_budget_mib, used_mib
 from happysim.model.choice import Choice, Kind
 from happysim.model.network import reject_causal
 from happysim.model.note import hint, vacuous
@@ -82,26 +79,6 @@ class TemporalSearch(CheckedSearch):
         self.has_untimely_cycle = False
         # The marks of the states of all random runs; see `graph.py`.
         self.marks_in_runs = 0
-        # Stops the workers of its runs.
-        self.cleanup = ExitStack()
-        # Returns whether the default budget stops the search.
-        self.is_over_budget: Callable[[], bool] = lambda: False
-        self._memory_mib = self.bounds.memory_mib or default_budget_mib()
-
-    def should_continue(self) -> bool:
-        """Report progress. Return False once the search has a result or has reached a limit."""
-        exploration, bounds = self.exploration, self.bounds
-        if self.progress is not None:
-            self.progress(exploration)
-        if self.found:
-            exploration.stopped = "done"
-        elif bounds.seconds is not None and time.perf_counter() - self.began > bounds.seconds:
-            exploration.stopped = "seconds"
-        elif used_mib() > self._memory_mib:
-            exploration.stopped = "memory"
-        elif exploration.stopped is None and self.is_over_budget():
-            exploration.stopped = "budget"
-        return exploration.stopped is None
 
     def note_size(self, amount: int, unit: Unit) -> None:
         """Record this size of the search for each counterexample that has none yet."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 from functools import cache
 from math import inf
@@ -12,6 +13,8 @@ from happysim.errors import HappysimError, ScenarioError
 from happysim.model.program_form import ON_LINKS
 from happysim.search.engines import ADVERSARY
 from happysim.search.runs.work import BUDGET_PROGRAM_START, BUDGET_TIMED_PROGRAM_STEP
+from happysim.spec.budget import BudgetPart, Decision
+from happysim.spec.property import Property
 from happysim.spec.scenario import Bounds, Scenario
 
 # The steps of all runs if nothing else limits them.
@@ -49,15 +52,39 @@ class AdversarialRuns:
     """Adversarial runs for a world without a timing, in which packets take their programs' latency.
 
     `found` has their verdicts, and `notes` say what they have left out. They have taken `steps`.
+    They cannot pause, so they call `ask_budget` after each run.
     """
 
     outlook, summary, runs, notes, found = "", "", 0, tuple[str, ...](), dict[Any, Any]()
     steps = 0
 
-    def __init__(self, scenario: Scenario, properties: Any, bounds: Bounds) -> None:
+    def __init__(
+        self,
+        scenario: Scenario,
+        properties: Any,
+        bounds: Bounds,
+        ask_budget: Callable[[], Decision],
+    ) -> None:
+        def decide() -> Decision:
+            return Decision.GO_ON if ask_budget() is Decision.GO_ON else Decision.STOP
+
+        self._part = BudgetPart(bounds.budget, decide) if bounds.budget else None
+        bounds = replace(bounds, budget=self._part)
         scenario = replace(scenario, form=ON_LINKS, errors=None)
         policy: Any = adversarial(replace(bounds, budget=None)).by
         self._series = cache(lambda: policy.series(policy, scenario, properties, bounds, None))
+
+    @property
+    def budget_work(self) -> int:
+        """See `Participant`."""
+        return self._part.work if self._part else 0
+
+    def without_findings(self, properties: list[Property]) -> list[Property]:
+        """Return `properties` without those that a run of the current turn has decided."""
+        if self._part is None or self._part.undecided is None:
+            return properties
+        undecided = set(self._part.undecided())
+        return [prop for prop in properties if prop in undecided]
 
     def advance(self, steps: int, steps_if_finite: int) -> None:
         """Make runs until all have taken `steps`, or `steps_if_finite` if the programs end."""
@@ -70,6 +97,9 @@ class AdversarialRuns:
         except HappysimError as error:
             self.notes = (f"timed runs were given up: {error}",)
             return
+        finally:
+            if self._part is not None:
+                self._part.undecided = None
         if report.stopped == "interrupt":
             raise KeyboardInterrupt
         self.steps, self.runs = report.steps, report.runs

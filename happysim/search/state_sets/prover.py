@@ -31,6 +31,7 @@ from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.stop_reason import HANDLER_RAISED
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 from happysim.spec.witness import is_companion
 
@@ -275,7 +276,7 @@ class Prover(CheckedSearch):
 
     def _verdict_without_run(self, prop: Property) -> Verdict:
         if self.has_raised:
-            return Unknown(prop, reason="a handler raised, so some states were not explored")
+            return Unknown(prop, reason=HANDLER_RAISED)
         bounds = "the state constraint" if self._is_outside else ""
         if prop.sort is not Sort.REACHABLE:
             reduction = self.reduction_text(self.explored(None))

@@ -1,6 +1,6 @@
 """The portfolio: breadth-first search, interleaved with random and guided runs once it is costly.
 
-Its loop is in `search/interleaved/`, and that for programs in `search/programs/rounds.py`.
+Its loop is in `search/turn_loop.py`.
 """
 
 from __future__ import annotations
@@ -14,8 +14,8 @@ from happysim.cluster.executors import check_executor
 from happysim.content.prng import Random
 from happysim.errors import ScenarioError
 from happysim.model.note import NoteKind, info
+from happysim.search.checked_search import CheckedSearch
 from happysim.search.interleaved.interleaving import Interleaving
-from happysim.search.interleaved.unknown import with_coverage_text
 from happysim.search.liveness.dispatch import explore_in_jobs, has_liveness
 from happysim.search.programs.rounds import ProgramRounds, has_programs
 from happysim.search.runs.random_runs import check_arguments
@@ -27,7 +27,6 @@ from happysim.spec.policy import LivenessSearch, capabilities, register_policy
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
-from happysim.spec.stop_reason import STOPPED
 from happysim.spec.verdict import Unknown
 
 
@@ -83,37 +82,16 @@ class Portfolio(Bfs):
             return explore_in_jobs(self, scenario, properties, bounds, progress)
         bounds = self.limited(bounds)
         if properties and has_programs(scenario) and not (self.checkpoint or self.resume):
-            return self._in_rounds(scenario, properties, bounds, progress)
+            context = CheckedSearch(scenario, properties, bounds)
+            return ProgramRounds(context, progress, self._guided).report()
         try:
             exhaustive = self._exhaustive if properties else self
             with exhaustive._prepared(scenario, properties, bounds, progress) as (search, plan):
                 if not properties or self.reduce:
                     return report_of(search, plan, search.visit(plan))
-                interleaving = Interleaving(search, plan, self._guided, self.head_start)
-                return interleaving.joined(report_of(search, plan, interleaving.visit()))
+                return Interleaving(search, plan, self._guided, self.head_start).report()
         except TOO_COARSE as error:
             return self._started_over(error, scenario, properties, bounds, progress)
-
-    def _in_rounds(
-        self,
-        scenario: Scenario,
-        properties: Sequence[Property],
-        bounds: Bounds,
-        progress: Callable[[Any], None] | None,
-    ) -> Report:
-        """Check `properties` over a `scenario` with programs; see `ProgramRounds`."""
-        places = {"workers": self.workers, "executor": self.executor}
-        rounds = ProgramRounds(scenario, properties, bounds, progress, self.seed, **places)
-        report = rounds.report()
-        samplers: list[Any] = [each for each in (rounds.sampler, rounds.timed) if each]
-        if report.stopped not in STOPPED or not (samplers or report.stopped == "budget"):
-            return report
-        verdicts = {
-            prop: with_coverage_text(each, report, bounds, samplers)
-            for prop, each in report.verdicts.items()
-            if isinstance(each, Unknown)
-        }
-        return replace(report, verdicts={**report.verdicts, **verdicts})
 
     def in_one_process(self) -> Portfolio:
         """See `Capabilities`."""

@@ -17,7 +17,7 @@ from happysim.spec.policy import LivenessSearch, register_policy
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
-from happysim.spec.stop_reason import STOPPED, Stop
+from happysim.spec.stop_reason import OTHERS_DECIDED, STOPPED, Stop
 from happysim.spec.verdict import Holds, Unknown, Verdict
 from happysim.spec.witness import is_companion
 
@@ -90,7 +90,7 @@ def _verdict(prover: Prover, prop: Property, stopped: str | None) -> Verdict:
         return Unknown(prop, reason=f"state_sets() cannot check it, because {obstacle}")
     if stopped in STOPPED:
         return Unknown(prop, reason=Stop(stopped, after=f" after {prover.size_text}").reason)
-    return Unknown(prop, reason="the search ended when every other property was decided")
+    return Unknown(prop, reason=OTHERS_DECIDED)
 
 
 @register_policy

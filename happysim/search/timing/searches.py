@@ -70,6 +70,8 @@ class Search:
         self.is_over = self.is_complete = False
         self.explored = Exploration()
         self.handlers: dict[str, bool] = {}
+        # It stays empty, because the check must confirm each of `new_hits` first.
+        self.found: dict[Property, Verdict] = {}
         self.proved: dict[Property, Verdict] = {}
         self.declined: dict[Property, str] = {}
         self.errors: dict[Property, PropertyError] = {}

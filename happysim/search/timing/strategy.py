@@ -15,9 +15,7 @@ the machine.
 from __future__ import annotations
 
 import math
-import time
 from collections.abc import Callable, Sequence
-from contextlib import closing
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, ClassVar, cast
@@ -27,7 +25,6 @@ from happysim.errors import ProtocolError, reads_clock
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice
 from happysim.model.note import info
-from happysim.sandbox.watchdog import interruptible
 from happysim.search.checked_search import CheckedSearch, Progress
 from happysim.search.engines import TIMED_RUNS
 from happysim.search.liveness.stalls import Violation, shortest
@@ -42,14 +39,15 @@ from happysim.search.timing.searches import Search, Untimed, Zones
 from happysim.search.timing.side_runs import SideRuns, timed_runs
 from happysim.search.timing.stuck_runs import with_lasso
 from happysim.search.timing.validation import forbidden_by_timing
-from happysim.spec.budget import Budget, BudgetPart, Decision, Outlook
+from happysim.search.turn_loop import TurnLoop, Turns
+from happysim.spec.budget import BudgetPart, Decision, Outlook
 from happysim.spec.liveness.stall import Suspicion
-from happysim.spec.policy import Policy, announcer_of, capabilities
+from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.search_size import Unit
-from happysim.spec.stop_reason import after_runs
+from happysim.spec.stop_reason import HANDLER_RAISED, OTHERS_DECIDED, after_runs
 from happysim.spec.verdict import Broken, Course, Unknown, Verdict, found_after
 from happysim.spec.witness import is_companion
 
@@ -57,9 +55,6 @@ from happysim.spec.witness import is_companion
 _WORK_OF_RUNS, _RUNS = 100 * SECOND, 2000
 # The work that is spent on the hidden checks for vacuity, once the other properties are decided.
 _WORK_FOR_WITNESSES = SECOND // 2
-_WORK_PER_TICK = SECOND // 20
-# The seconds that a turn gets to end after the time limit.
-_PATIENCE = 2.0
 _NOT_REPLAYED = "a timed run that decided {} did not replay, so it does not count; try simulated()"
 
 
@@ -83,13 +78,15 @@ class UnderTiming:
         return TimedCheck(self, CheckedSearch(scenario, properties, bounds), progress).report()
 
 
-class TimedCheck:
+class TimedCheck(TurnLoop):
     """Lets the searches of `policy` take turns until the properties of `search` are decided."""
 
     def __init__(
         self, policy: UnderTiming, search: CheckedSearch, progress: Progress | None
     ) -> None:
-        self.search, self._progress, chosen = search, progress, policy.chosen
+        super().__init__(search, progress)
+        self.search = search
+        chosen = policy.chosen
         self.verdicts: dict[Property, Verdict] = {}
         can, own, bounds = capabilities(chosen), TIMED_RUNS.arguments(chosen), search.bounds
         is_default = can.has_all_searches
@@ -97,28 +94,30 @@ class TimedCheck:
         self.proofs: list[Search] = [] if can.is_sampling else [self.untimed]
         if can.uses_tables and not can.is_sampling:
             self.proofs.append(Zones(search, is_alone=not is_default))
-        self.runs = timed_runs(search, own.get("seed", 1)) if is_default or can.is_sampling else []
+        self.samplers = (
+            timed_runs(search, own.get("seed", 1)) if is_default or can.is_sampling else []
+        )
         self._side = SideRuns(search, chosen)
+        self.cleanup.callback(self._side.jobs.close)
+        self.participants += [*self.proofs, *self._all_runs]
         self._replay = cast("Replay", chosen) if can.has_schedule else None
         has_limit = bounds.max_worlds or bounds.has_time_limit or "runs" in own
         self._work_max = math.inf if has_limit else _WORK_OF_RUNS
         self._runs_max = own.get("runs", _RUNS if can.is_sampling and not has_limit else math.inf)
-        self._deadline = search.began + (bounds.seconds or math.inf)
+        self._witnesses_until = math.inf
         # The properties with a run that did not replay. It had possible times, so that is odd.
         self._unconfirmed = set[Property]()
-        self._budget: Budget | None = bounds.budget
-        if self._budget is not None:
-            self.untimed.part = BudgetPart(self._budget, self._ask_budget)
-        self._ticks, self._suspicions = 0, dict[Property, Suspicion | None]()
+        if bounds.budget is not None:
+            self.untimed.part = BudgetPart(bounds.budget, self.ask_budget)
+        self._suspicions: dict[Property, Suspicion | None] = {}
 
-    @property
-    def open(self) -> list[Property]:
-        """The properties without a verdict, with `no_handler_raises` last."""
+    def undecided(self) -> list[Property]:
+        """Return the properties without a verdict, with `no_handler_raises` last."""
         return [each for each in self.search.properties if each not in self.verdicts]
 
     @property
     def _all_runs(self) -> list[Search]:
-        return [*self.runs, self._side]
+        return [*self.samplers, self._side]
 
     @property
     def _has_raised(self) -> bool:
@@ -126,86 +125,70 @@ class TimedCheck:
         verdict = self.verdicts.get(self.search.properties[-1])
         return verdict is not None and verdict.broken
 
-    def report(self) -> Report:
-        """Search, and return the report."""
-        stopped: str | None = "schedule"
-        try:
-            with closing(self._side.jobs), interruptible(_PATIENCE):
-                if self._replay is None:
-                    stopped = self._take_turns()
-                else:
-                    self._follow(self._replay)
-        except KeyboardInterrupt:
-            stopped = "interrupt"
+    def conclude(self) -> Report:
         # Without times, a witness against vacuity is still better than none.
         self.verdicts = {
             p: e for p, e in self.untimed.impossible.items() if is_companion(p)
         } | self.verdicts
         verdicts = {
-            prop: self.verdicts[prop] if prop in self.verdicts else self._unknown(prop, stopped)
+            prop: self.verdicts[prop]
+            if prop in self.verdicts
+            else self._unknown(prop, self.stopped)
             for prop in self.search.properties
         }
-        prover = next((each for each in reversed(self.proofs) if each.is_complete), None)
-        runs = sum(each.runs for each in self._all_runs)
-        if prover is self.untimed and not self.open:
-            seconds = time.perf_counter() - self.search.began
-            return replace(self.untimed.report, verdicts=verdicts, seconds=seconds)
-        explored = (
-            prover.explored if prover and not self.open else self._explored(stopped or "done")
-        )
-        handlers = {name: True for each in self.runs for name, ran in each.handlers.items() if ran}
-        warnings = [e.warning(p.name) for p, e in self._suspicions.items() if e and p in self.open]
-        warnings += [_NOT_REPLAYED.format(e.name) for e in self.open if e in self._unconfirmed]
+        undecided = self.undecided()
+        explored = replace(self.counts(), stopped=self.stopped or "done")
+        complete = [proof for proof in self.proofs if proof.is_complete]
+        if complete and not undecided:
+            if complete[-1] is self.untimed:
+                return replace(self.untimed.report, verdicts=verdicts, seconds=self.seconds)
+            explored = complete[-1].explored
+        handlers = {
+            name: True for each in self.samplers for name, ran in each.handlers.items() if ran
+        }
+        warnings = [e.warning(p.name) for p, e in self._suspicions.items() if e and p in undecided]
+        warnings += [_NOT_REPLAYED.format(e.name) for e in undecided if e in self._unconfirmed]
         report = self.search.report(explored, verdicts, warnings)
-        return replace(report, runs=runs, handlers=handlers)
+        return replace(report, runs=self.runs, handlers=handlers)
 
-    def _explored(self, stopped: str | None) -> Exploration:
+    def counts(self) -> Exploration:
         every = [each.explored for each in (*self.proofs, *self._all_runs)]
         worlds, steps = sum(each.worlds for each in every), sum(each.steps for each in every)
-        return Exploration(worlds, steps, max(each.depth for each in every), stopped=stopped)
+        return Exploration(worlds, steps, max(each.depth for each in every))
 
     # -- turns -------------------------------------------------------------------------------------
 
-    def _take_turns(self) -> str | None:
-        """Give the search that is furthest behind its share a turn, until a limit. Return that."""
-        no_raise, witnesses_until = self.search.properties[-1], math.inf
-        while True:
-            asked, work = self.open, sum(each.work for each in (*self.proofs, *self._all_runs))
-            wanted = [
-                each for each in asked if each is not no_raise or not self.search.properties[1:]
-            ]
-            if self._has_raised:
-                wanted = [each for each in wanted if each.must_break]
-            if wanted and all(map(is_companion, wanted)):
-                is_broken = any(each.broken for each in self.verdicts.values())
-                extra = 0 if is_broken else _WORK_FOR_WITNESSES
-                witnesses_until = min(witnesses_until, work + extra)
-            if not wanted or work >= witnesses_until:
-                return "done" if asked else None
-            if time.perf_counter() > self._deadline:
-                return "seconds"
-            if (decision := self._ask_budget()) is Decision.STOP:
-                return "budget"
-            limit = "budget" if decision is Decision.FINISH else self._limit_of_runs()
-            searches = self.proofs if limit else (*self.proofs, *self.runs)
-            able = [each for each in searches if each.can_check(wanted)]
+    def turns(self) -> Turns:
+        """Give the search that is furthest behind its share a turn, again and again."""
+        if self._replay is not None:
+            self._follow(self._replay)
+            self.stop("schedule")
+        while wanted := self._wanted():
+            yield
+            limit = "budget" if self.decision is Decision.FINISH else self._limit_of_runs()
+            searches = self.proofs if limit else (*self.proofs, *self.samplers)
+            able = [search for search in searches if search.can_check(wanted)]
             if not able:
-                stops = [each.explored.stopped for each in self.proofs]
-                return next(
-                    (e for e in stops if e in ("worlds", "memory", "seconds")), limit or "done"
-                )
-            self._give_turn(self._next_of(able), asked)
-            if self._progress is not None and work // _WORK_PER_TICK > self._ticks:
-                self._ticks = work // _WORK_PER_TICK
-                self._progress(self._explored(None))
+                stops = (proof.explored.stopped for proof in self.proofs)
+                limits = (stop for stop in stops if stop in ("worlds", "memory", "seconds"))
+                self.stop(next(limits, limit or "done"))
+            self._give_turn(self._next_of(able), self.undecided())
+        self.stop("done")
 
-    def _ask_budget(self) -> Decision:
-        if self._budget is None:
-            return Decision.GO_ON
-        work = sum(each.budget_work for each in (*self.proofs, *self._all_runs))
-        return self._budget.decide(work, lambda: self.open, self._outlook)
+    def _wanted(self) -> list[Property]:
+        """Return the undecided properties that are worth another turn."""
+        asked = self.search.properties[:-1] or self.search.properties
+        wanted = [prop for prop in asked if prop not in self.verdicts]
+        if self._has_raised:
+            wanted = [prop for prop in wanted if prop.must_break]
+        if not all(map(is_companion, wanted)):
+            return wanted
+        work = sum(search.work for search in (*self.proofs, *self._all_runs))
+        self._witnesses_until = min(self._witnesses_until, work + _WORK_FOR_WITNESSES)
+        is_broken = any(verdict.broken for verdict in self.verdicts.values())
+        return [] if is_broken or work >= self._witnesses_until else wanted
 
-    def _outlook(self) -> Outlook:
+    def outlook(self) -> Outlook:
         """Return the best outlook of the searches that may still prove a property."""
         *asked, no_raise = self.search.properties
         wanted = [each for each in asked if each not in self.verdicts and not is_companion(each)]
@@ -214,20 +197,22 @@ class TimedCheck:
 
     def _next_of(self, able: list[Search]) -> Search:
         """Return the search that is furthest behind its share. The jobs share that of the runs."""
-        own = sum(each.work for each in self.runs)
+        own = sum(each.work for each in self.samplers)
         factor = 1 + self._side.work / max(1, own)
-        due = min(able, key=lambda e: (e.work * factor if e in self.runs else e.work) / e.share)
-        return self._side if due in self.runs and self._side.jobs.is_due(own) else due
+        due = min(able, key=lambda e: (e.work * factor if e in self.samplers else e.work) / e.share)
+        return self._side if due in self.samplers and self._side.jobs.is_due(own) else due
 
     def _limit_of_runs(self) -> str:
         """Return the limit that ends the runs, as a value of `Report.stopped`, or ""."""
         most, every = self.search.bounds.max_worlds, self._all_runs
-        if most is not None and self.runs and sum(e.explored.steps for e in every) >= most:
+        if most is not None and self.samplers and sum(e.explored.steps for e in every) >= most:
             return "worlds"
-        if self._budget is not None and self._budget.used < 1:
+        if self.bounds.budget is not None and self.bounds.budget.used < 1:
             return ""
         work, runs = sum(each.work for each in every), sum(each.runs for each in every)
-        return "runs" if self.runs and (work >= self._work_max or runs >= self._runs_max) else ""
+        return (
+            "runs" if self.samplers and (work >= self._work_max or runs >= self._runs_max) else ""
+        )
 
     def _give_turn(self, search: Search, asked: list[Property]) -> None:
         try:
@@ -235,8 +220,8 @@ class TimedCheck:
         except (ProtocolError, PropertyError) as error:
             if not search.declines(error, reads_clock(error)):
                 raise
-        for prop, raised in [each for run in self.runs for each in run.errors.items()]:
-            if all(prop in each.declined for each in self.runs):
+        for prop, raised in [each for run in self.samplers for each in run.errors.items()]:
+            if all(prop in each.declined for each in self.samplers):
                 raise raised
         for prop, start, schedule in search.new_hits():
             if prop not in self.verdicts and not self._confirm(prop, start, schedule, search.name):
@@ -294,9 +279,8 @@ class TimedCheck:
         if isinstance(verdict, Broken) and verdict.schedule:
             notes = (info(f"found by {by}"),) if by else ()
             verdict = replace(verdict, course=Course(verdict.schedule[-1].at or 0), notes=notes)
-        self.verdicts[prop] = self._with_size(verdict, by)
-        if (found := announcer_of(self._progress)) is not None:
-            found(prop, partial(self.verdicts.__getitem__, prop))
+        self.verdicts[prop] = self.found[prop] = self._with_size(verdict, by)
+        self.take_findings()
         return True
 
     def _with_size(self, verdict: Verdict, by: str) -> Verdict:
@@ -304,22 +288,21 @@ class TimedCheck:
         for proof in self.proofs:
             if proof.name == by:
                 return found_after(verdict, proof.explored.worlds, Unit.STATES)
-        runs = sum(each.runs for each in self._all_runs)
-        return found_after(verdict, runs, Unit.RUNS) if by else verdict
+        return found_after(verdict, self.runs, Unit.RUNS) if by else verdict
 
     def _unknown(self, prop: Property, stopped: str | None) -> Unknown:
         no_raise = self.search.properties[-1]
         if self._replay is not None:
             return Unknown(prop, reason="not violated on this schedule, at times that are possible")
         if prop is not no_raise and self._has_raised:
-            return Unknown(prop, reason="a handler raised, so some states were not explored")
+            return Unknown(prop, reason=HANDLER_RAISED)
         if (
             stopped == "done"
             and (prop is no_raise or is_companion(prop))
-            and self.open != self.search.properties
+            and self.undecided() != self.search.properties
         ):
-            return Unknown(prop, reason="the search ended when every other property was decided")
-        runs = sum(each.runs for each in self.runs if prop not in each.declined)
+            return Unknown(prop, reason=OTHERS_DECIDED)
+        runs = sum(each.runs for each in self.samplers if prop not in each.declined)
         runs += self._side.runs if runs else 0
         said = "not reached" if prop.sort is Sort.REACHABLE else "no violation"
         if runs:
@@ -330,7 +313,7 @@ class TimedCheck:
         more = f"; {'only sampled' if runs else 'not proved'}, because {why}" if why else ""
         if stopped == "budget" and (depth := self._depth_in_full(prop)) > 0:
             more += f"; no violation in any run of up to {count_of(depth, 'step')}"
-        if not self.runs and stopped == "done":
+        if not self.samplers and stopped == "done":
             more += "; the default strategy makes timed runs"
         return Unknown(prop, reason=after_runs(said, stopped, more, runs))
 

@@ -11,6 +11,7 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, field, fields, replace
 from typing import Any, ClassVar
 
@@ -19,15 +20,16 @@ from happysim.kernel.contract import Exploration
 from happysim.model.note import Note, NoteKind, SampledBeyondBound, hint, info, vacuous
 from happysim.sandbox.watchdog import interruptible
 from happysim.search.beyond_bound import warning_beyond_bound
-from happysim.search.checked_search import Announcements, CheckedSearch
+from happysim.search.checked_search import CheckedSearch
 from happysim.search.strategies.bfs import Bfs
+from happysim.search.turn_loop import TurnLoop, Turns
 from happysim.spec.budget import BudgetSample
 from happysim.spec.evidence import count_run
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.search_size import Unit
-from happysim.spec.stop_reason import Stop, after_runs
+from happysim.spec.stop_reason import HANDLER_RAISED, Stop, after_runs
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict, found_after
 from happysim.spec.witness import witnesses_of
 from happysim.suites.crdts.closure import Closure
@@ -44,7 +46,6 @@ _FIRST_STATES, _QUICK_STATES, _STATES_MAX = 100, 2000, 200_000
 _FIRST_WORK, _WORK_MAX = 5_000_000, 30_000_000
 # If the user's code is far slower than its price, these CPU seconds end the proof and the sample.
 _PROOF_SECONDS_MAX, _SAMPLE_SECONDS_MAX = 60.0, 30.0
-_SECONDS_PER_TICK = 0.1
 
 
 @dataclass(frozen=True, repr=False)
@@ -90,22 +91,19 @@ class CrdtSearch(Bfs):
         return _Search(self, CheckedSearch(scenario, properties, bounds), progress).report()
 
 
-class _Stopped(Exception):
-    """A limit has ended the search. Its argument is the value of `Report.stopped`."""
-
-
 class _TooSlow(Exception):
     """The default sample has reached its limit on CPU time."""
 
 
-class _Search:
+class _Search(TurnLoop):
     """One search by `policy`, in the context `search`."""
 
     def __init__(
         self, policy: CrdtSearch, search: CheckedSearch, progress: Callable[[Any], None] | None
     ) -> None:
-        self._policy, self._search, self._progress = policy, search, progress
-        self._bounds = search.bounds
+        super().__init__(search, progress)
+        self._policy = policy
+        self._search = search
         self._data_type = data_type_of(search.starts[""])
         *self._properties, self._no_raise = search.properties
         self._laws = {prop: law for prop in self._properties if (law := law_of(prop))}
@@ -119,19 +117,23 @@ class _Search:
         self._closure: Closure | None = None
         self._sample: Sample | None = None
         self._is_capped = False
-        self._announcements, self._next_tick = Announcements(progress), 0.0
 
-    def report(self) -> Report:
-        """Search, and return the report."""
-        stopped = None
-        try:
-            self._run()
-        except _Stopped as stop:
-            (stopped,) = stop.args
-        except KeyboardInterrupt:
-            stopped = "interrupt"
+    def searching(self) -> AbstractContextManager[None]:
+        return interruptible(math.inf)  # Its parts have their own patience.
+
+    def undecided(self) -> list[Property]:
+        """Return the properties that are not violated. The sample goes on for those that hold."""
+        broken = [prop for prop, verdict in self._verdicts.items() if verdict.broken]
+        return [prop for prop in self._search.properties if prop not in broken]
+
+    @property
+    def runs(self) -> int:
+        return self._sample.runs.total() if self._sample else 0
+
+    def conclude(self) -> Report:
+        stopped = self.stopped
         verdicts = {prop: self._verdict(prop, stopped) for prop in self._search.properties}
-        counts = self._counts()
+        counts = self.counts()
         counts.stopped = stopped or counts.stopped
         if counts.stopped is None and any(each.unknown for each in verdicts.values()):
             counts.stopped = "done" if self._has_violation else "runs"
@@ -140,45 +142,43 @@ class _Search:
         if stopped is None and not self._policy.only_samples:
             warnings += self._vacuity_warnings()
         report = self._search.report(counts, verdicts, warnings)
-        runs = 0
         if self._sample:
             for happened, count in self._sample.runs.items():
-                runs += count
                 for _ in range(count):
-                    count_run(self._bounds, happened)
+                    count_run(self.bounds, happened)
         unique = dict.fromkeys(report.warnings)
-        return replace(report, runs=runs, warnings=tuple(unique))
+        return replace(report, runs=self.runs, warnings=tuple(unique))
 
-    def _run(self) -> None:
+    def turns(self) -> Turns:
         if self._policy.only_samples:
             self._make_runs()
         elif self._needs_plain_search:
-            self._search_states(self._policy.plain, self._properties, self._bounds.max_worlds)
+            self._search_states(self._policy.plain, self._properties, self.bounds.max_worlds)
             if not self._has_violation:
                 self._make_runs()
         else:
-            is_timed = self._bounds.has_time_limit
+            is_timed = self.bounds.has_time_limit
             self._search_states(Bfs(), self._properties, _FIRST_STATES)
-            self._prove(_FIRST_WORK)
+            yield from self._prove(_FIRST_WORK)
             self._search_states(Bfs(), self._suspects(), _QUICK_STATES)
             if self._suspects() or not self._has_violation:
                 self._make_runs()
             if not self._has_violation:
-                self._prove(math.inf if is_timed else _WORK_MAX)
+                yield from self._prove(math.inf if is_timed else _WORK_MAX)
             most = None if is_timed else _STATES_MAX
             self._search_states(self._policy.plain, self._suspects(), most)
 
     @property
     def _needs_plain_search(self) -> bool:
         """Whether an option or a property concerns global states, which the closure lacks."""
-        if self._has_own_bound or self._bounds.max_worlds or self._bounds.coverage:
+        if self._has_own_bound or self.bounds.max_worlds or self.bounds.coverage:
             return True
         has_others = any(prop not in self._laws for prop in self._properties)
         return has_others or replace(self._policy.plain, executor=None) != Bfs()
 
     @property
     def _has_own_bound(self) -> bool:
-        return self._bounds.within is not few_operations or self._bounds.max_depth is not None
+        return self.bounds.within is not few_operations or self.bounds.max_depth is not None
 
     @property
     def _has_violation(self) -> bool:
@@ -188,7 +188,7 @@ class _Search:
     def _has_raised(self) -> bool:
         return self._no_raise in self._verdicts and self._verdicts[self._no_raise].broken
 
-    def _undecided(self) -> list[Property]:
+    def _unproved(self) -> list[Property]:
         known = self._verdicts
         return [prop for prop in self._properties if prop not in known or known[prop].unknown]
 
@@ -196,7 +196,7 @@ class _Search:
         """Return the undecided properties that the closure suspects."""
         if self._closure is None or self._has_raised:
             return []
-        return [prop for prop in self._undecided() if self._laws[prop] in self._closure.suspected]
+        return [prop for prop in self._unproved() if self._laws[prop] in self._closure.suspected]
 
     # -- the exhaustive search ---------------------------------------------------------------------
 
@@ -204,27 +204,24 @@ class _Search:
         """Check `properties` breadth first, in at `most` so many states."""
         if not properties:
             return
-        bounds = replace(self._bounds, max_worlds=most, by=policy)
-        if bounds.seconds is not None:
-            left = max(1e-9, bounds.seconds - (time.perf_counter() - self._search.began))
-            bounds = replace(bounds, seconds=left)
-        report = policy.explore(self._search.scenario, properties, bounds, self._progress)
+        bounds = replace(self.bounds_left(), max_worlds=most, by=policy)
+        report = policy.explore(self._search.scenario, properties, bounds, self.progress)
         self._searched = report
-        is_users_limit = most == self._bounds.max_worlds
+        is_users_limit = most == self.bounds.max_worlds
         for prop, verdict in report.verdicts.items():
             if is_users_limit or not verdict.unknown:
                 self._verdicts[self._no_raise if prop.sort is Sort.NO_RAISE else prop] = verdict
         if is_users_limit:
             self._warnings += [*report.warnings, *report.held_fixed]
         if report.stopped not in (None, "done", "worlds"):
-            raise _Stopped(report.stopped)
+            self.stop(report.stopped)
 
-    def _prove(self, work_max: float) -> None:
+    def _prove(self, work_max: float) -> Turns:
         """Go on with the closure until it has done `work_max`."""
-        if self._has_raised or not self._undecided():
+        if self._has_raised or not self._unproved():
             return
         if self._closure is None:
-            laws = [self._laws[prop] for prop in self._undecided()]
+            laws = [self._laws[prop] for prop in self._unproved()]
             self._closure = Closure(self._data_type, laws, self._assumed)
         closure = self._closure
         end = time.process_time() + _PROOF_SECONDS_MAX * work_max / _WORK_MAX
@@ -234,22 +231,13 @@ class _Search:
                     self._is_capped = True
                     break
                 in_sandbox(closure.step)
-                self._tick()
+                yield
         if closure.is_complete:
-            proved = [prop for prop in self._undecided() if self._laws[prop] in closure.laws]
+            proved = [prop for prop in self._unproved() if self._laws[prop] in closure.laws]
             for prop in *proved, self._no_raise:
                 self._verdicts[prop] = Holds(prop, bounds="the state constraint")
 
-    def _tick(self) -> None:
-        """Report progress, and raise `_Stopped` if the time is up."""
-        now = time.perf_counter()
-        if self._bounds.seconds is not None and now - self._search.began > self._bounds.seconds:
-            raise _Stopped("seconds")
-        if self._progress is not None and now >= self._next_tick:
-            self._next_tick = now + _SECONDS_PER_TICK
-            self._progress(self._counts())
-
-    def _counts(self) -> Exploration:
+    def counts(self) -> Exploration:
         """Return the counts of the exhaustive search, or those of the sample if there is none."""
         searched, closure = self._searched, self._closure
         if searched is None:
@@ -265,12 +253,11 @@ class _Search:
     def _make_runs(self) -> None:
         """Make the random executions, for the laws that are not known to be violated."""
         policy = self._policy
-        broken = [prop for prop, verdict in self._verdicts.items() if verdict.broken]
-        laws = {prop: law for prop, law in self._laws.items() if prop not in broken}
+        laws = {prop: law for prop, law in self._laws.items() if prop in self.undecided()}
         end = time.process_time() + (math.inf if policy.runs else _SAMPLE_SECONDS_MAX)
 
         def tick() -> None:
-            self._tick()
+            self.pause()
             if time.process_time() > end:
                 raise _TooSlow
 
@@ -303,8 +290,8 @@ class _Search:
             if (replicas := arguments.get("replicas", own)) > own:
                 text = f"this run has {replicas} replicas; if the class is made for {own}, give"
                 broken = replace(broken, notes=(hint(f"{text} replicas={own}"),))
-            self._verdicts[prop] = broken
-            self._announcements.add([prop], self._verdicts.__getitem__)
+            self._verdicts[prop] = self.found[prop] = broken
+            self.take_findings()
 
     def _sample_warnings(self) -> list[str]:
         if self._sample is None:
@@ -349,9 +336,9 @@ class _Search:
 
     def _unknown(self, prop: Property, stopped: str | None) -> Unknown:
         if self._has_raised:
-            return Unknown(prop, reason="a handler raised, so some states were not explored")
+            return Unknown(prop, reason=HANDLER_RAISED)
         if self._sample is None and stopped is not None:
-            after = f" after {count_of(self._counts().worlds, 'state')}"
+            after = f" after {count_of(self.counts().worlds, 'state')}"
             return Unknown(prop, reason=Stop(stopped, after=after).reason)
         tried = []
         if self._closure is not None and self._laws.get(prop) in self._closure.laws:

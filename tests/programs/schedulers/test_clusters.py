@@ -152,7 +152,7 @@ def _small_rounds(monkeypatch):
     """Start the narrowed search after four states, with no random run before it."""
     for name in "_SECOND_WORLDS", "_PROOF_WORLDS":
         monkeypatch.setattr(rounds, name, 4)
-    monkeypatch.setattr(rounds.ProgramRounds, "_complete_runs", lambda *_: None)
+    monkeypatch.setattr(rounds.ProgramRounds, "_complete_runs", lambda *_: ())
     monkeypatch.setattr(rounds.ProgramRounds, "_adversarial_runs", lambda *_: None)
     monkeypatch.setattr(rounds, "_FIRST_WORLDS", 2)
 

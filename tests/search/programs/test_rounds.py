@@ -9,9 +9,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from happysim import Broken, Holds, Unknown, World, always, program
+from happysim import Broken, Holds, Unknown, World, always, guided, program
 from happysim.kernel.contract import Exploration
 from happysim.model.program_runs import PickKind
+from happysim.search.checked_search import CheckedSearch
+from happysim.search.programs.adversarial import AdversarialRuns
 from happysim.search.programs.complete_runs import CompleteRuns
 from happysim.search.programs.rounds import ProgramRounds
 from happysim.search.programs.rounds_account import RoundsAccount
@@ -38,7 +40,8 @@ OTHER = always(napping)(lambda world: True)
 
 
 def rounds_of(*properties, progress=None, **bounds):
-    return ProgramRounds(FINE.scenario, properties or [FINE], Bounds(**bounds), progress, seed=1)
+    search = CheckedSearch(FINE.scenario, properties or [FINE], Bounds(**bounds))
+    return ProgramRounds(search, progress, guided())
 
 
 def report_of(worlds=16, stopped="worlds", depth=3, verdicts=None):
@@ -55,15 +58,17 @@ def sizes_searched(rounds, search=report_of, between=lambda worlds: None):
     """Replace the searches and runs of `rounds`. Return the sizes of the former, and the report."""
     sizes = []
 
-    def searched(worlds):
+    def searched(scenario, worlds):
         sizes.append(worlds)
-        return search(worlds)
+        rounds._end_round(SimpleNamespace(scenario=scenario), search(worlds))
+        yield
 
-    def runs(report, worlds, is_last):
+    def runs(worlds, is_last):
         between(worlds)
-        return report
+        yield
 
-    rounds._search, rounds._between = searched, runs
+    rounds._bfs = searched
+    rounds._between = runs
     return sizes, rounds.report()
 
 
@@ -104,7 +109,7 @@ def test_the_budget_or_ctrl_c_ends_the_rounds():
 
     assert sizes_searched(rounds_of(), between=interrupt)[1].stopped == "interrupt"
     rounds = rounds_of()
-    rounds.account.decision = Decision.STOP
+    rounds.decision = Decision.STOP
     sizes, report = sizes_searched(rounds)
     assert (sizes, report.stopped) == ([16], "budget")
 
@@ -125,14 +130,16 @@ def test_a_finding_is_announced_once_after_the_small_rounds():
 def test_the_run_of_the_last_search_is_preferred_to_an_earlier_one():
     rounds, shorter = rounds_of(), broken(steps=1)
     rounds.found[FINE] = broken(steps=5)
-    assert rounds._joined(report_of(verdicts={FINE: shorter}))[FINE] is shorter
+    rounds.searched = report_of(verdicts={FINE: shorter})
+    assert rounds.conclude()[FINE] is shorter
 
 
 def test_an_exception_of_any_run_is_reported_with_the_last_search():
     rounds = rounds_of()
     earlier, own = no_handler_raises(FINE.scenario), no_handler_raises(FINE.scenario)
     rounds.found[earlier] = broken(earlier)
-    report = rounds._joined(report_of(verdicts={FINE: Unknown(FINE), own: Holds(own)}))
+    rounds.searched = report_of(verdicts={FINE: Unknown(FINE), own: Holds(own)})
+    report = rounds.conclude()
     assert (report[own].broken, report[own].of) == (True, own)
 
 
@@ -154,34 +161,27 @@ def test_a_counterexample_of_a_narrowed_search_is_shortest_only_among_its_runs()
 
 def test_a_search_counts_its_states_towards_the_budget():
     rounds = rounds_of()
-    report = rounds._search(16)
+    report = rounds.report()
     assert report[FINE].holds
-    assert rounds.account._of_round >= BUDGET_PROGRAM_STATE * report.worlds > 0
-
-
-def account_of(budget=None, gap=""):
-    tables = SimpleNamespace(programs=None, gap=gap)
-    return RoundsAccount(budget, tables, lambda: [FINE, OTHER])
+    assert rounds.budget_work >= BUDGET_PROGRAM_STATE * report.worlds > 0
 
 
 def count_round(account, is_full, calls, worlds, depth=0, findings=()):
     checker = SimpleNamespace(evaluations=1, findings=findings)
-    account.begin_search(
-        SimpleNamespace(meter=SimpleNamespace(calls=calls), checker=checker), is_full
-    )
-    account.count_search(Exploration(worlds, depth=depth, waiting=1))
+    search = SimpleNamespace(meter=SimpleNamespace(calls=calls), checker=checker)
+    account.end_round()
+    account.count(search, Exploration(worlds, depth=depth, waiting=1), is_full)
 
 
 def test_each_round_pays_for_its_states_but_a_handler_call_is_paid_once():
-    account = account_of()
-    assert account.work_without_timed_runs == 0
+    account = RoundsAccount(SimpleNamespace(programs=None))
+    assert account.budget_work == 0
     count_round(account, True, calls=5, worlds=10)
     count_round(account, False, calls=2, worlds=20)
     count_round(account, True, calls=3, worlds=40)
-    account.of_runs, account.of_samples = 1, 2
+    account.of_samples = 2
     searches = 7 * BUDGET_PROGRAM_CALL + 70 * BUDGET_PROGRAM_STATE + 3 * CHECK
-    assert account.work_without_timed_runs == searches + 3
-    assert account.ask() is Decision.GO_ON
+    assert account.budget_work == searches + 2
 
 
 @pytest.mark.parametrize(
@@ -195,20 +195,23 @@ def test_each_round_pays_for_its_states_but_a_handler_call_is_paid_once():
     ],
 )
 def test_a_proof_is_possible_from_a_quarter_of_the_longest_run(gap, is_full, run_length, outlook):
-    account = account_of(gap=gap)
-    count_round(account, is_full, calls=1, worlds=9, depth=5)
-    account.run_length = run_length
-    assert account._outlook() is outlook
+    rounds = rounds_of()
+    rounds.tables = SimpleNamespace(gap=gap)
+    rounds.sampler = SimpleNamespace(length=run_length)
+    count_round(rounds.account, is_full, calls=1, worlds=9, depth=5)
+    assert rounds.outlook() is outlook
 
 
 def test_timed_runs_share_the_budget_and_their_findings():
     budget = Budget(seconds=1)
-    account = account_of(budget)
-    count_round(account, True, calls=0, worlds=0, findings=[OTHER])
-    assert account._open() == {FINE}
-    runs = account.of_timed_runs
+    rounds = rounds_of(FINE, OTHER, budget=budget, by=SimpleNamespace(seed=1))
+    rounds.timed = AdversarialRuns(FINE.scenario, [FINE, OTHER], rounds.bounds, rounds.ask_budget)
+    rounds.participants.append(rounds.timed)
+    count_round(rounds.account, True, calls=0, worlds=0, findings=[OTHER])
+    assert rounds.undecided() == [FINE]
+    runs = rounds.timed._part
     assert runs.decide(100, lambda: [OTHER], lambda: Outlook.UNCLEAR) is Decision.GO_ON
-    assert (budget.work, account._open()) == (100 + CHECK, set())
+    assert (budget.work, rounds.undecided()) == (100 + rounds.account.budget_work, [])
     assert runs.decide(budget.limit, lambda: [FINE], lambda: Outlook.UNCLEAR) is Decision.STOP
 
 
@@ -219,12 +222,14 @@ def work_of_runs(is_last=False, narrows=False, **state):
     runs.configure_mock(**state)
     rounds.narrows = narrows
 
-    def advance(work, report):
+    def advance(work):
         turns.append((work, runs.patience_min))
         runs.runs += 1
+        yield
 
     rounds._advance = advance
-    rounds._complete_runs(report_of(depth=3), 16, is_last)
+    rounds.searched = report_of(depth=3)
+    list(rounds._complete_runs(16, is_last))
     return turns
 
 
@@ -266,14 +271,19 @@ def test_the_cheaper_searches_between_two_rounds(worlds, is_last, is_live, turns
     monkeypatch.setattr("happysim.search.programs.rounds.has_live_runs", lambda tables: is_live)
     rounds, taken = rounds_of(), []
     rounds.narrows, rounds.sampler = True, "mixed runs"
-    rounds._search_narrowed = lambda worlds: taken.append("narrowed")
+
+    def take(turn):
+        taken.append(turn)
+        yield
+
+    rounds._search_narrowed = lambda worlds: take("narrowed")
     rounds._adversarial_runs = lambda _, most: taken.append(
         "early timed" if most < inf else "timed"
     )
-    rounds._complete_runs = lambda *_: taken.append("complete")
-    rounds._sample = lambda steps: taken.append("samples")
-    rounds._advance = lambda work, report: taken.append(work)
-    rounds._between(report_of(), worlds, is_last)
-    rounds.account.decision = Decision.FINISH
-    rounds._between(report_of(), worlds, is_last)
+    rounds._complete_runs = lambda *_: take("complete")
+    rounds._sample = lambda steps: take("samples")
+    rounds._advance = take
+    list(rounds._between(worlds, is_last))
+    rounds.decision = Decision.FINISH
+    list(rounds._between(worlds, is_last))
     assert taken == turns

@@ -55,7 +55,7 @@ def test_a_replay_takes_only_its_own_steps():
 )
 def test_an_unknown_verdict_counts_its_runs_and_says_why(prop, runs, declined, start):
     check = check_of(prop)
-    check.runs[0].runs, check.untimed.declined[prop] = runs, declined
+    check.samplers[0].runs, check.untimed.declined[prop] = runs, declined
     assert check._unknown(prop, "done").reason == start
 
 
@@ -65,17 +65,17 @@ def test_an_unknown_verdict_names_an_exception_or_a_better_strategy():
     no_raise = check.search.properties[-1]
     check.verdicts[no_raise] = Broken(no_raise)
     assert check._unknown(FINE, "done").reason.startswith("a handler raised, so some states")
-    assert check._take_turns() == "done"
+    assert check.report().stopped == "done"
 
 
 def test_the_outlook_is_that_of_the_best_search_that_can_still_prove():
     check = check_of()
     untimed, zones = check.proofs
     untimed.outlook, zones.outlook = lambda: Outlook.ENDING, lambda: Outlook.POSSIBLE
-    outlooks = [check._outlook()]
+    outlooks = [check.outlook()]
     for search in check.proofs:
         search.declined[FINE] = ""
-        outlooks.append(check._outlook())
+        outlooks.append(check.outlook())
     assert outlooks == [Outlook.ENDING, Outlook.POSSIBLE, Outlook.ENDLESS]
 
 

@@ -1,0 +1,213 @@
+"""The loop in which several ways to search take turns, for every kind of model.
+
+The loop owns the limits, interrupts, findings, announcements and progress. A subclass lists its
+participants and gives them their shares, in `turns`:
+
+- nodes: `interleaved/interleaving.py`
+- timed models: `timing/strategy.py`
+- programs: `programs/rounds.py`
+- liveness properties and monitors: `liveness/graph_search.py`
+- CRDTs: `suites/crdts/strategy.py`
+
+Shares are measured in work (`runs/work.py`), so no result depends on the machine.
+"""
+
+from __future__ import annotations
+
+import math
+import time
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Collection, Generator, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack, closing, suppress
+from dataclasses import replace
+from typing import NoReturn, Protocol
+
+from happysim.kernel.contract import Exploration
+from happysim.kernel.memory import default_budget_mib, used_mib
+from happysim.sandbox.watchdog import interruptible
+from happysim.search.checked_search import Announcements, CheckedSearch, Progress
+from happysim.spec.budget import Decision, Outlook
+from happysim.spec.property import Property
+from happysim.spec.report import Report
+from happysim.spec.scenario import Bounds
+from happysim.spec.verdict import Verdict
+
+# The seconds that a participant gets to pause after a limit, before the watchdog interrupts it.
+_PATIENCE = 2.0
+# The seconds between two reports of progress, and two readings of the memory.
+_TICK_SECONDS = 0.01
+
+# Searches, and yields whenever it can pause.
+Turns = Generator[None, None, None]
+
+
+class Participant(Protocol):
+    """One way to search, which gets turns."""
+
+    @property
+    def found(self) -> Mapping[Property, Verdict]:
+        """The verdicts on the properties that it has violated or reached."""
+
+    @property
+    def runs(self) -> int:
+        """The number of its runs so far."""
+
+    @property
+    def budget_work(self) -> int:
+        """What the default budget counts for it; see `runs/work.py`."""
+
+
+class _Stopped(Exception):
+    """A limit has ended the turns."""
+
+
+class TurnLoop(ABC):
+    """Lets participants take turns in the context `search`, until they end or reach a limit.
+
+    Attributes:
+        participants: Those that have joined so far.
+        found: For each property that was violated or reached, the first verdict with such a run.
+        decision: The last answer of the default budget, or `GO_ON` if there is none.
+        stopped: The limit that has ended the turns, as a value of `Report.stopped`, or None.
+        cleanup: Is closed after the last turn, to stop workers.
+    """
+
+    def __init__(self, search: CheckedSearch, progress: Progress | None) -> None:
+        self.bounds = search.bounds
+        self.progress = progress
+        self.participants: list[Participant] = []
+        self.found: dict[Property, Verdict] = {}
+        self.decision = Decision.GO_ON
+        self.stopped: str | None = None
+        self.cleanup = ExitStack()
+        self._began = search.began
+        self._memory_mib = self.bounds.memory_mib or default_budget_mib()
+        self._announcements = Announcements(progress)
+        self._next_tick = 0.0
+
+    # -- what a kind of model defines ------------------------------------------------------------
+
+    @abstractmethod
+    def turns(self) -> Turns:
+        """Give each participant its share. At a limit, the generator is closed."""
+
+    @abstractmethod
+    def undecided(self) -> Collection[Property]:
+        """Return the properties for which the turns go on."""
+
+    @abstractmethod
+    def counts(self) -> Exploration:
+        """Return the states and steps so far."""
+
+    @abstractmethod
+    def conclude(self) -> Report:
+        """Return the report, after the last turn."""
+
+    def searching(self) -> AbstractContextManager[object]:
+        """Return the context in which turns are taken."""
+        return interruptible(_PATIENCE)
+
+    def outlook(self) -> Outlook:
+        """Return whether the turns will end with a proof."""
+        return Outlook.UNCLEAR
+
+    def announceable(self) -> Collection[Property]:
+        """Return the properties in `found` whose run is not about to be replaced by a shorter."""
+        return self.found
+
+    def take_last_findings(self) -> None:  # noqa: B027 - optional
+        """Look for violations in the work that is done already, unless Ctrl-C was pressed."""
+
+    # -- the loop --------------------------------------------------------------------------------
+
+    def report(self) -> Report:
+        """Search, and return the report."""
+        try:
+            with self.searching(), self.cleanup:
+                with suppress(_Stopped), closing(self.turns()) as turns:
+                    for _ in turns:
+                        self.pause()
+                self.take_last_findings()
+        except KeyboardInterrupt:
+            self.stopped = "interrupt"
+        return self.conclude()
+
+    def pause(self) -> None:
+        """Take new findings, report progress, and end the turns if a limit is reached.
+
+        A participant that cannot yield calls this itself.
+        """
+        self.take_findings()
+        seconds = self.seconds
+        is_tick = seconds >= self._next_tick
+        if is_tick:
+            self._next_tick = seconds + _TICK_SECONDS
+            if self.progress is not None:
+                self.progress(replace(self.counts(), runs=self.runs))
+        if not self.undecided():
+            return
+        if seconds > (self.bounds.seconds or math.inf):
+            self.stop("seconds")
+        if is_tick and used_mib() > self._memory_mib:
+            self.stop("memory")
+        if self.ask_budget() is Decision.STOP:
+            self.stop("budget")
+
+    def stop(self, cause: str | None) -> NoReturn:
+        """End the turns because of `cause`, a value of `Report.stopped`."""
+        self.stopped = cause
+        raise _Stopped
+
+    def take_findings(self) -> None:
+        """Add the participants' new verdicts to `found`, and announce them."""
+        for participant in self.participants:
+            for prop, verdict in participant.found.items():
+                self.found.setdefault(prop, verdict)
+        if self.found:
+            self._announcements.add(self.announceable(), self.found.__getitem__)
+
+    def ask_budget(self) -> Decision:
+        """Ask the default budget whether to go on, and return the new `decision`."""
+        if (budget := self.bounds.budget) is not None:
+            self.decision = budget.decide(self.budget_work, self.undecided, self.outlook)
+        return self.decision
+
+    def wants_runs(self) -> bool:
+        """Return whether participants that can prove nothing still get turns."""
+        return self.decision is Decision.GO_ON and bool(self.undecided())
+
+    @property
+    def budget_work(self) -> int:
+        """What the default budget counts for all participants."""
+        return work_of(self.participants)
+
+    @property
+    def runs(self) -> int:
+        """The runs of all participants."""
+        return sum(participant.runs for participant in self.participants)
+
+    @property
+    def seconds(self) -> float:
+        """The wall-clock time since the search began."""
+        return time.perf_counter() - self._began
+
+    def bounds_left(self) -> Bounds:
+        """Return the bounds for a search that starts now, with the time that is left."""
+        if self.bounds.seconds is None:
+            return self.bounds
+        return replace(self.bounds, seconds=max(1e-9, self.bounds.seconds - self.seconds))
+
+
+def turn_of(parts: Iterator[None], is_wanted: Callable[[], bool]) -> Turns:
+    """Do the `parts` of a participant's turn while they are wanted, and pause after each."""
+    if not is_wanted():
+        return
+    for _ in parts:
+        yield
+        if not is_wanted():
+            return
+
+
+def work_of(participants: Sequence[Participant]) -> int:
+    """Return what the default budget counts for `participants`."""
+    return sum(participant.budget_work for participant in participants)
