@@ -28,6 +28,11 @@ def record_definitions(module: ModuleType) -> None:
             record_definitions(value)
 
 
+def is_recorded(module: str) -> bool:
+    """Return whether `changed_definitions` covers `module`. It lacks the first packages to load."""
+    return module in _NAMESPACES
+
+
 def changed_definitions() -> Iterator[tuple[str, str, Any]]:
     """Yield the owner, the name and the value of each attribute that was set after its import."""
     for owner, (current, original) in list(_NAMESPACES.items()):

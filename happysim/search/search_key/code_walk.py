@@ -3,7 +3,7 @@
 - A function reaches its closure, its defaults, the globals that it names, and what it imports.
 - A class reaches all its members and bases, so dynamic dispatch needs no analysis.
 - A module reaches the attributes whose names occur in any reached code or string. It reaches all
-  of them if some code can compute a name, as with `getattr`.
+  of them if some code can compute a name, as with `getattr`, or if it is held as data.
 - Trusted code (`installed.py`) is not followed, except to what its closures hold.
 """
 
@@ -14,21 +14,24 @@ import os
 import re
 import sys
 from builtins import id
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
+from importlib.machinery import EXTENSION_SUFFIXES
 from importlib.util import resolve_name
+from operator import attrgetter
 from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import Any
 
 from happysim._lazy import Package
+from happysim.model.node import Node
 from happysim.sandbox.annotations import annotations_of
-from happysim.sandbox.cpython import closure_of, imports_in, is_in_c, names_in
+from happysim.sandbox.cpython import ATOMS, closure_of, imports_in, is_in_c, names_in
 from happysim.sandbox.name_uses import name_uses
 from happysim.sandbox.other_tools import namespace_of
 from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.search.search_key import installed, outside_data
 from happysim.search.search_key.installed import is_trusted, module_owner, package_name
-from happysim.search.search_key.object_state import VOLATILE_VARIABLES, Unordered
+from happysim.search.search_key.object_state import VOLATILE_VARIABLES, Unordered, log_levels
 from happysim.search.search_key.outside_data import CannotKey
 from happysim.search.search_key.value_walk import ValueWalk
 
@@ -37,6 +40,7 @@ _REFLECTION = frozenset(
     {"getattr", "hasattr", "vars", "dir", "__dict__", "__getattribute__", "getattr_static"}
     | {"attrgetter", "methodcaller", "getmembers"}
 )
+_ANNOTATION_READS = ("__annotations__", "get_annotations", "get_type_hints", "annotation")
 # The members of a class that are positions in its file, caches, or derived from other members.
 _DERIVED_MEMBERS = frozenset(
     {"__dict__", "__weakref__", "__doc__", "__firstlineno__", "__slotnames__", "__signature__"}
@@ -50,8 +54,8 @@ _MODULE_RECORDS = frozenset(
     {"__builtins__", "__cached__", "__loader__", "__spec__", "__path__", "__warningregistry__"}
     | {"__annotations__", "__annotate__", "__conditional_annotations__"}
 )
-# Their patches are found in another way, or are those that each session makes.
-_NOT_SCANNED = frozenset({"happysim", "_pytest", "pytest", "pluggy", "unittest"})
+# Plugins patch these packages in ways that no search depends on.
+_NOT_SCANNED = frozenset({"_pytest", "pytest", "pluggy", "unittest"})
 
 
 class CodeWalk:
@@ -70,10 +74,13 @@ class CodeWalk:
         self._references: dict[int, tuple[Any, object]] = {}
         # The globals and attributes that the code of the user and of libraries names.
         self._names: set[str] = set()
+        # Those of the shipped protocols, which use reflection only on nodes and messages.
+        self._names_in_protocols: set[str] = set()
         # The modules whose attributes any code may read, in the order of the walk.
-        self._shared_modules: list[ModuleType] = []
+        self._shared_modules: dict[ModuleType, None] = {}
         self._lazy_namespaces: dict[str, dict[str, Any]] = {}
         self._classes: list[type] = []
+        self._functions: list[FunctionType] = []
         self._scanned = set(_NOT_SCANNED)
 
     def add(self, name: str, value: object) -> None:
@@ -81,7 +88,8 @@ class CodeWalk:
         self._add_value(name, value)
         while not self.values.is_finished:
             self.values.finish()
-            self._add_named_anywhere()
+            self._add_module_attributes()
+            self._add_rarely_read()
             self._add_patches()
         reads = self._names & outside_data.PATH_READS
         if reads and "pathlib" in map(package_name, self.modules):
@@ -90,31 +98,45 @@ class CodeWalk:
     def _add_value(self, name: str, value: object) -> None:
         self.values.add_part(name, name, lambda: value)
 
-    def _add_named_anywhere(self) -> None:
-        """Add what one function can read from a module or a class that another one has reached."""
-        words = set(self._names)
-        if self._shared_modules:
-            words.update(re.findall(r"\w+", " ".join(self.values.strings)))
+    def _add_module_attributes(self) -> None:
+        """Add what one function can read from a module that another one has reached."""
+        if not self._shared_modules:
+            return
+        words = self._names | self._names_in_protocols | {"__getattr__"}
+        words.update(re.findall(r"\w+", " ".join(self.values.strings)))
         has_reflection = not self._names.isdisjoint(_REFLECTION)
-        for module in list(self._shared_modules):
-            namespace = namespace_of(module)
+        waiting = list(self._shared_modules)
+        for module in waiting:
             if is_trusted(module.__name__):
-                self._variables(namespace, self._names)
-            elif has_reflection:
-                self._variables(namespace, namespace)
+                self._module(module, frozenset(self._names))
             else:
-                self._variables(namespace, words | {"__getattr__"})
+                namespace = namespace_of(module)
+                wanted = namespace.keys() if has_reflection else words
+                found = self._variables(namespace, wanted, frozenset(self._names))
+                # An attribute that is a module has no part of its own.
+                for name, reference in found:
+                    if issubclass(type(namespace[name]), ModuleType):
+                        self._add_value(f"{module.__name__}.{name}", reference)
+            waiting += list(self._shared_modules)[len(waiting) :]
+
+    def _add_rarely_read(self) -> None:
+        """Add the data that is in the key only if some code names the way to it."""
         if "__subclasses__" in self._names:
-            for kind in self._classes:
-                name = f"the list of subclasses of {kind.__qualname__}"
-                self.values.add_part((id(kind), name), name, partial(type.__subclasses__, kind))
-        if "__doc__" in self._names:
-            for kind in self._classes:
-                name = f"{kind.__qualname__}.__doc__"
-                self.values.add_part((id(kind), name), name, partial(vars(kind).get, "__doc__"))
+            self._add_for_each(self._classes, "__subclasses__()", _subclasses)
+        if not self._names.isdisjoint(("__doc__", "getdoc")):
+            self._add_for_each(self._classes, "__doc__", attrgetter("__doc__"))
+        if not self._names.isdisjoint(_ANNOTATION_READS):
+            self._add_for_each(self._functions, "__annotations__", self._annotations)
+        if not self._names.isdisjoint(("isEnabledFor", "getEffectiveLevel")):
+            self._add_value("a level of logging", log_levels())
         if "os" in self.modules:
             for variable in sorted(VOLATILE_VARIABLES & self.values.strings):
                 self._add_value(f"${variable}", os.environ.get(variable))
+
+    def _add_for_each(self, owners: Iterable[Any], title: str, read: Callable[[Any], Any]) -> None:
+        for owner in owners:
+            name = f"{owner.__qualname__}.{title}"
+            self.values.add_part((id(owner), title), name, partial(read, owner))
 
     def _add_patches(self) -> None:
         packages = set(map(package_name, self.modules)) - self._scanned
@@ -132,9 +154,7 @@ class CodeWalk:
 
     def _new_reference(self, definition: Any) -> Any:
         if isinstance(definition, ModuleType):
-            self.modules.add(definition.__name__)
-            self._shared_modules.append(definition)
-            return definition.__name__, type(definition)
+            return self._module_reference(definition)
         if isinstance(definition, BuiltinFunctionType):
             return self._builtin_reference(definition)
         if isinstance(definition, FunctionType):
@@ -142,6 +162,15 @@ class CodeWalk:
             name = self._note_use(module, definition.__qualname__)
             return self.values.add_part(id(definition), name, partial(self._function, definition))
         return self._class_reference(definition)
+
+    def _module_reference(self, module: ModuleType) -> Any:
+        """Add a `module` that is held as data. Trusted code may read any of its attributes."""
+        self._shared_modules[module] = None
+        reference = self._module(module, frozenset())
+        if is_trusted(module.__name__):
+            return reference
+        namespace = namespace_of(module)
+        return reference, self._variables(namespace, namespace, frozenset(self._names))
 
     def _builtin_reference(self, function: BuiltinFunctionType) -> Any:
         owner = function.__self__
@@ -151,13 +180,13 @@ class CodeWalk:
         self._add_extension(module)
         return self._note_use(module, function.__qualname__)
 
-    def _class_reference(self, kind: type) -> str:
+    def _class_reference(self, kind: type) -> Any:
         module = str(kind.__module__)
         name = f"{module}.{kind.__qualname__}"
         if not issubclass(kind, BaseException):
             self._note_use(module, kind.__qualname__)
         if is_trusted(module) and _is_global(kind):
-            return name
+            return name + _class_constants(kind)
         if is_in_c(kind) and not any(
             type(member) is FunctionType for member in vars(kind).values()
         ):
@@ -189,6 +218,7 @@ class CodeWalk:
         if not installed.is_trusted_function(function):
             if code.co_name == "__hash__" and code.co_filename.startswith("<attrs generated"):
                 return code.co_names  # One of its constants depends on the hash seed.
+            self._functions.append(function)
             return code, _held_by(function), self._globals(function), self._imports(function)
         if code.co_qualname.startswith("singledispatch."):  # Its closure has a cache.
             return attributes.get("registry") or closure_of(function).get("registry")
@@ -198,16 +228,19 @@ class CodeWalk:
 
     def _globals(self, function: FunctionType) -> Any:
         code = function.__code__
-        names = names_in(code)
+        names = names_in(code) | name_uses(code).attributes
         if reads := names & outside_data.FRAME_READS:
             raise CannotKey(f"uses {min(reads)}")
-        if owner_of_file(code.co_filename) is not Owner.PROTOCOL:
+        is_shipped = owner_of_file(code.co_filename) is Owner.PROTOCOL
+        if is_shipped:
+            self._names_in_protocols |= names
+        else:
             self._names |= names
         namespace = function.__globals__
         used = name_uses(code).globals
         if "globals" in used:
             used = used | namespace.keys()
-        if self.has_real_clocks:
+        if self.has_real_clocks and not is_shipped:  # A suite only measures its own time.
             _reject_clocks(function, used)
         builtins = function.__builtins__
         # A search redirects calls of `type` to a builtin of ours; see `type_calls.py`.
@@ -216,20 +249,17 @@ class CodeWalk:
         return self._variables(namespace, used, names), found
 
     def _variables(
-        self,
-        namespace: Mapping[str, Any],
-        wanted: Iterable[str],
-        attributes: frozenset[str] | None = None,
+        self, namespace: Mapping[str, Any], wanted: Iterable[str], attributes: frozenset[str]
     ) -> tuple[Any, ...]:
         """Add the `wanted` variables of a module's `namespace`, and return references to them.
 
-        Of a trusted module in such a variable, only `attributes` are followed, if they are given.
+        Of a trusted module in such a variable, only `attributes` are followed.
         The names in all code would reach too much by accident, such as `os.read` or `sys.path`.
         """
         found: list[Any] = []
         for name in sorted((namespace.keys() & wanted) - _MODULE_RECORDS):
             value = namespace[name]
-            if attributes is not None and issubclass(type(value), ModuleType):
+            if issubclass(type(value), ModuleType):
                 found.append((name, self._module(value, attributes)))
             else:
                 title = f"{namespace.get('__name__')}.{name}"
@@ -239,10 +269,13 @@ class CodeWalk:
 
     def _module(self, module: ModuleType, attributes: frozenset[str]) -> Any:
         name = module.__name__
-        if not is_trusted(name):
-            return module
         self.modules.add(name)
         namespace = namespace_of(module)
+        if not is_trusted(name):
+            self._shared_modules[module] = None
+            if str(namespace.get("__file__")).endswith(tuple(EXTENSION_SUFFIXES)):
+                self._add_extension(name)
+            return name, type(module)
         if isinstance(module, Package):  # It imports an attribute at its first use.
             namespace = self._lazy_namespaces.setdefault(name, {"__name__": name})
             for public in sorted(filter(str.isidentifier, attributes)):
@@ -271,22 +304,39 @@ class CodeWalk:
 
     def _class(self, kind: type) -> Any:
         members = tuple(pair for pair in vars(kind).items() if pair[0] not in _DERIVED_MEMBERS)
-        annotations = annotations_of(kind)
-        # A library that builds objects from their annotations looks these names up.
-        texts = [text for text in annotations.values() if type(text) is str]
-        namespace = getattr(sys.modules.get(kind.__module__), "__dict__", {})
-        named = self._variables(namespace, re.findall(r"\w+", " ".join(texts)), frozenset())
+        if kind.__module__ == "unittest.mock":  # It adds special methods in the order of a set.
+            members = tuple(sorted(members))
         registered = []
         if "_abc_impl" in vars(kind):
             registered = list(vars(abc)["_get_dump"](kind)[0])
-        declared = tuple(annotations.items())
-        return type(kind), kind.__bases__, members, declared, named, Unordered(registered)
+        return type(kind), kind.__bases__, members, self._annotations(kind), Unordered(registered)
+
+    def _annotations(self, owner: Any) -> Any:
+        annotations = annotations_of(owner)
+        # A library that builds objects from their annotations looks these names up.
+        texts = [text for text in annotations.values() if type(text) is str]
+        namespace = getattr(sys.modules.get(owner.__module__), "__dict__", {})
+        named = self._variables(namespace, re.findall(r"\w+", " ".join(texts)), frozenset())
+        return tuple(annotations.items()), named
 
 
 def _held_by(function: FunctionType) -> Any:
     closure = tuple(closure_of(function).items())
     defaults = (function.__defaults__, function.__kwdefaults__)
     return function.__name__, closure, defaults, tuple(vars(function).items())
+
+
+def _subclasses(kind: type) -> list[type]:
+    found: list[type] = type.__subclasses__(kind)
+    if issubclass(kind, Node):  # A search derives classes of the same name, to track reads.
+        return [derived for derived in found if derived.__name__ != kind.__name__]
+    return found
+
+
+def _class_constants(kind: type) -> str:
+    """Return the public constants of the trusted class `kind` as text, in case one is patched."""
+    public = [pair for pair in vars(kind).items() if not pair[0].startswith("_")]
+    return "".join(f" {name}={value!r}" for name, value in public if type(value) in ATOMS)
 
 
 def _is_global(kind: type) -> bool:

@@ -17,7 +17,7 @@ from typing import Any
 
 from happysim.content.describe import digest
 from happysim.sandbox.other_tools import namespace_of
-from happysim.sandbox.own_definitions import IMPORTED_AT_NS, changed_definitions
+from happysim.sandbox.own_definitions import IMPORTED_AT_NS, changed_definitions, is_recorded
 from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.search.search_key.outside_data import CannotKey
 
@@ -135,7 +135,9 @@ def patches_of(packages: Collection[str]) -> dict[str, Any]:
     """Return the user's functions and mocks in the trusted modules of `packages`, by name."""
     found: dict[str, Any] = {}
     for name, module in list(sys.modules.items()):
-        if package_name(name) in packages and isinstance(module, ModuleType) and is_trusted(name):
+        if package_name(name) not in packages or is_recorded(name):
+            continue
+        if isinstance(module, ModuleType) and is_trusted(name):
             for owner, namespace in _namespaces(name, module):
                 for attribute, value in list(namespace.items()):
                     if _is_users_code(value):
@@ -157,6 +159,8 @@ def _is_users_code(value: Any) -> bool:
         return is_mock or owner_of_file(value.__code__.co_filename) is Owner.USER
     if kind in (staticmethod, classmethod, MethodType):
         return _is_users_code(value.__func__)
+    if kind is type(files_digest):  # `functools.cache`
+        return _is_users_code(value.__wrapped__)
     if kind is property:
         return _is_users_code(value.fget)
     if kind in (partial, partialmethod):

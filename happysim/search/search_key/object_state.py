@@ -17,11 +17,13 @@ from typing import Any
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.model.site import Site
 from happysim.sandbox.cpython import ATOMS, attributes_of, base_in_c, behind_proxy, local_values
-from happysim.search.search_key.outside_data import KINDS_OF_IO, CannotKey
+from happysim.search.search_key.installed import is_trusted
+from happysim.search.search_key.outside_data import KINDS_OF_IO, CannotKey, reads_outside_data
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
 from happysim.step.process import NodeProcess
 from happysim.step.script_process import ScriptProcess
+from happysim.worlds.client_history.history import Call, History
 from happysim.worlds.schedule_steps import schedule_start
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
@@ -31,6 +33,8 @@ VOLATILE_VARIABLES = frozenset(
     {"_", "OLDPWD", "SHLVL", "COLUMNS", "LINES", "PYTHONHASHSEED", "PYTEST_CURRENT_TEST"}
     | {"PYTEST_XDIST_WORKER", "PYTEST_XDIST_WORKER_COUNT", "PYTEST_XDIST_TESTRUNUID"}
 )
+# Attributes of happysim's objects that only say how far they have been used.
+_OWN_CACHES = ("_hash", "_is_prepared")
 # The newest pickle protocol under which arrays give their data as plain bytes.
 _PICKLE_PROTOCOL = 4
 
@@ -55,7 +59,8 @@ def state_of(value: Any) -> Any:
         rule = _RULES.get(base) or _RULES.get(f"{base.__module__}.{base.__qualname__}")
         if rule is not None:
             return rule(value)
-    return _data_in_c(value), _attributes(value)
+    # In this order, because reading the attributes creates a `__dict__`, which pickling shows.
+    return _attributes(value), _data_in_c(value)
 
 
 def _attributes(value: Any, *omitted: str) -> tuple[Any, ...]:
@@ -63,8 +68,13 @@ def _attributes(value: Any, *omitted: str) -> tuple[Any, ...]:
     kind = type(value)
     if str(kind.__module__).startswith("happysim."):
         cached = [name for name in attributes if type(getattr(kind, name, None)) is cached_property]
-        omitted = (*omitted, *cached, "_hash")
+        omitted = (*omitted, *cached, *_OWN_CACHES)
     return tuple(pair for pair in attributes.items() if pair[0] not in omitted)
+
+
+def _without(*caches: str) -> Callable[[Any], Any]:
+    """Return the rule for a class whose state is its attributes, except for `caches`."""
+    return lambda value: _attributes(value, *caches)
 
 
 def _fields(value: Any, *omitted: str) -> tuple[Any, ...]:
@@ -89,15 +99,20 @@ def _data_in_c(value: Any) -> Any:
         reduced = reducer(value) if reducer else value.__reduce_ex__(_PICKLE_PROTOCOL)
     except Exception as error:
         raise CannotKey(f"holds a {type(value).__name__}, whose state cannot be read") from error
-    if isinstance(reduced, str):
-        return reduced
+    if isinstance(reduced, str):  # the name of a global, such as a function from Cython
+        module = str(getattr(value, "__module__", "builtins"))
+        if reads_outside_data(module, reduced):
+            raise CannotKey(f"uses {module}.{reduced}")
+        if is_trusted(module):
+            return module, reduced
+        return sys.modules[module], reduced
     return tuple(tuple(part) if isinstance(part, Iterator) else part for part in reduced)
 
 
 # -- happysim ------------------------------------------------------------------------------------
 
 
-def reject_outside_parts(tables: Tables) -> None:
+def _reject_outside_parts(tables: Tables) -> None:
     """Raise `CannotKey` if some of the behaviour of the processes in `tables` is not in a value."""
     if tables.has_programs:
         raise CannotKey("has programs")
@@ -110,7 +125,7 @@ def reject_outside_parts(tables: Tables) -> None:
 def _world(world: World) -> Any:
     """Return the values behind the numbers of `world`, which depend on earlier searches."""
     tables = world.tables
-    reject_outside_parts(tables)
+    _reject_outside_parts(tables)
     cells = []
     for slot, number in enumerate(world.cells):
         cell = tables.cells[slot].values[number]
@@ -126,6 +141,12 @@ def _tables(tables: Tables) -> Any:
     pasts = tables.pasts.pasts if tables.pasts else ()
     network = (tables.network, tables.topology)
     return tables.processes, network, tables.faults, tables.declared, tables.symmetric, pasts
+
+
+def _site(site: Site) -> Any:
+    delays = site.delays if site.initial_delays is None else site.initial_delays
+    settings = _attributes(site, "delays", "initial_delays", "assumed", "lies")
+    return sorted(settings), tuple(delays.items())
 
 
 def _property(stated: Property) -> Any:
@@ -163,7 +184,10 @@ def _memoized(wrapper: Any) -> Any:
 
     Those are the mutable ones, and that of a call without arguments, as in `get_settings()`.
     """
-    held = []
+    module = str(wrapper.__module__)
+    if module.startswith("happysim.") or is_trusted(module):
+        return wrapper.__wrapped__
+    held: list[Any] = []
     for referent in gc.get_referents(wrapper):
         if type(referent) is dict and referent is not vars(wrapper):
             for pair in referent.items():
@@ -206,6 +230,13 @@ def _logger(logger: logging.Logger) -> Any:
     return logger.name, logger.getEffectiveLevel(), logger.disabled, logger.filters
 
 
+def log_levels() -> Any:
+    """Return the levels that have been set for any logger."""
+    manager = logging.root.manager
+    levels = [(name, getattr(logger, "level", 0)) for name, logger in manager.loggerDict.items()]
+    return logging.root.level, manager.disable, sorted(pair for pair in levels if pair[1])
+
+
 def _proto_file(file: Any) -> Any:
     return file.serialized_pb, tuple(map(_proto_file, file.dependencies))
 
@@ -232,7 +263,11 @@ _RULES: dict[type | str, Callable[[Any], Any]] = {
     Tables: _tables,
     NodeProcess: _fields,
     ScriptProcess: _fields,
-    Site: lambda site: sorted(_attributes(site, "delays", "assumed", "lies")),
+    Site: _site,
+    History: _without("_origin", "_events", "_content"),
+    Call: _without("_content"),
+    "happysim.spec.liveness.divergence.Divergence": _without("_futures", "_of_any_values"),
+    "happysim.spec.liveness.recovery_search.RecoverySearch": _without("_results", "_timed"),
     Property: _property,
     Scenario: lambda scenario: (scenario.function, scenario_settings(scenario)),
     Snapshot: _snapshot,
@@ -277,6 +312,8 @@ _RULES: dict[type | str, Callable[[Any], Any]] = {
     "google.protobuf.message.Message": lambda sent: sent.SerializePartialToString(
         deterministic=True
     ),
+    # Its `cls_ref` has the address of the class.
+    "pydantic._internal._decorators.Decorator": _without("cls_ref"),
     "loguru._logger.Logger": _stateless,
     "structlog._config.BoundLoggerLazyProxy": _stateless,
 }

@@ -69,4 +69,6 @@ def reads_outside_data(module: str, name: str) -> bool:
     package = module.partition(".")[0]
     if module in _MODULES or package in _MODULES:
         return name not in _HARMLESS
+    if package == "pathlib":
+        return name.rpartition(".")[2] in PATH_READS
     return name in _NAMES.get(package, ())

@@ -27,7 +27,7 @@ from happysim.search.search_key.object_state import Unordered, is_frozen_datacla
 from happysim.search.search_key.outside_data import CannotKey
 
 # A walk of this many values takes a few seconds, which a cached pass would hardly save.
-_VALUES_MAX = 2_000_000
+_VALUES_MAX = 1_000_000
 _WRITTEN_AS_TEXT = frozenset({type(None), bool, float, complex, bytes, type(...)})
 _DEFINITIONS = (FunctionType, BuiltinFunctionType, type, ModuleType)
 

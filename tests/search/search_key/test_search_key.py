@@ -1,0 +1,152 @@
+"""The key of a search changes with all that the search can reach, and with little else."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+import warnings
+from pathlib import Path
+
+import pytest
+
+from happysim import bfs, check
+from happysim.search.search_key import CannotKey, SearchKey, installed, key_of
+from tests.support.keyed_designs import DESIGNS, key_of_design, loaded
+
+# These take long to import or to search.
+_COSTLY = {"numpy", "pydantic", "protobuf", "suite of a CRDT", "suite of a connected object"}
+_NAMES = [pytest.param(name, marks=[pytest.mark.slow] * (name in _COSTLY)) for name in DESIGNS]
+
+
+@pytest.fixture
+def kernel():
+    """Run each test once, instead of on both kernels."""
+
+
+@pytest.mark.parametrize("name", _NAMES)
+def test_a_change_that_the_search_can_reach_changes_the_key(name):
+    key = key_of_design(DESIGNS[name], 1)
+    assert key_of_design(DESIGNS[name], 1).change_since(key) == ""
+    assert key_of_design(DESIGNS[name], 2).digest != key.digest
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", DESIGNS)
+def test_a_search_does_not_change_its_key(name):
+    with loaded(DESIGNS[name]) as properties:
+        scenario = properties[0].scenario
+        key = key_of(scenario, properties)
+        _ = check(properties[0], max_worlds=20, seconds=1)
+        assert key_of(scenario, properties).change_since(key) == ""
+        assert key_of(scenario.afresh(), properties).change_since(key) == ""
+
+
+def _keys_in_new_process(names, hash_seed, *flags):
+    command = [sys.executable, *flags, "-m", "tests.support.keyed_designs", *names]
+    environment = {**os.environ, "PYTHONHASHSEED": str(hash_seed)}
+    printed = subprocess.check_output(command, env=environment, cwd=Path(__file__).parents[3])
+    return {name: SearchKey(parts) for name, parts in json.loads(printed).items()}
+
+
+@pytest.mark.slow
+def test_keys_do_not_depend_on_the_process_the_hash_seed_or_the_order():
+    first = _keys_in_new_process(DESIGNS, 1)
+    second = _keys_in_new_process(reversed(DESIGNS), 2)
+    changes = {name: second[name].change_since(first[name]) for name in DESIGNS}
+    assert changes == dict.fromkeys(DESIGNS, "")
+    optimized = _keys_in_new_process(["constant"], 1, "-O")
+    assert optimized["constant"].change_since(first["constant"]) == "Python has changed"
+
+
+def test_other_code_in_the_same_file_is_not_in_the_key():
+    design = "def step(): return len(keyed_helpers.TABLE)"
+    other = "class Other(Node):\n    count: int = 2\n\n"
+    assert key_of_design(other + design, 2) == key_of_design(design, 1)
+
+
+def test_a_change_is_named():
+    design = "def step(): return keyed_helpers.step_one()"
+    change = key_of_design(design, 2).change_since(key_of_design(design, 1))
+    assert change == "keyed_helpers.step_one has changed"
+
+
+def test_options_are_keyed_by_value():
+    with loaded("") as properties:
+        scenario = properties[0].scenario
+        key = key_of(scenario, properties, bfs(), b"a")
+        assert key_of(scenario, properties, bfs(), b"a") == key
+        other = key_of(scenario, properties, bfs(), b"b")
+        assert other.change_since(key) == "an option has changed"
+
+
+def test_a_filter_that_makes_warnings_raise_is_in_the_key():
+    with warnings.catch_warnings():
+        warnings.resetwarnings()
+        key = key_of_design("")
+        warnings.simplefilter("error")
+        assert key_of_design("").change_since(key) == "a warning filter has changed"
+
+
+def test_the_files_of_a_package_include_its_data_but_not_its_bytecode(tmp_path, monkeypatch):
+    package = tmp_path / "keyed_library"
+    (package / "__pycache__").mkdir(parents=True)
+    (package / "table.csv").write_text("1")
+    monkeypatch.syspath_prepend(tmp_path)
+    files_digest = installed.files_digest.__wrapped__
+    before = files_digest("keyed_library")
+    (package / "__pycache__" / "any.pyc").touch()
+    assert files_digest("keyed_library") == before
+    (package / "table.csv").write_text("22")
+    assert files_digest("keyed_library") != before
+
+
+def test_happysim_has_no_key_if_its_files_are_newer_than_its_import(monkeypatch):
+    monkeypatch.setattr(installed, "IMPORTED_AT_NS", 0)
+    with pytest.raises(CannotKey, match="since it was imported"):
+        installed.files_digest.__wrapped__("happysim")
+
+
+@pytest.mark.parametrize(
+    ("design", "reason"),
+    [
+        ("def step(): return open('step').read()", "keyed_design.step uses io.open"),
+        ("FILE = pathlib.Path('step')\ndef step(): return FILE.read_text()", "Path.read_text"),
+        ("step = pathlib.Path('step').read_text", "Path.read_text"),
+        ("def step(): return os.path.exists('step')", "exists"),
+        ("def step(): return len(os.listdir())", "listdir"),
+        ("def step():\n    import sqlite3\n    sqlite3.connect('steps')", "sqlite3.connect"),
+        ("def step(): return eval('STEP')", "eval"),
+        ("def step(): return __import__('keyed_late').STEP", "__import__"),
+        ("def step(): return sys.modules['keyed_helpers'].STEP", "sys.modules"),
+        ("def step(): return sys._getframe().f_globals['STEP']", "f_globals"),
+        ("SIZES = (size for size in [1])\ndef step(): return next(SIZES)", "holds a generator"),
+        ("checked = always(pair)(lambda world: time.time() > 0)", "real clock"),
+        ("def pair(): return World.of(Counter('a'), allows=['network'])", "allows network"),
+        ("def pair(): return World.of(Counter('a', count=os.urandom(1)[0]))", "is random"),
+    ],
+)
+def test_code_that_may_read_outside_data_has_no_key(design, reason):
+    with pytest.raises(CannotKey, match=reason):
+        key_of_design(design)
+
+
+def test_a_scenario_may_read_a_file_because_its_states_are_keyed(tmp_path):
+    file = tmp_path / "count"
+    count = f"int(pathlib.Path({str(file)!r}).read_text())"
+    design = f"def pair(): return World.of(Counter('a', count={count}))"
+    file.write_text("1")
+    key = key_of_design(design)
+    file.write_text("2")
+    assert key_of_design(design).change_since(key) == "the scenario has changed"
+
+
+def test_a_saved_key_has_no_values_and_its_damage_is_noticed():
+    key = key_of_design("PASSWORD = 'swordfish'\ndef step(): return len(PASSWORD)")
+    text = json.dumps(key.to_json())
+    assert "swordfish" not in text
+    assert SearchKey.from_json(json.loads(text)) == key
+    for damaged in (None, [], {}, {"parts": 1}, json.loads(text.replace("Python", "Jython"))):
+        with pytest.raises(ValueError, match="damaged"):
+            SearchKey.from_json(damaged)
