@@ -22,7 +22,6 @@ from operator import attrgetter
 from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import Any
 
-from happysim._lazy import Package
 from happysim.model.node import Node
 from happysim.sandbox.annotations import annotations_of
 from happysim.sandbox.cpython import ATOMS, closure_of, imports_in, is_in_c, names_in
@@ -242,7 +241,7 @@ class CodeWalk:
             used = used | namespace.keys()
         if self.has_real_clocks and not is_shipped:  # A suite only measures its own time.
             _reject_clocks(function, used)
-        builtins = function.__builtins__
+        builtins = function.__builtins__  # type: ignore[attr-defined]
         # A search redirects calls of `type` to a builtin of ours; see `type_calls.py`.
         others = sorted(filter(str.isidentifier, used - namespace.keys() - {"type"}))
         found = tuple((name, builtins[name]) for name in others if name in builtins)
@@ -276,7 +275,7 @@ class CodeWalk:
             if str(namespace.get("__file__")).endswith(tuple(EXTENSION_SUFFIXES)):
                 self._add_extension(name)
             return name, type(module)
-        if isinstance(module, Package):  # It imports an attribute at its first use.
+        if package_name(name) == "happysim":  # Its packages import an attribute at its first use.
             namespace = self._lazy_namespaces.setdefault(name, {"__name__": name})
             for public in sorted(filter(str.isidentifier, attributes)):
                 if not public.startswith("_") and hasattr(module, public):
@@ -344,7 +343,7 @@ def _is_global(kind: type) -> bool:
     found: Any = sys.modules.get(kind.__module__)
     for name in kind.__qualname__.split("."):
         found = getattr(found, "__dict__", {}).get(name)
-    return found is kind
+    return found is kind and kind.__name__.isidentifier()  # pydantic adds `RootModel[Order]`.
 
 
 def _reject_clocks(function: FunctionType, used: Iterable[str]) -> None:

@@ -110,6 +110,8 @@ def _scenario_code(scenario: Scenario, walk: CodeWalk) -> object:
     """Return the code that creates the initial states. The data that it reads is in those."""
     if any(module.startswith("happysim.sim.") for module in walk.modules):
         return scenario.function  # A swarm calls it with other arguments.
+    if not walk.modules.isdisjoint(("pickle", "_pickle")):
+        return scenario.function  # Bytes in a state may name classes that only it reaches.
     functions = ReachableCode([scenario.function]).functions
     written = [function for function in functions if function.__code__.co_filename[:1] != "<"]
     return scenario.name, Unordered([function.__code__ for function in written])
@@ -121,7 +123,7 @@ def _add_settings(walk: CodeWalk) -> None:
     walk.add("a limit of Python", (sys.getrecursionlimit(), sys.get_int_max_str_digits()))
     if any(action == "error" for action, *_ in warnings.filters):
         filters = [
-            (action, text, kind.__qualname__, module, line)
+            (action, text, repr(kind), module, line)
             for action, text, kind, module, line in warnings.filters
         ]
         walk.add("a warning filter", filters)

@@ -9,6 +9,7 @@ import gc
 import logging
 import os
 import sys
+import warnings
 import weakref
 from collections.abc import Callable, Iterator
 from functools import cached_property
@@ -96,7 +97,8 @@ def _data_in_c(value: Any) -> Any:
         return base.__getnewargs__(value)
     try:
         reducer = copyreg.dispatch_table.get(type(value))
-        reduced = reducer(value) if reducer else value.__reduce_ex__(_PICKLE_PROTOCOL)
+        with warnings.catch_warnings(action="ignore"):  # Pickling `itertools` is deprecated.
+            reduced = reducer(value) if reducer else value.__reduce_ex__(_PICKLE_PROTOCOL)
     except Exception as error:
         raise CannotKey(f"holds a {type(value).__name__}, whose state cannot be read") from error
     if isinstance(reduced, str):  # the name of a global, such as a function from Cython
