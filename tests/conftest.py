@@ -36,6 +36,9 @@ settings.load_profile("happysim")
 # Hypothesis draws some values from the constants of the project's code. Finding them takes seconds.
 providers.is_local_module_file = lambda path: False
 
+# The sessions that tests start use cached passes only if they set `happysim_cache`.
+os.environ["HAPPYSIM_CACHE"] = "false"
+
 # Some tests are parametrized by all policies.
 load_policies()
 

@@ -46,6 +46,7 @@ from happysim.front.plugin.keys import (
     MARK,
     ROW,
     TRACE_FOLDERS,
+    WHY_SEARCHED,
 )
 from happysim.front.plugin.options import add_options, lines_of
 from happysim.front.plugin.session_summary import summarize_session
@@ -270,6 +271,8 @@ def pytest_runtest_makereport(
     report = yield
     if call.when == "call" and ROW in item.stash:
         report.happysim_row = item.stash[ROW]
+    if call.when == "call" and WHY_SEARCHED in item.stash:
+        report.happysim_why_searched = item.stash[WHY_SEARCHED]
     return report
 
 

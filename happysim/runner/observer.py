@@ -58,6 +58,10 @@ class Observer:
         """Return the violations of the properties of `queued` that need no search."""
         return {}
 
+    def report_of_turn(self, queued: Any, take_turn: Callable[[], Report], /) -> Report:
+        """Return `take_turn()`, or a report on `queued` that makes its next turn needless."""
+        return take_turn()
+
     def is_known_failure(self, queued: Any, prop: Property, kind: str, /) -> bool:
         """Return whether a trace from before a long check shows this `kind` of failure."""
         return False

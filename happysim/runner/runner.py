@@ -22,6 +22,7 @@ from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, Any
 
+from happysim.runner.finished_turns import collect_if_grown, discard_tables
 from happysim.runner.observer import Display, Observer
 from happysim.runner.queued_search import QueuedSearch
 from happysim.runner.samples import overrun_text
@@ -205,6 +206,9 @@ class Runner:
             queued.turns += 1
             if report.stopped != "turn":
                 self._end(queued, report)
+            discard_tables(report)
+            if not self.is_interrupted:
+                collect_if_grown()
 
     def _is_worth_a_turn(self, queued: QueuedSearch, last: Report) -> bool:
         """Return whether a long check has time for a longer turn of `queued` than its `last`."""
@@ -226,12 +230,16 @@ class Runner:
             if announce := announcer_of(listener):
                 for prop in known:
                     announce(prop, partial(known.__getitem__, prop))
-            report = None if known else self._report_of_worker(queued, display)
-            if report is None:
-                search = replace(queued.search, scenario=scenario, properties=unknown)
+
+            def search() -> Report:
+                if not known and (report := self._report_of_worker(queued, display)) is not None:
+                    return report
+                rest = replace(queued.search, scenario=scenario, properties=unknown)
                 on_overrun = partial(self._tell_overrun, queued, display)
                 on_pause = partial(self._look_at_jobs, display) if self.long else None
-                report = take_turn(search, self._limits_of(queued), listener, on_overrun, on_pause)
+                return take_turn(rest, self._limits_of(queued), listener, on_overrun, on_pause)
+
+            report = search() if known else observer.report_of_turn(queued, search)
             report = report.with_warnings(self._ahead.warnings)
             report = queued.take(replace(report, verdicts={**known, **report.verdicts}))
         observer.on_turn(queued, report, scenario)

@@ -13,6 +13,7 @@ from math import inf
 from typing import NamedTuple
 
 from happysim.kernel.contract import Exploration
+from happysim.runner.finished_turns import collect_if_grown
 from happysim.runner.samples import as_sample
 from happysim.runner.worker_searches import Search
 from happysim.search.checked_search import Progress
@@ -59,6 +60,7 @@ class TurnJob:
 
     def __call__(self) -> Report:
         """Take the turn."""
+        collect_if_grown()  # A worker takes the turns of many searches.
         return take_turn(self.search, self.limits._replace(seconds_left=self.seconds))
 
 

@@ -35,7 +35,7 @@ from happysim.trace.file.format import Trace
 from happysim.trace.file.resolve import start_of
 from happysim.trace.legacy_replays import follow_under_best_rules, saved_property
 from happysim.trace.pass_doubts import questioned_pass, with_hash_seed_doubt
-from happysim.trace.replayed import Replayed
+from happysim.trace.replayed import EarlierPass, Replayed
 from happysim.trace.saved_steps import followed_run, stuttering_step_of, take_saved_steps
 from happysim.trace.shared_search import SharedSearch
 
@@ -48,12 +48,15 @@ def replay(
     effort: Effort = Effort.MATCH,
     shared: SharedSearch | None = None,
     announce: Callable[[str], None] | None = None,
+    *,
+    earlier: EarlierPass | None = None,
 ) -> Replayed:
     """Take the choices of `trace` again, and search beyond them as far as `effort` says.
 
     `root` is the project's folder. A replay that finds no violation is evidence of a fix only with
     `Effort.FULL`. Replays of unchanged code may pass the same `shared`, so that a scenario is
-    searched once. `announce` gets a line before other hash seeds are tried, which is slow.
+    searched once. `announce` gets a line before other hash seeds are tried, which is slow. An
+    `earlier` pass of the same trace on the same code takes the place of stages 2 and 3.
 
     A run to an error of a handler or of the property is a violation; see `_counts_as_violation`.
 
@@ -65,7 +68,7 @@ def replay(
     with patched(), children_stopped():
         prop = saved_property(trace, root)
         try:
-            replayed = _follow_and_search(trace, prop, effort, shared)
+            replayed = _follow_and_search(trace, prop, effort, shared, earlier)
         except (ProtocolError, PropertyError) as error:
             if not _counts_as_violation(error, prop):
                 raise
@@ -73,17 +76,23 @@ def replay(
             replayed = _follow_and_search(trace, _with_errors_as_violations(prop), effort, shared)
 
     # The last doubt needs new processes: the bug may show only under another PYTHONHASHSEED.
-    if effort is Effort.FULL:
+    if effort is Effort.FULL and not replayed.is_cached:
         return with_hash_seed_doubt(replayed, root, announce)
     return replayed
 
 
 def _follow_and_search(
-    trace: Trace, prop: Property, effort: Effort, shared: SharedSearch
+    trace: Trace,
+    prop: Property,
+    effort: Effort,
+    shared: SharedSearch,
+    earlier: EarlierPass | None = None,
 ) -> Replayed:
     """Go through the three stages."""
     # 1. This calls `_follow` once, or several times for a trace from an earlier release.
     before_search = follow_under_best_rules(trace, prop, _follow)
+    if earlier is not None and (cached := before_search.with_earlier_pass(earlier)):
+        return cached
 
     # 2. The search does nothing if the run still fails.
     search = BugSearch(

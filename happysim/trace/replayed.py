@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 from functools import cached_property
+from typing import NamedTuple
 
 from happysim.model.choice import Choice
 from happysim.search.schedule import Run
@@ -15,6 +16,16 @@ from happysim.trace.bug_search import BugSearchResult
 from happysim.trace.equal_search import smaller_search
 from happysim.trace.file.format import Trace
 from happysim.trace.file.setup import changed_parts, setup_of
+
+
+class EarlierPass(NamedTuple):
+    """Those attributes of a passing `Replayed` with which a later replay needs no search."""
+
+    exact: bool
+    missing: tuple[str, ...]
+    searched: BugSearchResult
+    hash_seed_doubt: str
+    cut_off: str
 
 
 @dataclass(frozen=True)
@@ -32,6 +43,7 @@ class Replayed:
         stuttering: A step of the saved cycle that changes nothing, if that makes the cycle unfair.
         hash_seed_doubt: Why the hash seed of this process may have hidden the bug, or "".
         cut_off: Set if the property is still false when the horizon of daemons cuts the run.
+        is_cached: Whether `searched` comes from an earlier replay on the same code.
     """
 
     trace: Trace
@@ -44,6 +56,20 @@ class Replayed:
     stuttering: Choice | None = None
     hash_seed_doubt: str = ""
     cut_off: str = ""
+    is_cached: bool = False
+
+    def as_earlier_pass(self) -> EarlierPass:
+        """For the engine: return what `with_earlier_pass` needs of this passing replay."""
+        searched = replace(self.searched, course=None, closest=())  # Only an update needs them.
+        return EarlierPass(self.exact, self.missing, searched, self.hash_seed_doubt, self.cut_off)
+
+    def with_earlier_pass(self, earlier: EarlierPass) -> Replayed | None:
+        """For the engine: add the search of `earlier`, or return None if its run was another."""
+        passed = self.with_search(earlier.searched)
+        if passed.broken or self.exact != earlier.exact or self.missing != earlier.missing:
+            return None
+        doubt = earlier.hash_seed_doubt
+        return replace(passed, hash_seed_doubt=doubt, cut_off=earlier.cut_off, is_cached=True)
 
     def with_search(self, searched: BugSearchResult) -> Replayed:
         """For the engine: return this replay with the violation that a search has found, if any."""

@@ -172,7 +172,7 @@ def test_a_timed_trace_replays_in_virtual_time(project: Project) -> None:
     mended = project.run("replay", "--in-time", str(trace))
     assert mended.code == 0
     assert "105 simulated runs near it, then 1 run of the scenario: not exhaustive" in mended.flat
-    assert mended.flat.endswith("0 inconclusive; 1 sampled, no violation")
+    assert mended.flat.endswith(" 1 sampled, no violation")
 
 
 RING = """

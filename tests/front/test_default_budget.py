@@ -112,7 +112,7 @@ def checked(project):
 @pytest.mark.slow_except("nodes", "cluster")
 @pytest.mark.parametrize("style", STYLES)
 def test_a_correct_endless_model_passes_as_sampled(checked, style):
-    text, (result,) = checked(f"prop = {STYLES[style]}", "--budget", "0.1")
+    text, (result,) = checked(f"prop = {STYLES[style]}", "--budget", "0.1", "-v")
     assert (result["status"], result["details"]["stopped"]) == ("passed", "budget")
     assert "sampled, no violation" in text
     assert "the default budget ran out" in text
@@ -150,12 +150,13 @@ class Deaf(Follower):
 
 prop = always(lambda: World.of(Leader("leader"), Deaf("a"), Deaf("b")))(fine)
 """)
-    assert "no fault was injected; 2 of 3 handlers ran, but not Deaf.wake" in text
+    assert "no fault was injected; never ran: Deaf.wake" in text
+    assert "the default budget ran out" not in text
 
 
 def test_the_properties_of_one_search_do_not_repeat_its_account(checked):
     text, _ = checked("one = always(beating)(fine)\ntwo = always(beating)(lambda world: True)")
-    assert (text.count("the default budget ran out"), text.count("as above")) == (1, 1)
+    assert (text.count("faults injected"), text.count("as above")) == (1, 1)
 
 
 LOSSY = """
@@ -376,7 +377,7 @@ def test_pytest_passes_quietly_and_names_what_may_be_finite(pytester, option):
     assert " ".join(" ".join(result.outlines[1:-1]).split()) == (
         "note: sampled, but may be finite: test_counts; unless a field grows without bound, "
         "--happysim-budget=none lets it finish "
-        "happysim: 0 passed, 0 failed, 0 inconclusive; 2 sampled, no violation"
+        "happysim: 2 sampled, no violation"
     )
 
 
@@ -444,6 +445,6 @@ def test_a_slow_replay_of_an_earlier_counterexample_is_given_up(pytester, monkey
     pytester.makepyfile(test_p=model.format(3))
     Runner(pytester)().assert_outcomes(failed=1)
     pytester.makepyfile(test_p=model.format("40"))
-    monkeypatch.setattr(saved_violations, "replay", endless)
+    monkeypatch.setattr(saved_violations, "replay_with_cache", endless)
     monkeypatch.setattr(saved_violations, "_SECONDS_MAX", 0.05)
     Runner(pytester)().assert_outcomes(passed=1)

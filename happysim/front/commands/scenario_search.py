@@ -20,6 +20,11 @@ class ScenarioSearch(QueuedSearch):
     path: Path
 
     @property
+    def title(self) -> str:
+        """Its name in a progress line, with its file."""
+        return f"{self.path.name}: {super().title}"
+
+    @property
     def where(self) -> str:
         return f"{self.path}, {self.scenario}"
 

@@ -15,11 +15,15 @@ MARK = "every_order"
 DECLARED = "happysim_declared"
 # Stashed on our items: the counterexample or exception with which the item failed, or None.
 FAILURE = pytest.StashKey[Any]()
+# The user property of an item whose search was taken from the cache.
+CACHED = "cached"
 # The user property of a trace's item that says what `--happysim-update` has done to its file.
 UPDATED = "happysim_update"
 # Stashed on our items, and copied to their reports: the `Row` as JSON, or "" if there is no
 # verdict.
 ROW = pytest.StashKey[str]()
+# Stashed on our items, and copied to their reports: a line on why no cached pass was used.
+WHY_SEARCHED = pytest.StashKey[str]()
 # Stashed on the configuration: the `time.perf_counter()` at the start of pytest.
 BEGAN = pytest.StashKey[float]()
 # Stashed on the configuration: the properties that were not collected, because tests use them.

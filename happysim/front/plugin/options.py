@@ -120,6 +120,12 @@ def add_options(parser: pytest.Parser) -> None:
             default=None,
         )
     parser.addini(
+        "happysim_cache",
+        "whether a search that has passed is skipped until its code changes (default: the "
+        "variable HAPPYSIM_CACHE, or true)",
+        default=None,
+    )
+    parser.addini(
         "happysim_ci",
         "settings that apply if the variable CI is set, one per line, such as: seconds = 600",
         type="linelist",

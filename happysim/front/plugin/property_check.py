@@ -8,11 +8,13 @@ from typing import Protocol
 import pytest
 
 from happysim.front.discovery.property_files import scenario_name_of
-from happysim.front.plugin.keys import FAILURE, ROW
+from happysim.front.plugin.cache.switch import note_why_searched
+from happysim.front.plugin.keys import CACHED, FAILURE, ROW
 from happysim.front.plugin.property_host import origin_of
 from happysim.front.plugin.searched_tests import PropertyTest
 from happysim.front.plugin.shared_searches import SharedSearches
 from happysim.front.plugin.terminal import reporter_of
+from happysim.front.plugin.tests_search import TestsSearch
 from happysim.front.reporting.property_locations import place_of
 from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.results import (
@@ -69,8 +71,14 @@ def check_test(item: CheckedTest, searches: SharedSearches) -> Report:
     place = "" if passes else place_of(item.prop, item.path)
     row = replace(row_of(item.nodeid.partition("::")[0], result, report, place), name=item.name)
     item.stash[ROW] = row.dumps()
+    item.user_properties += _junit_properties(row, report)
+    queued = searches.search_of(item)
+    why_searched = queued.cached.why_searched if queued.cached else ""
+    note_why_searched(item.config, item.stash, _search_name(item, queued), why_searched)
     reporter = reporter_of(item.config)
     if not passes:
+        if queued.cached is not None:
+            queued.cached.remove_pass()
         why = searches.growth_of(item) if verdict.unknown else ""
         raise PropertyFailure(text or _described(row, report, reporter, why))
     is_witness = isinstance(verdict, Holds) and verdict.schedule is not None
@@ -79,6 +87,26 @@ def check_test(item: CheckedTest, searches: SharedSearches) -> Report:
         shown = reporter.shown(verdict, origin=origin_of(item))
         item.user_properties.append(("witness", shown.text))
     return report
+
+
+def _junit_properties(row: Row, report: Report) -> list[tuple[str, object]]:
+    """Return the user properties that say what kind of result `row` is."""
+    properties: list[tuple[str, object]] = [("outcome", row.outcome.name.lower())]
+    if report.runs:
+        properties.append(("runs", report.runs))
+    if row.proved_while:
+        properties.append(("proved_while", row.proved_while))
+    if row.is_cached:
+        properties.append((CACHED, "true"))
+    return properties
+
+
+def _search_name(item: CheckedTest, queued: TestsSearch) -> str:
+    """Return the name of the search `queued` of `item`. Those of a suite share one."""
+    suite = invariant_of(item.prop.name).rpartition(".")[0]
+    if item.prop.is_in_suite and suite:
+        return f"{item.path.name}: {suite}"
+    return queued.title
 
 
 def _described(row: Row, report: Report, reporter: Reporter, growth: str) -> str:

@@ -7,6 +7,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from happysim.errors import HappysimError
+from happysim.front.plugin.cache.entries import Entries
+from happysim.front.plugin.cache.replays import replay_with_cache
 from happysim.front.reporting.replay_text import verdict_of
 from happysim.sandbox.watchdog import Watchdog, interruptible
 from happysim.spec.property import Property, Sort, no_handler_raises
@@ -17,7 +19,6 @@ from happysim.trace.file.apply_renames import renamed
 from happysim.trace.file.format import Trace
 from happysim.trace.file.record import home_of, own_arguments
 from happysim.trace.file.storage import newest_first, read, saved
-from happysim.trace.replay import replay
 from happysim.trace.shared_search import SharedSearch
 
 # The wall-clock seconds for the traces of one scenario. They only save time, because the search
@@ -28,11 +29,15 @@ _SECONDS_MAX = 15.0
 class SavedViolations:
     """Replays the traces in `folder`, below the `root` of a project, for given properties.
 
-    If `tests` are given, only the traces that name one of them count.
+    If `tests` are given, only the traces that name one of them count. `entries` is the cache, if
+    that is on.
     """
 
-    def __init__(self, root: Path, folder: str, tests: Collection[str] = ()) -> None:
+    def __init__(
+        self, root: Path, folder: str, tests: Collection[str] = (), entries: Entries | None = None
+    ) -> None:
         self.root, self.folder, self.tests = root, root / folder, tests
+        self._entries = entries
         self._scenarios: dict[Path, str] = {}
 
     def still_violated(
@@ -85,7 +90,8 @@ class SavedViolations:
                 if (current := renamed(trace, root)).prop != home or not _is_of(current, prop):
                     continue
                 # The fixtures of the running test are those of `prop`.
-                replayed = replay(replace(trace, bound=prop), root, Effort.NEARBY, shared)
+                bound = replace(trace, bound=prop)
+                replayed, _ = replay_with_cache(self._entries, bound, root, Effort.NEARBY, shared)
             except HappysimError:
                 continue  # The trace is stale, and the search that follows does not need it.
             if replayed.broken:

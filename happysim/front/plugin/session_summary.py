@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from happysim._lazy import imported
-from happysim.front.plugin.keys import LEFT_TO_TESTS, MARK, TRACE_FOLDERS, UPDATED
+from happysim.front.plugin.keys import CACHED, LEFT_TO_TESTS, MARK, TRACE_FOLDERS, UPDATED
 from happysim.front.plugin.verified_rows import verdict_reports
 
 # The user properties of an item that the summary prints, each once.
@@ -42,6 +42,7 @@ def summarize_session(terminal: Any, config: pytest.Config) -> None:
     notes += sorted(
         text for call in calls for name, text in call.user_properties if name == UPDATED
     )
+    notes += _cache_notes(calls + of_verify, config)
     notes += _left_to_tests(config)
     notes += _every_order_summary(every_order, config)
     if sum(report.duration for report in with_rows) >= _LONG:
@@ -68,6 +69,18 @@ def _has_row(report: Any) -> bool:
 
 def _is_every_order(report: Any) -> bool:
     return any(entry[0] == MARK for entry in getattr(report, "user_properties", ()))
+
+
+def _cache_notes(reports: list[Any], config: pytest.Config) -> list[str]:
+    """Count the traces among `reports` with a cached search. With -v, say why others ran."""
+    notes = []
+    if config.getoption("verbose") >= 1:
+        reasons = {getattr(report, "happysim_why_searched", "") for report in reports}
+        notes += sorted(reasons - {""})
+    traces = [report for report in reports if report.nodeid.endswith(".trace::replay")]
+    if cached := _recorded(traces, CACHED):
+        notes.append(f"traces that were replayed with a cached search: {len(cached)}")
+    return notes
 
 
 def _left_to_tests(config: pytest.Config) -> list[str]:

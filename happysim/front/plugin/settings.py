@@ -12,6 +12,7 @@ import pytest
 
 from happysim.errors import HappysimError
 from happysim.front.options import UsageError
+from happysim.front.plugin.coverage_tools import has_coverage_by_test
 from happysim.front.plugin.options import SETTINGS, lines_of, setting_of
 from happysim.front.policy_options import PolicyOptions, add_budget, add_search, limits_of
 
@@ -38,6 +39,9 @@ def search_settings(config: pytest.Config) -> tuple[PolicyOptions, dict[str, Any
     for name in ("seed", "budget"):
         if (value := config.getoption(f"happysim_{name}")) is not None:
             given[name] = value
+    if has_coverage_by_test(config):
+        given["workers"] = 1
+        given["executor"] = None
     parser = _Parser(add_help=False)
     add_budget(parser.add_argument)
     add_search(parser)
@@ -52,6 +56,18 @@ def search_settings(config: pytest.Config) -> tuple[PolicyOptions, dict[str, Any
         return PolicyOptions.of(options), limits_of(options)
     except HappysimError as error:
         raise pytest.UsageError(f"happysim settings: {where}{error}") from error
+
+
+def wants_cache(config: pytest.Config) -> bool:
+    """Return whether the user allows cached passes. Raises `pytest.UsageError` for a bad value."""
+    name = "happysim_cache"
+    value = setting_of(config, name)
+    if value is None:
+        name = "HAPPYSIM_CACHE"
+        value = os.environ.get(name) or True
+    if str(value).lower() not in _OFF + _ON:
+        raise pytest.UsageError(f"happysim settings: {name} = {value!r}: write true or false")
+    return str(value).lower() in _ON
 
 
 def unused_limits(limits: dict[str, Any], used: Mapping[str, Any]) -> list[str]:

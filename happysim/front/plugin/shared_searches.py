@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from types import TracebackType
@@ -12,6 +12,8 @@ import pytest
 
 from happysim.content.plain_text import plain
 from happysim.front.long_checks import repeat_line, shrinking_seconds, summary_lines
+from happysim.front.plugin.cache.switch import entries_of
+from happysim.front.plugin.coverage_tools import has_coverage_by_test
 from happysim.front.plugin.failure_reports import FailureReports, Searched, key_of
 from happysim.front.plugin.property_host import origin_of
 from happysim.front.plugin.saved_violations import SavedViolations
@@ -25,6 +27,7 @@ from happysim.front.plugin.searched_tests import (
 )
 from happysim.front.plugin.settings import search_settings, unused_limits
 from happysim.front.plugin.terminal import has_terminal, reporter_of
+from happysim.front.plugin.tests_search import TestsSearch
 from happysim.front.policy_options import group_by_policy, policy_text
 from happysim.front.reporting.progress import ProgressLog
 from happysim.front.reporting.reporter import Shown
@@ -34,7 +37,6 @@ from happysim.front.reporting.state_growth import growth_in, needs_bound, proved
 from happysim.front.reporting.trace_commands import quoted
 from happysim.front.unused_code_warnings import UnusedCodeWarnings
 from happysim.runner.observer import Observer
-from happysim.runner.queued_search import QueuedSearch
 from happysim.runner.runner import Runner
 from happysim.runner.worker_searches import Search
 from happysim.search.vacuity.required import missing_in, peers_of, with_inconclusive
@@ -49,15 +51,6 @@ if TYPE_CHECKING:
     from happysim.front.findings import Findings
     from happysim.runner.seeded_jobs import Job
     from happysim.runner.series import Series
-
-
-@dataclass(eq=False)
-class TestsSearch(QueuedSearch):
-    """The search for the properties of some tests, which are its `items`."""
-
-    __test__ = False
-
-    items: list[PropertyTest]
 
 
 @dataclass(frozen=True)
@@ -106,7 +99,10 @@ class SharedSearches(Observer):
         self.failures = FailureReports(config, (self.limits | self._options)["seconds"])
         # Different properties inside tests often have one name, such as that of a lambda.
         calls = {origin_of(each).test for each in of_call}
-        self._saved = SavedViolations(config.rootpath, config.getoption("happysim_save"), calls)
+        self._entries = entries_of(config)
+        folder = config.getoption("happysim_save")
+        self._saved = SavedViolations(config.rootpath, folder, calls, self._entries)
+        self._is_unshared = has_coverage_by_test(config) and not (of_call or self._is_long)
         self._tracebacks: dict[TestsSearch, TracebackType | None] = {}
         self._announced_suites: set[Hashable] = set()
         self.announced: set[Property] = set()
@@ -134,6 +130,9 @@ class SharedSearches(Observer):
     def report(self, item: PropertyTest) -> Report:
         """Return the report on the property of `item`. Re-raises an error of the search."""
         self._pending.pop(item.prop, None)
+        if self._is_unshared:
+            self._searches_sharing_fixtures(item)  # If it came later, it would replace this one.
+            self._queue_alone(item)
         queued = self._search(item)
         if queued.error is not None:
             # Restore the original traceback, which grows each time that an item re-raises.
@@ -162,9 +161,13 @@ class SharedSearches(Observer):
             self.grown[queued] = why
         return why
 
+    def search_of(self, item: PropertyTest) -> TestsSearch:
+        """Return the search from which `item` has got its report."""
+        return self._by_property[id(item.prop)]
+
     def growth_of(self, item: PropertyTest) -> str:
         """Return why the search of `item` cannot end, or "" if that is not known."""
-        return self.grown.get(self._by_property[id(item.prop)], "")
+        return self.grown.get(self.search_of(item), "")
 
     def _report_of(self, item: PropertyTest) -> Report | None:
         """Return the report of the search for `item`, if that has ended without an error."""
@@ -210,11 +213,14 @@ class SharedSearches(Observer):
         # The search of `item` goes first, and the others get a turn if it takes long. Without a
         # terminal, their results would not be shown, and another worker of xdist may run them.
         queue = [own]
-        if has_terminal(config):
+        if has_terminal(config) and not self._is_unshared:
             queue += [each for each in alike if each.is_pending and each is not own]
         if own not in self._for_workers:
             self.runner.close()
             self._for_workers = []
+            for queued in queue:
+                if queued.cached is not None:
+                    queued.cached.drop_key()
             if item.prop.is_in_suite and not item.has_own_fixtures:  # Else they would outlast one.
                 self._for_workers = [e for e in queue if key_of(e.items[0]) == key_of(item)]
         if self._is_long:
@@ -278,6 +284,12 @@ class SharedSearches(Observer):
         """Return the violations that saved traces still show."""
         return self._saved.still_violated(queued.scenario, queued.properties)
 
+    def report_of_turn(self, queued: TestsSearch, take_turn: Callable[[], Report]) -> Report:
+        """See `Observer`."""
+        if queued.cached is None:
+            return take_turn()
+        return queued.cached.report(take_turn)
+
     def is_known_failure(self, queued: TestsSearch, prop: Property, kind: str) -> bool:
         """See `Observer`."""
         group = key_of(queued.items[0])
@@ -285,7 +297,7 @@ class SharedSearches(Observer):
 
     def suits_workers(self, queued: TestsSearch) -> bool:
         """See `Observer`."""
-        return queued in self._for_workers
+        return queued in self._for_workers and not (queued.cached and queued.cached.has_pass())
 
     def on_turn(self, queued: TestsSearch, report: Report, scenario: Scenario) -> None:
         """See `Observer`."""
@@ -295,7 +307,6 @@ class SharedSearches(Observer):
             if proved := proved_bound_in(report):
                 self.grown[queued] = plain(proved)
             self.new_growth(queued, scenario)
-        scenario.renew()  # The report is kept until pytest ends; the cached steps need not be.
 
     def on_overrun(self, queued: TestsSearch, text: str) -> None:
         """See `Observer`."""
@@ -319,6 +330,8 @@ class SharedSearches(Observer):
         if isinstance(error, pytest.exit.Exception):
             raise error
         self._tracebacks[queued] = error.__traceback__
+        if queued.cached is not None:
+            queued.cached.remove_pass()
 
     def on_jobs(self, queued: TestsSearch, series: Series, job: Job | None) -> None:
         """Print the new failures of `series`, and the command that repeats their `job`."""
@@ -379,7 +392,7 @@ class SharedSearches(Observer):
         if may_fail(item):
             return []
         config = self.session.config
-        if self._maxfail:
+        if self._maxfail or self._is_unshared:
             return [(item, None)]  # The test with the diagram must not come after the last to run.
         found: list[Searched] = []
         for each in self._tests:
@@ -400,9 +413,13 @@ class SharedSearches(Observer):
             groups = group_by_policy(alike, self._policy_for)
             self._by_fixtures[fixtures] = [self._queued(*group) for group in groups]
         if id(item.prop) not in self._by_property:  # It runs in spite of its marks.
-            scenario = item.prop.scenario
-            self._queued(scenario, [item.prop], self._policy_for(scenario.bounds.by))
+            self._queue_alone(item)
         return self._by_fixtures[fixtures]
+
+    def _queue_alone(self, item: PropertyTest) -> None:
+        """Give `item` a new search that it shares with no other test."""
+        scenario = item.prop.scenario
+        self._queued(scenario, [item.prop], self._policy_for(scenario.bounds.by))
 
     def _queued(
         self, scenario: Scenario, properties: list[Property], policy: Policy | None
@@ -424,7 +441,7 @@ class SharedSearches(Observer):
             budget=self.chosen.default_budget,
             is_strict=self.strict,
         )
-        queued = TestsSearch(search, items)
+        queued = TestsSearch(search, items, self._entries)
         self._by_property.update((id(prop), queued) for prop in properties)
         return queued
 
@@ -449,7 +466,8 @@ class SharedSearches(Observer):
     def announce(self, properties: Sequence[Property], prop: Property, verdict: Broken) -> None:
         """Print the violation `verdict` of `prop` early, while its test waits for a search.
 
-        Only the first violation in a session gets a diagram, and only the first of a suite a line.
+        Only the first of a suite gets a line. Its test shows the diagram, so only the first in a
+        session is drawn now, and only if the wait may never end.
         An exception in a handler fails all `properties` of its scenario.
         """
         concerned = properties if prop.sort is Sort.NO_RAISE else [prop]
@@ -468,6 +486,7 @@ class SharedSearches(Observer):
             if item.prop.is_in_suite:
                 self._announced_suites.add(key_of(item))
             draws = is_first and not (self.fatal or item.prop.is_in_suite)
+            draws = draws and (self._awaited is None or self._awaited.may_never_end)
             then = "shrinking the counterexample" if draws else "its test will show the steps"
             reporter.announce(verdict, then, origin_of(item))
             if draws:

@@ -65,7 +65,7 @@ def summarize(terminal: Any, reports: Sequence[Any]) -> None:
     rows = [_with_marks(Row.loads(r.happysim_row), r) for r in reports if r.happysim_row]
     rest = [report for report in reports if not report.happysim_row]
     outcomes = [row.outcome for row in rows] + [Outcome.SKIPPED for each in rest if each.skipped]
-    more = warned(rows), not_checked(sum(each.failed for each in rest))
+    more = _cached(rows), warned(rows), not_checked(sum(each.failed for each in rest))
     rows.sort(key=lambda row: row.home)
     listed = rows if reporter.is_verbose else [_warnings_of(row) for row in rows if row.has_warning]
     samples = [row.sample for row in rows]
@@ -84,6 +84,11 @@ def summarize(terminal: Any, reports: Sequence[Any]) -> None:
     endless = () if reporter.is_verbose else endless_action_lines(rows, screen)
     for line in (*ignored_lines(rows, screen), *proved, *endless, *unfinished, *last):
         terminal.line(line)
+
+
+def _cached(rows: Sequence[Row]) -> str:
+    count = sum(row.is_cached for row in rows)
+    return f"{count} cached" if count else ""
 
 
 def _with_marks(row: Row, report: Any) -> Row:

@@ -19,13 +19,16 @@ import pytest
 from happysim.errors import HappysimError
 from happysim.front.debugging.output_tap import OutputTap
 from happysim.front.debugging.step_notes import notes_on
+from happysim.front.plugin.cache.replays import replay_with_cache
+from happysim.front.plugin.cache.switch import entries_of, note_why_searched
+from happysim.front.plugin.coverage_tools import has_coverage_by_test
 from happysim.front.plugin.every_order.traces import (
     home_of_test,
     id_of,
     needed_options,
     replay_options,
 )
-from happysim.front.plugin.keys import FAILURE, UPDATED
+from happysim.front.plugin.keys import CACHED, FAILURE, UPDATED
 from happysim.front.plugin.property_host import check_options, project_of
 from happysim.front.plugin.shared_searches import searches_of
 from happysim.front.plugin.terminal import reporter_of, terminal_width
@@ -97,9 +100,7 @@ class TraceItem(pytest.Item):
         is_expected = prop.must_break or prop.sort is Sort.REACHABLE
         width = terminal_width(self.config)
         with OutputTap() as tap:
-            effort = Effort.MATCH if is_expected else Effort.FULL
-            shared = None if is_expected else self._shared_search()
-            replayed = replay(trace, root, effort, shared)
+            replayed = replay(trace, root) if is_expected else self._replay_and_search(trace)
             verdict = verdict_of(replayed) if replayed.broken else None
             run = run_of(verdict) if verdict is not None and tap.was_used else replayed.run
             below = notes_on(run, replayed.prop, tap).lines()
@@ -122,6 +123,17 @@ class TraceItem(pytest.Item):
             self._note_update(update_passing(self.file, replayed).text)
         else:
             self._warn(warning_of(replayed))
+
+    def _replay_and_search(self, trace: Trace) -> Replayed:
+        config = self.config
+        root = config.rootpath
+        shared = SharedSearch(root) if has_coverage_by_test(config) else self._shared_search()
+        replayed, why = replay_with_cache(entries_of(config), trace, root, Effort.FULL, shared)
+        if replayed.is_cached:
+            self.user_properties.append((CACHED, "true"))
+        elif not replayed.broken:
+            note_why_searched(config, self.stash, f"near {trace.source}", why)
+        return replayed
 
     @property
     def _updates(self) -> bool:

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from happysim.front.plugin.every_order.replay_host import host_of
-from happysim.front.plugin.keys import ROW
+from happysim.front.plugin.keys import CACHED, ROW, WHY_SEARCHED
 from happysim.front.plugin.property_check import PropertyFailure, check_test
 from happysim.front.plugin.property_host import origin_in
 from happysim.front.plugin.shared_searches import SharedSearches
@@ -77,6 +77,13 @@ def verify_in_test(
             finally:
                 row["user_properties"] = member.user_properties
             row["happysim_row"] = member.stash[ROW]
+            row["happysim_why_searched"] = member.stash.get(WHY_SEARCHED, "")
+            # JUnit has one entry for the whole test.
+            test.user_properties += [
+                (f"{member.prop.name}.{name}", value)
+                for name, value in member.user_properties
+                if name in ("outcome", "proved_while", CACHED)
+            ]
     return Verified(verdicts, joined(failures))
 
 

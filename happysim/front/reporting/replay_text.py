@@ -129,6 +129,8 @@ def evidence_of(replayed: Replayed) -> str:
     extent = "not exhaustive"
     if scenario.is_complete:
         extent = f"exhaustive within {scenario.bounds}" if scenario.bounds else "exhaustive"
+    if replayed.is_cached:
+        extent += " (cached)"
     return f"the schedule was {followed}; searched {', then '.join(tried) or 'nothing'}: {extent}"
 
 

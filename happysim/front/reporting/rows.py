@@ -18,11 +18,13 @@ from happysim.front.reporting.state_growth import proved_bound_in
 from happysim.front.reporting.totals import Outcome
 from happysim.model.note import Note, NoteKind, as_notes, hint, info
 from happysim.spec.bounded_proof import BoundedProof, bounded_proof_of
-from happysim.spec.budget import budget_sample_of
+from happysim.spec.budget import BudgetSample, budget_sample_of
+from happysim.spec.cached_pass import cached_pass_of
 from happysim.spec.evidence import is_raised
 from happysim.spec.partial_samples import partial_sample_of
 from happysim.spec.property import Sort
 from happysim.spec.report import Report
+from happysim.spec.stop_reason import stop_in
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 
 # Longer bounds are named below the verdict.
@@ -45,6 +47,8 @@ class Row:
         sample: The evidence of its search, which is shown for its whole scenario or suite.
         may_be_finite: Whether the default budget has stopped a search that might end with a proof.
         proved_while: For a sample, the bound within which its property was proved, or "".
+        is_cached: Whether it is the pass of an earlier pytest session.
+        short_reason: What stands for the first of `details` without -v, or "".
     """
 
     home: str
@@ -58,6 +62,8 @@ class Row:
     sample: Sample | None = None
     may_be_finite: bool = False
     proved_while: str = ""
+    is_cached: bool = False
+    short_reason: str = ""
 
     @property
     def has_warning(self) -> bool:
@@ -66,20 +72,24 @@ class Row:
 
     def dumps(self) -> str:
         """Return the row as JSON."""
-        notes = [[*map(_as_json, some)] for some in (self.own, self.shared)]
-        texts = self.home, self.name, self.outcome.value, self.headline
-        of_sample = self.sample, self.may_be_finite, self.proved_while
-        return json.dumps([*texts, self.counts, self.details, *of_sample, *notes])
+        values = dict(vars(self))
+        values["outcome"] = self.outcome.value
+        for name in ("own", "shared"):
+            values[name] = [_as_json(note) for note in values[name]]
+        return json.dumps(values)
 
     @classmethod
     def loads(cls, text: str) -> Row:
         """Return the row that `dumps` has written."""
-        home, name, outcome, headline, counts, details, *rest = json.loads(text)
-        sample, may_be_finite, proved_while, *notes = rest
-        own, shared = (tuple(Note(NoteKind(k), *more) for k, *more in some) for some in notes)
-        row = cls(home, name, Outcome(outcome), headline, (*counts,), (*details,), own, shared)
-        sample = sample and Sample(*sample)
-        return replace(row, sample=sample, may_be_finite=may_be_finite, proved_while=proved_while)
+        values = json.loads(text)
+        values["outcome"] = Outcome(values["outcome"])
+        for name in ("counts", "details"):
+            values[name] = tuple(values[name])
+        for name in ("own", "shared"):
+            values[name] = tuple(Note(NoteKind(kind), *rest) for kind, *rest in values[name])
+        if values["sample"] is not None:
+            values["sample"] = Sample(*values["sample"])
+        return cls(**values)
 
 
 def _as_json(note: Note) -> tuple[str | None, ...]:
@@ -101,6 +111,8 @@ def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -
     prop, verdict, outcome = result.prop, result.verdict, outcome_of(result, report)
     row = Row(home, prop.name, outcome, _headline(result, report), _counts(report))
     row = replace(row, sample=sample_of(home, prop, report))
+    if result.status is ResultStatus.PASSED and cached_pass_of(verdict) is not None:
+        row = replace(row, headline=f"{row.headline} (cached)", is_cached=True)
     is_failure = result.status is ResultStatus.FAILED
     if isinstance(verdict, Broken):
         # The diagram has the whole of a long reason.
@@ -120,6 +132,8 @@ def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -
     if (budgeted := budget_sample_of(verdict)) and outcome is Outcome.SAMPLED:
         # A suite has limits of its own, which the budget does not lift.
         row = replace(row, may_be_finite=budgeted.may_be_finite and not prop.is_in_suite)
+        if stop_in(verdict.reason) is not None:
+            row = replace(row, short_reason=_short_reason(report, budgeted))
     if result.status is not ResultStatus.PASSED and place:
         details.append(f"property: {place}")
     notes = [each for each in report.notes_on(prop) if not is_raised(each)]
@@ -131,6 +145,18 @@ def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -
     own = (*_qualifications(verdict), *unshown, *(note for note in notes if note.subject))
     shared = (note for note in notes if not note.subject and note not in own)
     return replace(row, details=tuple(details), own=own, shared=tuple(dict.fromkeys(shared)))
+
+
+def _short_reason(report: Report, sample: BudgetSample) -> str:
+    """Say in one line what the `sample` of `report` has exercised."""
+    parts = [count_of(report.runs, "run")] if report.runs else []
+    if sample.faults:
+        parts.append(f"faults injected: {', '.join(sample.faults)}")
+    else:
+        parts.append("no fault was injected")
+    if idle := [name for name, has_run in report.handlers.items() if not has_run]:
+        parts.append(f"never ran: {', '.join(idle)}")
+    return "; ".join(parts)
 
 
 def _how_to_pass(result: PropertyResult, report: Report) -> str:

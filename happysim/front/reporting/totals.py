@@ -40,9 +40,15 @@ def totals(outcomes: Iterable[Outcome], *more: str) -> str:
     def said(*some: Outcome) -> str:
         return ", ".join(f"{counts[each]} {each.value}" for each in some)
 
-    line = said(Outcome.PASSED, Outcome.FAILED, Outcome.INCONCLUSIVE)
+    main = [Outcome.PASSED, Outcome.FAILED, Outcome.INCONCLUSIVE]
+    is_green = (
+        counts.total() and not counts[Outcome.FAILED] and counts[Outcome.INCONCLUSIVE] == allowed
+    )
+    if is_green and not counts[Outcome.PASSED]:  # "0 passed" would read as a failure.
+        main = [outcome for outcome in main if counts[outcome]]
+    line = said(*main)
     line += f" ({said(Outcome.ALLOWED)})" if allowed else ""
     marked = [each for each in (Outcome.XFAILED, Outcome.XPASSED, Outcome.SKIPPED) if counts[each]]
-    line += f", {said(*marked)}" if marked else ""
+    line = ", ".join(filter(None, (line, said(*marked))))
     sampled = said(Outcome.SAMPLED) if counts[Outcome.SAMPLED] else ""
     return "; ".join(filter(None, (line, sampled, *more)))

@@ -20,6 +20,8 @@ _INDENT = 4
 
 def verdict_lines(rows: Sequence[Row], screen: Screen, is_verbose: bool = False) -> Iterator[str]:
     """Yield the printed lines of `rows`. Notes that adjacent rows share follow the last one."""
+    if not is_verbose:
+        rows = [_shortened(row) for row in rows]
     for home, in_home in groupby(rows, lambda row: row.home):
         listed = [*in_home]
         yield screen.styled(home, "bold")
@@ -33,6 +35,12 @@ def verdict_lines(rows: Sequence[Row], screen: Screen, is_verbose: bool = False)
             if sharing[1:]:
                 whose = "both" if len(sharing) == 2 else f"all {len(sharing)}"
                 yield from note_lines(shared, screen, is_verbose, whose=f" ({whose} above)")
+
+
+def _shortened(row: Row) -> Row:
+    if not row.short_reason:
+        return row
+    return replace(row, details=(row.short_reason, *row.details[1:]))
 
 
 def _without_repeated_details(rows: Sequence[Row]) -> Iterator[Row]:

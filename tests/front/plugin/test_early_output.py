@@ -29,7 +29,8 @@ def test_a_counterexample_does_not_wait_for_its_turn(
     result.assert_outcomes(failed=2)
     said = result.stdout.str()
     early, _, late = said.partition("= FAILURES =")
-    assert early.count("broken: Broken (in 1 step, shortest)") == 1
+    assert early.count("broken: violated in 1 step; its test will show the steps") == 1
+    assert said.count("saved: ") == 1
     assert early.count("endless(): Clock.ticks has grown to ") == 1
     assert late.count("broken: Broken (in 1 step, shortest)") >= 1
 

@@ -274,7 +274,7 @@ def test_a_search_that_takes_long_says_how_far_it_is(
     monkeypatch.setattr("happysim.front.reporting.progress._FIRST_SECONDS", 0.0)
     monkeypatch.setattr(turns, "explore", long)
     project.count("properties/p.py", HOLDS)
-    said = ["counting(): 7 states, * transitions/s, depth 0, * s"]
+    said = ["p.py: counting(): 7 states, * transitions/s, depth 0, * s"]
     run().stdout.fnmatch_lines(said)
 
 

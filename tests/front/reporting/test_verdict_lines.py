@@ -68,5 +68,11 @@ def test_a_row_keeps_the_kinds_of_its_notes_on_the_way_from_a_worker():
 
 def test_an_allowed_unknown_is_inconclusive_and_a_sample_is_not_a_pass():
     assert totals([Outcome.ALLOWED, Outcome.SAMPLED, Outcome.SKIPPED], "", "more") == (
-        "0 passed, 0 failed, 1 inconclusive (1 allowed), 1 skipped; 1 sampled, no violation; more"
+        "1 inconclusive (1 allowed), 1 skipped; 1 sampled, no violation; more"
     )
+
+
+def test_only_a_check_that_fails_says_0_passed():
+    assert totals([Outcome.SAMPLED]) == "1 sampled, no violation"
+    assert totals([Outcome.XFAILED]) == "1 failed as expected"
+    assert totals([Outcome.SAMPLED, Outcome.INCONCLUSIVE]).startswith("0 passed, 0 failed, 1 inc")

@@ -1,0 +1,110 @@
+"""A top-up: a fraction of a second of new runs, for a sample that an earlier session has made.
+
+It is the start of a job like those of a long check. Its seed decides its runs, and the clock only
+how many of them are made. So the whole job repeats any top-up with that seed.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from happysim.model.note import NoteKind, RunBeyondBound, as_notes, info
+from happysim.runner.seeded_jobs import Job, JobResult, open_in, with_job
+from happysim.runner.series import Series
+from happysim.runner.worker_searches import Search
+from happysim.search.strategies.guided import Guided
+from happysim.spec.policy import capabilities
+from happysim.spec.report import JobOutcome, Report
+from happysim.spec.verdict import Broken, Verdict
+
+# The wall-clock seconds of a top-up: too few for a user to notice.
+_SECONDS = 0.2
+# A suite has dozens of short searches, so each gets at most this part of its own time.
+_SUITE_SHARE = 1 / 25
+# A top-up that has not completed a run starts again with twice the time, up to these seconds.
+_SECONDS_MAX = 0.5
+# Setting up a search takes about this long.
+_SECONDS_MIN = 0.02
+# The limit of a whole job. It covers any top-up on a busy machine, and shows if a call hangs.
+_JOB_SECONDS = 10.0
+# The size of a whole job for a liveness property: more runs than most top-ups have time for.
+_LIVENESS_RUNS = 200
+
+
+def takes_top_up(search: Search, report: Report) -> bool:
+    """Return whether new runs may find something that the `report` of `search` lacks."""
+    if search.limit("max_depth") is not None:  # Runs would not keep to it.
+        return False
+    return search.takes_jobs and bool(open_in(report))
+
+
+def top_up_seconds(search: Search, report: Report) -> float:
+    """Return the length of each top-up of the `report` of `search`."""
+    if search.is_of_suite:
+        return min(_SECONDS, max(_SECONDS_MIN, _SUITE_SHARE * report.seconds))
+    return _SECONDS
+
+
+def topped_up(search: Search, report: Report, seed: int, seconds: float) -> Report:
+    """Return the `report` of `search` with about `seconds` of new runs from `seed`."""
+    while True:
+        more = _run(_job(search, seed, seconds)).report
+        if more.has_hung:
+            return with_whole_job(search, report, seed)
+        if more.runs or more.has_failure or 2 * seconds > _SECONDS_MAX:
+            return _joined(search, report, more, seed)
+        seconds *= 2
+
+
+def with_whole_job(search: Search, report: Report, seed: int) -> Report:
+    """Return the `report` of `search` with all runs that a top-up from `seed` may have made."""
+    job = _job(search, seed, _JOB_SECONDS)
+    result = _run(job)
+    series = Series(search, report)
+    series.take(job, result)
+    if JobOutcome.HUNG in series.totals.outcomes:
+        return series.report
+    return _joined(search, report, result.report, seed)
+
+
+def _job(search: Search, seed: int, seconds: float) -> Job:
+    is_of_liveness = all(prop.is_of_liveness for prop in search.properties)
+    if is_of_liveness and capabilities(search.alone().policy).has_all_searches:
+        # Most of its runs look for dead states, and a job does not count those.
+        search = replace(search, policy=Guided(runs=_LIVENESS_RUNS, counts_timed_runs=True))
+    # The full search has made the samples that follow a pass.
+    options = {**search.options, "beyond_bound": False}
+    return Job(replace(search, options=options), seed, 1, seconds)
+
+
+def _run(job: Job) -> JobResult:
+    result = job.run()
+    if result.report.stopped == "interrupt":
+        raise KeyboardInterrupt
+    return result
+
+
+def _joined(search: Search, report: Report, more: Report, seed: int) -> Report:
+    """Return `report` with the counts and the finds of `more`, the report of a top-up."""
+    note = info(f"found by top-up {seed} of an earlier pass")
+    verdicts = {
+        prop: replace(verdict, notes=(*verdict.notes, note))
+        for prop, verdict in more.verdicts.items()
+        if not _is_unproved(search, verdict)
+    }
+    # Its other warnings are about a short search by another strategy, and not about the code.
+    warnings = [
+        warning
+        for warning in as_notes(more.warnings, NoteKind.WARNING)
+        if warning.kind.is_gap
+        or warning.kind is NoteKind.VACUOUS
+        or isinstance(warning.detail, RunBeyondBound)
+    ]
+    return with_job(report, replace(more, verdicts=verdicts, warnings=tuple(warnings)))
+
+
+def _is_unproved(search: Search, verdict: Verdict) -> bool:
+    """Return whether `verdict` shows only a long wait, although `search` asks for a cycle."""
+    if not isinstance(verdict, Broken) or not verdict.hot or verdict.stall is not None:
+        return False
+    return capabilities(search.alone().policy).has_all_searches

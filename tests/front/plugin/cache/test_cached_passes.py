@@ -1,0 +1,257 @@
+"""Under pytest, a search whose code has not changed is not repeated."""
+
+from __future__ import annotations
+
+import re
+import shutil
+import sys
+from pathlib import Path
+
+import pytest
+
+from happysim.front.plugin.cache import entries
+from tests.front.test_default_budget import MODELS, STYLES
+from tests.support.project import COUNTER, LOCK, fresh_imports
+
+SMALL = """
+@always(counting)
+def small(world):
+    return world["a"].n < 9
+"""
+POSITIVE = SMALL.replace("small", "positive").replace("< 9", ">= 0")
+# The one run of its search cannot take both actions. Top-ups make more runs.
+COIN = """
+from happysim import Node, World, action, always, bounded, uniform
+
+class Coin(Node):
+    side: int = 0
+
+    @action(over=[1, 2], when=lambda self, side: not self.side)
+    def toss(self, host, side):
+        self.side = side
+        {handler}
+
+@bounded(by=uniform(runs=1), unknown_passes=True)
+def coin():
+    return World.of(Coin("a"))
+
+@always(coin)
+def lucky(world):
+    return {answer}
+"""
+
+
+@pytest.fixture
+def session(project, pytester, monkeypatch):
+    """Run pytest with the cache, expect its exit `code`, and return its output in one line."""
+    if sys.gettrace() is not None:
+        pytest.skip("the cache is off under coverage")
+    monkeypatch.delenv("HAPPYSIM_CACHE")
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    monkeypatch.setenv("PYTEST_PLUGINS", "happysim.front.pytest_plugin")
+    monkeypatch.setattr(sys, "dont_write_bytecode", True)
+    pytester.makeini("[pytest]\nhappysim_workers = 1\n")
+
+    def run(*options, code=0):
+        with fresh_imports(pytester.path):
+            result = pytester.runpytest_inprocess("-v", "--no-header", *options)
+        assert code in (None, result.ret)
+        return " ".join(result.stdout.str().split())
+
+    return run
+
+
+def stored():
+    return sorted(Path(".pytest_cache/d/happysim").glob("*"))
+
+
+def test_only_the_changed_design_is_searched_again(project, session):
+    project.write("test_a.py", COUNTER + SMALL + POSITIVE)
+    project.write("test_b.py", COUNTER + SMALL)
+    assert "cached" not in session()
+    project.write("test_b.py", COUNTER.replace("+= 1", "+= 2") + SMALL)
+    said = session()
+    assert "3 passed, 0 failed, 0 inconclusive; 2 cached" in said
+    assert re.search(r"searched test_b.py: counting\(\): \S*Counter\S* has changed", said)
+    assert "searched test_a.py" not in said
+    assert len(stored()) == 2
+
+
+def test_a_patch_of_a_fixture_is_in_the_key(project, session, monkeypatch):
+    fixture = """
+import os, pytest
+STEP = 1
+
+@pytest.fixture(autouse=True)
+def step(monkeypatch):
+    monkeypatch.setattr("test_a.STEP", int(os.environ.get("STEP", 1)))
+"""
+    project.write("test_a.py", COUNTER.replace("+= 1", "+= STEP") + SMALL + fixture)
+    session()
+    assert "1 cached" in session()
+    monkeypatch.setenv("STEP", "9")
+    session(code=1)
+    assert not stored()
+
+
+@pytest.mark.slow_except("--happysim-strict")
+@pytest.mark.parametrize(
+    "option",
+    [
+        "--happysim-strict",
+        "--happysim-seed=1",
+        "-ohappysim_seed=1",
+        "--happysim-for=1s",
+        "-ohappysim_cache=false",
+        "-pno:cacheprovider",
+        "--cache-clear",
+        "--happysim-budget=3",
+        "-ohappysim_by=dfs",
+        "-ohappysim_max_depth=9",
+    ],
+)
+def test_an_option_turns_the_cache_off_or_changes_the_key(project, session, option):
+    project.write("test_a.py", COUNTER + SMALL)
+    session()
+    assert "cached" not in session(option)
+
+
+def test_nothing_is_stored_in_ci_or_under_a_tracer(project, session, monkeypatch):
+    project.write("test_a.py", COUNTER + SMALL)
+    sys.settrace(lambda *event: None)
+    try:
+        assert "the cache is off under coverage" in session()
+    finally:
+        sys.settrace(None)
+    monkeypatch.setenv("CI", "1")
+    assert "the cache is off because the variable CI is set" in session()
+    assert not stored()
+
+
+def test_a_wrong_setting_is_named(project, session):
+    project.write("test_a.py", COUNTER + SMALL)
+    assert "happysim_cache = 'maybe': write true or" in session("-ohappysim_cache=maybe", code=1)
+
+
+@pytest.mark.slow
+def test_a_selection_leaves_the_pass_of_all_tests(project, session):
+    project.write("test_a.py", COUNTER + SMALL + POSITIVE)
+    session()
+    session("-ksmall")
+    assert "1 cached" in session("-ksmall")
+    assert "2 cached" in session()
+
+
+def test_a_cached_pass_reads_like_the_first(project, session):
+    idle = "\n    @action(when=lambda self: self.n > 5)\n    def idle(self, host): ...\n\ndef "
+    runs = """
+full = reachable(counting)(lambda world: world["a"].n == 3)
+caught = must_break(always(counting)(lambda world: world["a"].n < 2))
+"""
+    project.write("test_a.py", COUNTER.replace("\ndef ", idle) + SMALL + runs)
+    first, second = (session("-Werror", "--happysim-witnesses") for _ in range(2))
+    assert "3 cached" in second
+    assert "Counter.idle was never enabled" in second
+    assert "= witnesses =" in second
+    second = re.sub(r" \(cached\)| note: cached, because its code has not changed", "", second)
+    verdicts = re.compile("= verdicts =.* happysim: ")
+    assert verdicts.search(first)[0] == verdicts.search(second)[0]
+
+
+@pytest.mark.slow_except("one node")
+@pytest.mark.parametrize("style", ["one node", "nodes", "monitor", "liveness", "timed"])
+def test_the_runs_of_top_ups_add_up(project, session, style):
+    project.write("test_a.py", f"{MODELS}prop = {STYLES[style]}")
+    first, *later = (session("--happysim-budget=0.05") for _ in range(3))
+    runs = [int(re.search(r"([\d,]+) new run", said)[1].replace(",", "")) for said in later]
+    assert 0 < runs[0] < runs[1]
+    assert "happysim: 1 sampled, no violation; 1 cached" in later[1]
+    for text in ("proved while", "warning"):
+        assert later[1].count(text) == first.count(text)
+
+
+@pytest.mark.slow_except("violation")
+@pytest.mark.parametrize(
+    ("handler", "answer"),
+    [
+        ("", "world['a'].side != BAD"),
+        ("assert side != BAD", "world['a'].side >= 0"),
+        ("", "1 / (world['a'].side - BAD) != 0"),
+    ],
+    ids=["violation", "exception", "error"],
+)
+def test_the_find_of_a_top_up_stays_a_failure(project, session, handler, answer):
+    model = COIN.format(handler=handler, answer=answer)
+    for bad in "12":
+        shutil.rmtree(".happysim", ignore_errors=True)
+        project.write("test_a.py", model.replace("BAD", bad))
+        if "PASSED" in session(code=None):
+            break
+    failure = next(said for _ in range(30) if "FAILED" in (said := session(code=None)))
+    assert "replay: happysim replay" in failure
+    assert "cached" not in failure
+    session("--lf", code=1)
+    shutil.rmtree(".happysim")
+    assert "new runs have failed since its last pass" in session(code=1)
+    project.write("test_a.py", model.replace("BAD", "3"))
+    session()
+    assert "1 cached" in session()
+
+
+def test_a_sample_that_the_clock_has_cut_is_not_stored(project, session):
+    scenario = "bounded(seconds=0.1, unknown_passes=True)(counters)"
+    project.write("test_a.py", f"{MODELS}prop = always({scenario})(counted)")
+    session(code=None)
+    assert not stored()
+
+
+def test_a_capped_sample_is_not_stored(project, session, monkeypatch):
+    monkeypatch.setattr("happysim.spec.budget._WALL_CLOCK_SHARE", 600)
+    project.write("test_a.py", f"{MODELS}prop = always(beating)(fine)")
+    assert "not stored, because a limit" in session()
+    assert not stored()
+
+
+def test_verify_is_cached(project, session):
+    test = """
+from happysim.testing import verify
+
+def test_it():
+    assert verify(small, within=lambda world: world["a"].n < 2).bounds
+"""
+    project.write("test_a.py", COUNTER + SMALL + test)
+    session()
+    assert "1 cached" in session("--junitxml=out.xml")
+    assert '<property name="small.cached" value="true"' in Path("out.xml").read_text()
+    project.write("test_a.py", COUNTER + SMALL + test.replace("< 2", "< 3"))
+    assert "<lambda> has changed" in session()
+
+
+def test_only_the_search_near_a_trace_is_cached(project, session):
+    broken = LOCK.partition("@reachable")[0].replace("bool = True", "bool = False")
+    project.write("properties/lock.py", broken)
+    session("--happysim-save=traces", code=1)
+    project.write("properties/lock.py", broken.replace("not self.fenced or ", ""))
+    assert "searched near traces" in session("traces")
+    assert "replayed with a cached search: 1" in session("traces")
+    project.write("properties/lock.py", broken)
+    session("traces", code=1)
+    assert not stored()
+
+
+@pytest.mark.slow
+def test_the_workers_of_xdist_share_the_cache(project, session):
+    project.write("test_a.py", COUNTER + SMALL + POSITIVE)
+    assert "searched test_a.py" in session("-pxdist", "-n1")
+    assert "2 cached" in session("-pxdist", "-n1")
+
+
+def test_a_damaged_cache_only_costs_a_search(project, session):
+    project.write("test_a.py", COUNTER + SMALL)
+    session()
+    (file,) = stored()
+    file.write_text(file.read_text().replace('["worlds", 4]', '["worlds", 5]'))
+    assert entries.UNREADABLE in session()
+    shutil.rmtree(file.parent)
+    file.parent.touch()  # Nobody can write below a file, not even root.
+    assert "cached" not in session()

@@ -1,0 +1,30 @@
+"""What a passing session says to its reader, and to other tools."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from tests.front.test_default_budget import MODELS
+from tests.support.project import COUNTER
+
+TWO = """
+small = always(counting)(lambda world: world["a"].n < 9)
+positive = always(counting)(lambda world: world["a"].n >= 0)
+"""
+
+
+def test_junit_records_a_sample_and_its_proved_bound(project, run):
+    project.write("test_a.py", f"{MODELS}prop = always(counters, count=4)(counted)")
+    result = run("--happysim-budget=0.2", "--junitxml=out.xml", "-ohappysim_workers=1")
+    assert "0 passed" not in result.stdout.str()
+    recorded = Path("out.xml").read_text()
+    assert 'name="outcome" value="sampled"' in recorded
+    assert 'name="proved_while" value="every `count`' in recorded
+
+
+def test_each_test_runs_its_own_search_if_its_coverage_is_recorded(project, run, searches):
+    plugin = "config.pluginmanager.register(object(), 'TestmonCollect')"
+    project.write("conftest.py", f"def pytest_configure(config):\n    {plugin}\n")
+    project.write("test_a.py", COUNTER + TWO)
+    run().assert_outcomes(passed=2)
+    assert searches == [("counting()", ["small"]), ("counting()", ["positive"])]
