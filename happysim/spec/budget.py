@@ -150,6 +150,17 @@ class Budget:
         """How many budgets the search has had so far."""
         return max(self.work / self.limit, self._time_used)
 
+    @property
+    def work_left(self) -> int:
+        """The most work of the next turn: the rest of the budget, or after that all work so far."""
+        if self.work < self.limit:
+            return self.limit - self.work
+        return self.work
+
+    def is_out_of_time(self) -> bool:
+        """Return whether the current turn has reached the cap on time, or a multiple of it."""
+        return max(self._seconds()) / self.cap_seconds >= math.floor(self._time_used) + 1
+
     def decide(
         self, work: int, undecided: Callable[[], Iterable[Property]], outlook: Callable[[], Outlook]
     ) -> Decision:
@@ -187,11 +198,17 @@ class Budget:
         self.work = work
         if work >= self._next_reading:
             self._next_reading = work + _WORK_PER_READING
-            cpu, wall = time.process_time() - self._began[0], time.perf_counter() - self._began[1]
-            self._time_used = max(cpu, _WALL_CLOCK_SHARE * wall) / self.cap_seconds
-            self.is_by_wall_clock = _WALL_CLOCK_SHARE * wall > cpu
+            cpu, wall = self._seconds()
+            self._time_used = max(cpu, wall) / self.cap_seconds
+            self.is_by_wall_clock = wall > cpu
             if self.on_pause is not None:
                 self.on_pause()
+
+    def _seconds(self) -> tuple[float, float]:
+        """Return the CPU time so far, and the part of the wall-clock time that counts."""
+        cpu = time.process_time() - self._began[0]
+        wall = time.perf_counter() - self._began[1]
+        return cpu, _WALL_CLOCK_SHARE * wall
 
     def _go_on(self, awaited: Awaited, properties: list[Property]) -> Decision:
         if self.overrun is None or self.overrun.awaited is not awaited:
@@ -242,6 +259,15 @@ class BudgetPart:
     def used(self) -> float:
         """See `Budget`."""
         return self._whole.used
+
+    @property
+    def work_left(self) -> int:
+        """See `Budget`."""
+        return self._whole.work_left
+
+    def is_out_of_time(self) -> bool:
+        """See `Budget`."""
+        return self._whole.is_out_of_time()
 
     def decide(
         self, work: int, undecided: Callable[[], Iterable[Property]], outlook: Callable[[], Outlook]

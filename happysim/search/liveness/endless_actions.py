@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections import Counter, deque
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
+from contextlib import suppress
 from copy import copy
 from dataclasses import replace
 from functools import partial, reduce
@@ -22,11 +23,12 @@ from happysim.model.choice import Choice, Kind
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.engines import Subject, subject_of
 from happysim.search.liveness.prefix import Prefix
+from happysim.search.liveness.probe_limit import CutShort, ProbeLimit
 from happysim.search.liveness.product_space import ProductSpace
 from happysim.search.liveness.stalls import QUICK_RUNS, Stalls
 from happysim.search.liveness.stuck_search import StuckSearch
 from happysim.search.liveness.walk import Lasso
-from happysim.search.runs.work import STUCK_CALL, STUCK_STEP
+from happysim.search.runs.work import BUDGET_STUCK, STUCK_CALL, STUCK_STEP
 from happysim.search.timing.liveness import TimedStalls
 from happysim.search.timing.plans import Manner
 from happysim.search.timing.stuck_runs import Stuck
@@ -48,6 +50,8 @@ _STARTS_MAX = 4
 # The work of the breadth-first search before guided runs take turns with it, and that of one step.
 _HEAD_START = 3000
 _STEP_WORK = 4
+# One probe may cost this many times the work of the whole search, to confirm what it has found.
+_PROBE_FACTOR = 4
 
 
 class EndlessActions:
@@ -82,7 +86,7 @@ class EndlessActions:
                 self._before_goal = reduce(and_, map(self._actions_before_goal, starts))
         while self._stopped:
             found_before = len(self.needed)
-            for done in self._runs():
+            for done in self._runs(ProbeLimit(work_max=_PROBE_FACTOR * BUDGET_STUCK * work)):
                 if len(self.needed) > found_before:
                     break
                 if done >= work:
@@ -147,7 +151,7 @@ class EndlessActions:
     def _duty_without(self, stopped: Collection[str], step: Choice) -> Duty:
         return Duty(is_owed=False) if _is_among(step, stopped) else self._duty(step)
 
-    def _runs(self) -> Iterator[int]:
+    def _runs(self, limit: ProbeLimit) -> Iterator[int]:
         """Look for dead states without the `_stopped` actions. Yield the work after each run."""
         prop = copy(self._prop)
         prop.scenario = self._scenario
@@ -156,39 +160,43 @@ class EndlessActions:
         if self._is_timed:
             timed = Stuck(CheckedSearch(self._scenario, [prop], self._bounds), prop, self._seed)
             timed.prober.examine = self._examine
+            timed.prober.limit = limit
             while True:
                 timed.advance([prop])
                 yield timed.work // STUCK_STEP + timed.runs
         untimed = StuckSearch(self._scenario, prop, self._bounds, self._seed)
         untimed.examine = self._examine
-        for work in self._shortest_runs(prop):
+        untimed.limit = limit
+        for work in self._shortest_runs(prop, limit):
             yield work + untimed.work
             if work > untimed.work + _HEAD_START:
                 untimed.run()
 
-    def _shortest_runs(self, prop: Property) -> Iterator[int]:
+    def _shortest_runs(self, prop: Property, limit: ProbeLimit) -> Iterator[int]:
         """Let the users stop in each state of `prop`, breadth first. Yield the work after each."""
         tables = self._scenario.tables
         space = ProductSpace(prop, tables, self._bounds.within, self._space.history)
         stalls = Stalls(space)
+        stalls.dead.steps.spend = limit.spend
         worlds = filter(space.is_inside, self._scenario.worlds.values())
         queue = deque(Prefix(space, space.first(world)) for world in worlds)
         seen: set[Hashable] = set()
-        generated = 0
+        work = 0
         while queue:
             prefix = queue.popleft()
             key = prefix.identity, frozenset(self._still_to_come(prefix).items())
             if key in seen:
                 continue
             seen.add(key)
+            limit.begin()
             with tables.using_up(True):
                 if ended := prefix.repaired():
-                    self._examine(stalls, ended, Trial(), len(seen))
+                    with suppress(CutShort):
+                        self._examine(stalls, ended, Trial(), len(seen))
                 choices = prefix.state.world.choices()
                 queue.extend(filter(None, map(prefix.then, choices)))
-            generated += len(choices)
-            calls = stalls.dead.steps.calls + len(seen)
-            yield _STEP_WORK * generated + stalls.dead.steps_taken + STUCK_CALL * calls
+            work += _STEP_WORK * len(choices) + STUCK_CALL + limit.spent // BUDGET_STUCK
+            yield work
 
     def _still_to_come(self, prefix: Prefix) -> Counter[tuple[str, str]]:
         """Count the actions that must follow `prefix` before the users may stop."""
@@ -210,6 +218,7 @@ class EndlessActions:
             others = [other for other in stopped if other != name]
             duty = partial(self._duty_without, others)
             dead = DeadStates(stalls.space.tables, stalls.dead.goal, duty)
+            dead.steps.spend = stalls.dead.steps.spend
             if dead.seems_dead(end.start, trial, QUICK_RUNS, _ROUNDS):
                 stopped = others
         self.needed += stopped

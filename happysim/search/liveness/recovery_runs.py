@@ -8,6 +8,7 @@ from dataclasses import replace
 from happysim.content.plain_text import count_of
 from happysim.kernel.contract import Exploration
 from happysim.search.checked_search import CheckedSearch
+from happysim.search.liveness.probe_limit import ProbeLimit
 from happysim.search.liveness.stuck_search import StuckSearch
 from happysim.search.liveness.walk import Lasso
 from happysim.search.property_checker import Finding
@@ -39,6 +40,7 @@ class RecoveryRuns:
         bounds = replace(search.bounds, history=search.history)
         # A checkpoint replays the steps of the search's tables, so these runs have their own.
         self._stuck = StuckSearch(search.scenario.with_new_tables(), goal, bounds, seed)
+        self._stuck.limit = ProbeLimit(bounds.budget)
 
     @property
     def runs(self) -> int:

@@ -63,7 +63,7 @@ class Stalls:
 
     def _probed(self, prefix: Prefix, trial: Trial, seed: int) -> Lasso | Violation | None:
         patience, self.dead.disproof = self.patience, None
-        run = self.dead.run(prefix.start, trial, seed, patience)
+        run = self.dead.run(prefix.start, trial._replace(spares_writes=True), seed, patience)
         if run.ending is not None or not self.dead.has_failed(run, patience):
             return self._disproved(prefix)
         # The continuation may have caused the damage itself, by the order of its first steps.
@@ -90,11 +90,13 @@ class Stalls:
     def fails_once(self, trial: Trial, seed: int, start: Start) -> bool:
         """Return whether the continuation number `seed` from `start` misses the goal."""
         patience = self.patience
-        return self.dead.has_failed(self.dead.run(start, trial, seed, patience), patience)
+        run = self.dead.run(start, trial._replace(spares_writes=True), seed, patience)
+        return self.dead.has_failed(run, patience)
 
     def recovers(self, prefix: Prefix) -> bool:
         """Return whether a few continuations of `prefix` all reach the goal."""
-        runs = (self.dead.run(prefix.start, Trial(is_strict=not at), at) for at in range(3))
+        trials = [Trial(is_strict=not seed, spares_writes=True) for seed in range(QUICK_RUNS)]
+        runs = (self.dead.run(prefix.start, trial, seed) for seed, trial in enumerate(trials))
         return all(each.ending is Ending.RECOVERED for each in runs)
 
     def confirmed(self, prefix: Prefix, trial: Trial) -> Lasso | None:

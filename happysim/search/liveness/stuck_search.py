@@ -12,6 +12,7 @@ from collections import Counter
 from collections.abc import Callable, Hashable, Iterator
 from dataclasses import replace
 from functools import partial
+from operator import sub
 
 from happysim.content.plain_text import count_of
 from happysim.content.prng import Random
@@ -25,11 +26,12 @@ from happysim.search.liveness.last_faults import (
     with_needed_losses,
 )
 from happysim.search.liveness.prefix import Prefix
+from happysim.search.liveness.probe_limit import CutShort, ProbeLimit
 from happysim.search.liveness.product_space import ProductSpace
 from happysim.search.liveness.stalls import Stalls, Violation, shortest
 from happysim.search.liveness.walk import Lasso
 from happysim.search.runs.side_jobs import SideJobs, SideRun
-from happysim.search.runs.work import STUCK_CALL, STUCK_STATE, STUCK_STEP
+from happysim.search.runs.work import BUDGET_STUCK, STUCK_CALL, STUCK_STATE, STUCK_STEP
 from happysim.search.vacuity.observed_runs import faults_of
 from happysim.spec.evidence import Seen, count_run, recovery_from
 from happysim.spec.liveness.dead_states import PHASES, Trial
@@ -73,9 +75,14 @@ def stuck_work(tables: Tables, bounds: Bounds, states: int) -> int:
 
 
 class Prober:
-    """Makes the `probes` for the liveness property `prop`, determined by `seed`."""
+    """Makes the `probes` for the liveness property `prop`, determined by `seed`.
+
+    Attributes:
+        limit: The limit on the probes of one run. By default there is none.
+    """
 
     def __init__(self, prop: Property, seed: int) -> None:
+        self.limit = ProbeLimit()
         # Otherwise a message can wait for free, and the probe decides whether it is lost.
         self._has_patience = prop.liveness.has_patience
         self.probes, self.random = 0, Random(seed, "probes")
@@ -87,7 +94,11 @@ class Prober:
         )
 
     def probe(self, stalls: Stalls, prefix: Prefix) -> Lasso | Violation | None:
-        """Add some last faults to `prefix`. Return the counterexample that follows, if any."""
+        """Add some last faults to `prefix`. Return the counterexample that follows, if any.
+
+        Raises `CutShort` at the `limit`.
+        """
+        stalls.dead.steps.spend = self.limit.spend
         random = self.random
         ended = with_last_faults(prefix, random).repaired(random.choice)
         if ended is None:
@@ -147,7 +158,8 @@ class StuckSearch(Prober):
         """Like `run`, but take the run from `jobs` if they are due."""
         if not jobs.is_due(STUCK_STEP * self.work - jobs.work):
             return self.run()
-        if (run := jobs.next_run(partial(_series, self.scenario, self.prop))) is None:
+        series = partial(_series, self.scenario, self.prop, self.limit.for_jobs())
+        if (run := jobs.next_run(series)) is None:
             self.quiet_runs = _QUIET_RUNS  # The time is up.
             return []
         worn_work, probes, undecided = run.counts
@@ -169,6 +181,9 @@ class StuckSearch(Prober):
 
     def _run(self) -> Iterator[tuple[str, Lasso | Violation]]:
         episode, dead, before = self._episode, self._stalls.dead, self._counts()
+        surcharges = episode.search.tables.surcharges
+        charged = surcharges.total
+        self.limit.begin()
         self.seen = run.seen if (run := episode.run()) else None
         for hit in episode.result.hits.values():
             yield self._roots[hit.start][0], Violation(hit.schedule)
@@ -177,7 +192,11 @@ class StuckSearch(Prober):
             name, root = self._roots[episode.runs.start()]
             for each in self._rare_along(root):
                 undecided, cleared = dead.undecided, dead.cleared
-                found = self.probe(self._stalls, each)
+                try:
+                    found = self.probe(self._stalls, each)
+                except CutShort:
+                    self.undecided += 1
+                    break
                 self.undecided += dead.undecided > undecided
                 self.suspicion = shortest(self.suspicion, self._stalls.suspicion)
                 if found:
@@ -186,16 +205,19 @@ class StuckSearch(Prober):
                 if found or dead.undecided + dead.cleared > undecided + cleared:
                     break
         count_run(self.bounds, self.seen)
-        self._charge(*(now - then for now, then in zip(self._counts(), before, strict=True)))
+        steps, calls, entries = map(sub, self._counts(), before)
+        self._charge(steps, calls, entries, surcharges.total - charged)
 
-    def _charge(self, steps: int, calls: int, entries: int) -> None:
+    def _charge(self, steps: int, calls: int, entries: int, surcharge: int) -> None:
         """Add a run with these numbers of `steps`, handler `calls` and new archive `entries`."""
         self.runs += 1
         self.quiet_runs = 0 if calls or entries else self.quiet_runs + 1
         self._steps += steps - self._steps // _RECENT_RUNS
         self._calls += calls * _RECENT_RUNS - self._calls // _RECENT_RUNS
         staleness = self._steps * _RECENT_RUNS // (_STEPS_PER_CALL * (1 + self._calls))
-        work = steps + STUCK_CALL * (1 + calls)
+        work = steps + STUCK_CALL * (1 + calls) + surcharge // BUDGET_STUCK
+        if self.limit.is_reached:  # The counts lack the last continuation.
+            work = max(work, self.limit.spent // BUDGET_STUCK + 1)
         self.work += work
         self.worn_work += work * min(1 + staleness**2, _WEAR_MAX)
 
@@ -249,9 +271,12 @@ class StuckSearch(Prober):
         self._episodes += 1
 
 
-def _series(scenario: Scenario, prop: Property, bounds: Bounds, seed: int) -> Iterator[SideRun]:
+def _series(
+    scenario: Scenario, prop: Property, limit: ProbeLimit, bounds: Bounds, seed: int
+) -> Iterator[SideRun]:
     """Yield the runs of a job; see `StuckSearch.run_beside`."""
     search = StuckSearch(scenario.with_new_tables(), prop, bounds, seed)
+    search.limit = limit
     while True:
         work, worn = search.work, search.worn_work
         probes, undecided = search.probes, search.undecided

@@ -100,12 +100,15 @@ class Check:
         assert self._function is not None
         columns = zip(*[self._arguments(self._examples[each]) for each in classes], strict=True)
         evaluations = self._function.evaluations
+        surcharges = self._graph.tables.surcharges
+        charged = surcharges.total
         try:
             result = self._function(*map(self._graph.world, columns))
         except PropertyError as error:
             result = Evaluation(str(error), local=True, reads=self._all_reads())
         calls = self._function.evaluations - evaluations
         self._graph.work += prices.SET_COMBINATION + prices.CHECK * calls
+        self._graph.work += surcharges.total - charged
         return None if self._refine(result.reads) else result
 
     def _all_reads(self) -> tuple[tuple[Any, ...], ...]:

@@ -103,13 +103,17 @@ class GuidedRuns:
                 for path in self._along[1]:
                     episode.archive(self._along[0], path)
         steps, work = episode.steps, episode.work
+        surcharges = episode.tables.surcharges
+        charged = surcharges.total
+        evaluations = surcharges.evaluations
         try:
             episode.run()
         except BaseException:
             self._episode = None
             raise
         self.runs, self.steps = self.runs + 1, self.steps + max(1, episode.steps - steps)
-        self.work += TIMED_STEP + episode.work - work
+        surcharges.add_checks(episode.steps - steps, evaluations)
+        self.work += TIMED_STEP + episode.work - work + surcharges.total - charged
         self.depth = max(self.depth, episode.depth)
         self.hits, self.last = episode.hits | self.hits, episode.last
         if self.runs % 64 == 1:

@@ -329,6 +329,8 @@ class Steps:
     def _run(self, slot: int, state: int, cause: Cause, readings: tuple[int, ...]) -> list[Effect]:
         tables = self.tables
         self.calls += 1
+        message = cause.number if isinstance(cause, Flight) else None
+        tables.surcharges.add_call(slot, state, message)
         if cause is CRASH or cause == FAIL:
             return tables.crash_effects(slot, state)
         if type(cause) is Fault:

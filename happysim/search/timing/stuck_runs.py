@@ -10,6 +10,7 @@ from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice
 from happysim.model.message_class import message_class
 from happysim.search.checked_search import CheckedSearch
+from happysim.search.liveness.probe_limit import CutShort
 from happysim.search.liveness.product_space import ProductSpace
 from happysim.search.liveness.stalls import shortest
 from happysim.search.liveness.stuck_search import Prober
@@ -62,9 +63,14 @@ class Stuck(Search):
             return
         self.prober.seen = series.seen
         rare = [each for each in moments[:-1] if self._is_rare(steps, each)]
-        for moment in (*rare[-_PROBES_MAX:], *moments[-1:]):
-            with steps.tables.using_up(True):
-                self._probe(start, self._stalls_of(steps), moment)
+        self.prober.limit.begin()
+        work = self.work
+        try:
+            for moment in (*rare[-_PROBES_MAX:], *moments[-1:]):
+                with steps.tables.using_up(True):
+                    self._probe(start, self._stalls_of(steps), moment)
+        except CutShort:
+            self.work = max(self.work, work + self.prober.limit.spent)
         count_run(self.search.bounds, self.prober.seen)
 
     def _is_rare(self, steps: Steps, moment: Moment) -> bool:
@@ -88,12 +94,15 @@ class Stuck(Search):
     def _probe(self, start: str, stalls: TimedStalls, moment: Moment) -> None:
         dead, prefix = stalls.dead, stalls.at(moment, self.prober.random.choice(stalls.speeds))
         taken, calls, dead.slowest = dead.steps_taken, dead.steps.calls, self._slowest
+        surcharges = stalls.space.tables.surcharges
+        charged = surcharges.total
         if prefix and (found := self.prober.probe(stalls, prefix)):
             self._hits.append((self._prop, start, found.schedule))
         self.suspicion, self._slowest = shortest(self.suspicion, stalls.suspicion), dead.slowest
         self._probed += dead.steps_taken - taken
         self.work += TIMED_PROBE + TIMED_PROBE_STEP * (dead.steps_taken - taken)
         self.work += call_work(self.search) * (dead.steps.calls - calls)
+        self.work += surcharges.total - charged
 
     def reject(self, prop: Property) -> None:
         """See `Search`."""

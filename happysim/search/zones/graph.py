@@ -77,6 +77,8 @@ class ZoneGraph:
         steps, state, size = self.steps, visit.edges[-1].state, visit.size
         zone = [[*bounds[at : at + size]] for at in range(0, len(bounds), size)]
         calls, found = steps.effects.cache_info().misses, []
+        surcharges = self.checks.tables.surcharges
+        charged = surcharges.total
         for option in steps.options(state):
             self.counts.work += ZONE_ITEM
             # A handler does not run for a step that is impossible: it might not expect it.
@@ -86,7 +88,7 @@ class ZoneGraph:
                         found += self._take(visit, visit.start, final, edge)
         calls = steps.effects.cache_info().misses - calls
         self.counts.calls += calls
-        self.counts.work += self.checks.call_work * calls
+        self.counts.work += self.checks.call_work * calls + surcharges.total - charged
         return found
 
     def _take(self, parent: Visit | None, start: str, zone: Zone, edge: Edge) -> list[Violation]:

@@ -240,6 +240,7 @@ class Steps:
                 effects += tables.ignored_effects(slot, local, cause)
         else:
             effects = tables.event_effects(slot, local, cause)
+        tables.surcharges.add_call(slot, local, cause, effects)
         return [(e, {} if e.raised else self._timers(slot, local, e)) for e in effects]
 
     def _timers(self, slot: int, local: int, effect: Effect) -> dict[str, Source | None]:

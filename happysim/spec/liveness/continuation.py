@@ -117,6 +117,8 @@ class Steps:
     def __init__(self, tables: Tables, duty: Callable[[Choice], Duty], fills_rows: bool) -> None:
         self.tables, self.duty, self._fills_rows = tables, duty, fills_rows
         self.calls = 0
+        # Gets the steps, handler calls and surcharges of each short part of a run. It may raise.
+        self.spend: Callable[[int, int, int], None] | None = None
         self.empty_cells = [EmptyCells(each.number) for each in tables.cells]
         # Whether the observers need worlds with their messages, which are slower to make.
         self.needs_inboxes = False
@@ -167,6 +169,10 @@ class Continuation:
     selects all other draws. `taken` has the effects of the steps so far, `round_ends` their number
     at the end of each round, and `relapses` the indexes of those that began a wait. `work`
     estimates the cost so far, regardless of any cache.
+
+    If it `spares_writes`, an action that has grown a large state waits for the next round. Many
+    thousands may fit between two slow timers, each costlier than the last. Such a run is fair, but
+    may be slower to recover, so it must not count as evidence of a dead state.
     """
 
     def __init__(self, steps: Steps, start: Start, demand: Demand, phase: int, seed: int) -> None:
@@ -188,6 +194,8 @@ class Continuation:
         # The states with no message in flight, and those from which a run is assumed to recover.
         self.quiet_states: list[Hashable] = []
         self.recovering: Container[Hashable] = ()
+        self.spares_writes = False
+        self._spared: list[tuple[int, Event]] = []
         self._seen: set[Hashable] = set()
         # Entries are (time, ticket, process index, message or event). Tickets count up.
         self._queue: list[tuple[int, int, int, Any]] = []
@@ -235,12 +243,15 @@ class Continuation:
         """Run until it has ended, has cost `work_max`, or still waits after `rounds` rounds."""
         mark = self._tickets, len(self._seen), self.rounds
         while self.ending is None and self.work < work_max:
-            for _ in range(_IDLE_STEPS):
-                if len(self.round_ends) >= rounds and self.observer.wait is not None:
-                    return
-                self._step()
-                if self.ending is not None:
-                    return
+            taken = len(self.taken)
+            calls = self.steps.calls
+            charged = self.tables.surcharges.total
+            goes_on = self._take_some_steps(rounds)
+            if self.steps.spend is not None:
+                surcharge = self.tables.surcharges.total - charged
+                self.steps.spend(len(self.taken) - taken, self.steps.calls - calls, surcharge)
+            if not goes_on:
+                return
             if mark[1:] == (len(self._seen), self.rounds) and not self.steps.readers:
                 self._skip_time(mark[0])
             mark = self._tickets, len(self._seen), self.rounds
@@ -343,6 +354,16 @@ class Continuation:
 
     # -- steps -----------------------------------------------------------------------------------
 
+    def _take_some_steps(self, rounds: int) -> bool:
+        """Take up to `_IDLE_STEPS` steps, and return whether `advance` goes on after them."""
+        for _ in range(_IDLE_STEPS):
+            if len(self.round_ends) >= rounds and self.observer.wait is not None:
+                return False
+            self._step()
+            if self.ending is not None:
+                return False
+        return True
+
     def _step(self) -> None:
         if not self._queue:
             self.ending = Ending.RECOVERED if self.observer.wait is None else Ending.STOPPED
@@ -391,6 +412,8 @@ class Continuation:
             self.ending = Ending.VIOLATED
             return
         has_changed = self.tables.has_changed(slot, self.states[slot], effect.state)
+        if self.spares_writes and isinstance(cause, Event) and self._is_costly_write(slot, effect):
+            self._spared.append((slot, cause))
         self.states[slot] = effect.state
         if self.tables.tracks_connections:
             self._change_connections(slot, effect)
@@ -415,6 +438,14 @@ class Continuation:
                 self._has_waited = True
                 self.relapses.append(len(self.taken) - 1)
             self._check_recovery(before is not None)
+
+    def _is_costly_write(self, slot: int, effect: Effect) -> bool:
+        """Return whether `effect` is an action that grows a state which is large already."""
+        surcharges = self.tables.surcharges
+        before = self.states[slot]
+        if effect.choice.kind is not Kind.ACT or not surcharges.of_call(slot, before):
+            return False
+        return surcharges.state_size(slot, effect.state) > surcharges.state_size(slot, before)
 
     def _change_connections(self, slot: int, effect: Effect) -> None:
         """Update the peers of process `slot`, and lose the messages that it reads no more."""
@@ -447,6 +478,8 @@ class Continuation:
                 self._disarm(slot, event)
         delays: dict[Any, Any] = {timer: (low, high) for timer, low, high in effect.delays}
         for event in events:
+            if self._spared and (slot, event) in self._spared:
+                continue
             if event not in armed or (event.what in delays and event.kind == "fire"):
                 self._arm(
                     slot, event, self._delay(slot, event, delays.get(event.what, _UNDECLARED))
@@ -474,6 +507,10 @@ class Continuation:
     # -- rounds ----------------------------------------------------------------------------------
 
     def _begin_round(self) -> None:
+        for slot, event in self._spared:
+            if event in self.steps.events(slot, self.states[slot]):
+                self._arm(slot, event, self._delay(slot, event, _UNDECLARED))
+        self._spared.clear()
         self._round_ticket = self._tickets
         self._left = self._in_flight + sum(map(len, self._armed))
 

@@ -116,6 +116,7 @@ class _Leg:
 
 def _sequel(run: Continuation, start: Start) -> Continuation:
     steps = run.steps.over(start.world.tables)
+    steps.spend = run.steps.spend
     steps.needs_inboxes, steps.readers = run.steps.needs_inboxes, {*run.steps.readers}
     return (start.kind or Continuation)(steps, start, run.demand, 0, run.rounds)
 

@@ -53,11 +53,13 @@ class Trial(NamedTuple):
 
     With `is_strict`, a lasting goal must hold for longer. With `is_hasty`, a run counts as
     recovered once it reaches a state from which another has recovered, whatever its timers' phase.
+    `spares_writes` is for a first test only; see `Continuation`.
     """
 
     phase: int | None = None
     is_strict: bool = False
     is_hasty: bool = False
+    spares_writes: bool = False
 
 
 class DeadStates:
@@ -97,6 +99,7 @@ class DeadStates:
         phase = seed if trial.phase is None else trial.phase
         run = (start.kind or Continuation)(self.steps, start, demand, phase, seed)
         run.recovering = self._recovering if trial.is_hasty else ()
+        run.spares_writes = trial.spares_writes
         try:
             if is_long:
                 _advance_far(run, rounds)

@@ -114,7 +114,7 @@ class RecoverySearch:
             self._timed = DeadStates(first.tables, "once", lambda _: Duty(), True), memoized
         dead, memoized = self._timed
         starts = [Start(each, partial(_Observer, memoized, each)) for each, _ in ends]
-        runs = (dead.run(each, Trial(), 1) for each in starts)
+        runs = (dead.run(each, Trial(spares_writes=True), 1) for each in starts)
         if any(each.ending is Ending.RECOVERED for each in runs):
             return True
         if finds_goal(self.worlds_max + 1 - nearby):

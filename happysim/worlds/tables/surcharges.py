@@ -89,7 +89,9 @@ class Surcharges:
             return 0
         return (size - self._ordinary_size) // _VALUES_PER_WORK
 
-    def add_call(self, slot: int, state: int, cause: object, effects: Iterable[Effect]) -> None:
+    def add_call(
+        self, slot: int, state: int, cause: object, effects: Iterable[Effect] = ()
+    ) -> None:
         """Charge `of_call` for each of `effects`, because a handler runs again for each outcome."""
         if surcharge := self.of_call(slot, state, cause):
             outcomes = sum(not effect.cost for effect in effects)
