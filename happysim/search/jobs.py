@@ -31,6 +31,7 @@ from happysim.search.vacuity.witnesses import Witnesses
 from happysim.search.validation import validate
 from happysim.spec.budget import SLOW_MODELS, Budget
 from happysim.spec.evidence import RunsSeen, counted_by, sometimes_of
+from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort
@@ -139,7 +140,7 @@ def run_job(scenario: Scenario, job: Job, progress: Progress | None) -> Report:
     if properties and "worlds" in vars(scenario) and scenario.tables.has_programs:
         scenario = scenario.with_endless_daemons(all(p.scenario.is_endless for p in properties))
     while True:
-        _begin_budget(scenario, bounds.budget)
+        _begin_budget(scenario, properties, bounds.budget)
         try:
             counted = counted_by(seen := RunsSeen(), bounds)
             with _keeping_crashes(scenario, counted) as watched:
@@ -215,8 +216,13 @@ def _with_sizes(report: Report, policy: Policy) -> Report:
     return replace(report, verdicts={**report.verdicts, **sized})
 
 
-def _begin_budget(scenario: Scenario, budget: Budget | None) -> None:
+def _begin_budget(
+    scenario: Scenario, properties: Sequence[Property], budget: Budget | None
+) -> None:
     if budget is not None:
+        for prop in properties:
+            for recovery in recoveries_in(prop):
+                recovery.clear_cache()
         budget.begin(SLOW_MODELS if _is_slow_model(scenario) else 1)
 
 

@@ -16,6 +16,7 @@ from happysim.model.link import Link
 from happysim.sim.faults.network import Clog, Partition, Reset
 from happysim.sim.faults.node import Crash, Pause
 from happysim.sim.nemesis import At, Randomly
+from happysim.sim.run_surcharge import RunSurcharge
 from happysim.sim.runtime.event_queue import NS
 from happysim.sim.simulation import Simulation
 from happysim.sim.swarm import Menu, Swarm
@@ -35,13 +36,14 @@ class _SearchSimulation(Simulation):
 class DeclaredSwarm:
     """Simulates `world` under random configurations of the faults that it declares.
 
-    Raises `ScenarioError` if the world cannot be simulated.
+    Raises `ScenarioError` if the world cannot be simulated. `surcharge` is that of all runs.
     """
 
     def __init__(self, world: World, no_raise: Property, seed: int) -> None:
         self.world, self.no_raise = world, no_raise
         calm = _SearchSimulation(world, properties=[no_raise])
-        _advance(calm, _WARM_UP_EVENTS)
+        self.surcharge = 0
+        self._advance(calm, _WARM_UP_EVENTS)
         self.names = [live.name for live in calm.nodes]
         self.pace = max((live.host.longest_delay for live in calm.nodes), default=0) / NS or 1.0
         menu: Menu = (("pauses", Pause()), ("clogs", Clog()))
@@ -91,7 +93,7 @@ class DeclaredSwarm:
             link=link,
             trace=trace,
         )
-        _advance(simulation, events)
+        self._advance(simulation, events)
         return simulation.finish()
 
     def _resets(self, seed: int) -> Iterator[Randomly]:
@@ -112,8 +114,11 @@ class DeclaredSwarm:
             yield At(now, crash, lasting if before < (faults.restarts or 0) else None)
             now += lasting
 
-
-def _advance(simulation: Simulation, events: int) -> None:
-    for _ in range(events):
-        if not simulation.step():
-            return
+    def _advance(self, simulation: Simulation, events: int) -> None:
+        surcharge = RunSurcharge(self.world.tables, simulation.nodes)
+        for event in range(events):
+            if surcharge.is_too_high or not simulation.step():
+                break
+            if surcharge.is_due(event):
+                surcharge.measure(event, simulation.judged)
+        self.surcharge += surcharge.total

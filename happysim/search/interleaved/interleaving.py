@@ -115,7 +115,9 @@ class Interleaving(TurnLoop):
         next_turn = next(pauses)
         while not self.is_decided:
             before = checker.evaluations
+            charged = checker.tables.surcharges.total
             explored = self.explored = self.passes.advance(self.next_pause(next_turn))
+            self.passes.meter.surcharge += checker.tables.surcharges.total - charged
             self.evaluations += checker.evaluations - before
             self.spent = self.shares.spent(explored, self.passes.meter, self.evaluations)
             if not explored.waiting or explored.stopped is not None:

@@ -88,7 +88,7 @@ class Shares:
         states += prices.BUDGET_TRANSITION * (explored.steps + meter.repeated_steps)
         if self._is_ordered:
             states += prices.BUDGET_WAITING_IF_ORDERED * explored.waiting
-        return int(states) + calls + check * evaluations
+        return int(states) + calls + check * evaluations + meter.surcharge
 
     def is_young(self, spent: Spent) -> bool:
         """Return whether the search should go on alone if a run has found something."""

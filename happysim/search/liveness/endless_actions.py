@@ -158,15 +158,14 @@ class EndlessActions:
         rules = (*prop.liveness.rules, unfair(*self._stopped))
         prop.liveness = replace(prop.liveness, rules=rules)
         if self._is_timed:
-            timed = Stuck(CheckedSearch(self._scenario, [prop], self._bounds), prop, self._seed)
+            search = CheckedSearch(self._scenario, [prop], self._bounds)
+            timed = Stuck(search, prop, self._seed, limit)
             timed.prober.examine = self._examine
-            timed.prober.limit = limit
             while True:
                 timed.advance([prop])
                 yield timed.work // STUCK_STEP + timed.runs
-        untimed = StuckSearch(self._scenario, prop, self._bounds, self._seed)
+        untimed = StuckSearch(self._scenario, prop, self._bounds, self._seed, limit)
         untimed.examine = self._examine
-        untimed.limit = limit
         for work in self._shortest_runs(prop, limit):
             yield work + untimed.work
             if work > untimed.work + _HEAD_START:

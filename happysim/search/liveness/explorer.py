@@ -16,6 +16,7 @@ from happysim.kernel.switch import kernel
 from happysim.search.liveness.graph import ASKED, BEYOND, HELD, Graph
 from happysim.search.liveness.product_space import ProductSpace, State
 from happysim.search.property_checker import PropertyChecker
+from happysim.search.runs.meter import Meter, MeteredTables
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 
 # A view is tested on this many states beyond those that the search generated.
@@ -26,11 +27,13 @@ class PlainExplorer:
     """Builds the state graph of `space` in Python. It is the reference for `graph/explorer.rs`.
 
     Of the states that have the same `space.key`, such as under the user's view, only the first is
-    kept.
+    kept. `meter` counts the handler calls.
     """
 
     def __init__(self, space: ProductSpace, graph: Graph) -> None:
         self.space, self.graph = space, graph
+        self.meter = Meter(len(space.tables.names))
+        self._metered = MeteredTables(space.tables, self.meter)
         self.states: list[State] = []
         self._numbers: dict[Hashable, int] = {}
         # With a view: the states that were merged into another, with that one's number.
@@ -52,7 +55,10 @@ class PlainExplorer:
         space = self.space
         for index in range(self.graph.expanded, until):
             state, steps = self.states[index], []
-            for place, offer in enumerate(space.offers(state) if self._is_expanded(state) else ()):
+            is_expanded = self._is_expanded(state)
+            if is_expanded:
+                self._metered.count_steps_of(state.world)
+            for place, offer in enumerate(space.offers(state) if is_expanded else ()):
                 to = BEYOND
                 if offer.is_held:
                     to = HELD
@@ -146,10 +152,11 @@ class NativeExplorer:
         tables, questions = space.tables, (space.inside, space.good, space.asks)
         if space.stays:
             questions = space.inside, MemoizedProperty("never", lambda world: ""), space.good
+        self.meter = Meter(len(tables.names))
         self._native = kernel().GraphExplorer(
             graph,
             space.labels,
-            tables,
+            MeteredTables(tables, self.meter),
             (len(tables.names), tables.faults.blocks_links, space.history),
             [_Predicate(space, each) for each in questions],
             space.ends_when_good,

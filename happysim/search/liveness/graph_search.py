@@ -87,7 +87,6 @@ class GraphSearch(TemporalTurns):
         # Random runs look for distant cycles. Those that they close have timers, as a rule.
         self._has_random_runs = how.runs is not None and not self.space.is_synchronous
         self._frontier = Frontier()
-        self._calls = 0
         self._level_end = 0
         self._is_checked = False
 
@@ -132,9 +131,10 @@ class GraphSearch(TemporalTurns):
         is_last = done.depth == self.bounds.max_depth
         room = 0 if is_last else min(self.bounds.max_worlds or _WORLDS_MAX, _WORLDS_MAX)
         per_tick = _PROGRAM_WORLDS_PER_TICK if tables.has_programs else _WORLDS_PER_TICK
-        misses = tables.misses
+        meter = self.explorer.meter
+        charged = tables.surcharges.total
         self.explorer.expand(min(self._level_end, graph.expanded + per_tick), room)
-        self._calls += tables.misses - misses
+        meter.surcharge += tables.surcharges.total - charged
         done.worlds = graph.worlds
         done.steps = graph.steps
         done.waiting = graph.worlds - graph.expanded
@@ -142,7 +142,7 @@ class GraphSearch(TemporalTurns):
         done.depth_limited = self.explorer.full and is_last
         if self.explorer.full and not is_last:
             done.stopped = "worlds"
-        self._frontier.record(graph.expanded, done.waiting, done.depth, self._calls)
+        self._frontier.record(graph.expanded, done.waiting, done.depth, meter.calls)
         self._note_single_steps()
 
     def _turn(self, sampler: Sampler, work: int) -> Turns:
@@ -241,7 +241,8 @@ class GraphSearch(TemporalTurns):
         tables = self.search.tables
         is_native = self.space.is_of_worlds and not tables.joint
         step = prices.BUDGET_GRAPH_STEP if is_native else prices.BUDGET_PLAIN_GRAPH_STEP
-        of_graph = int(step * self.graph.steps) + self._call_price * self._calls
+        meter = self.explorer.meter
+        of_graph = int(step * self.graph.steps) + self._call_price * meter.calls + meter.surcharge
         return of_graph + prices.budget_of_programs(tables) + super().budget_work
 
     def outlook(self) -> Outlook:

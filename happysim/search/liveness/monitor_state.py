@@ -12,6 +12,7 @@ from happysim.errors import FreezeError
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.search.run_checker import snapshot_of
 from happysim.spec.property import Property, PropertyError
+from happysim.worlds.tables.surcharges import size_of
 from happysim.worlds.world import World
 
 
@@ -24,6 +25,8 @@ class MonitorState:
     def after(self, world: World, names: Iterable[str]) -> MonitorState:
         """Return the state after the processes `names` have moved. Raises `PropertyError`."""
         monitor = self._copy()
+        surcharges = world.tables.surcharges
+        surcharges.total += surcharges.of_size(self._size)
         said = (self.prop.ask(monitor, world, name) for name in names)
         return MonitorState(
             self.prop, monitor, next((each for each in said if each is not None), None)
@@ -58,6 +61,10 @@ class MonitorState:
             return snapshot_of(self.monitor)
         except FreezeError as error:
             raise self._cannot_copy(error) from None
+
+    @cached_property
+    def _size(self) -> int:
+        return size_of(self._snapshot)
 
     def _copy(self) -> Any:
         try:

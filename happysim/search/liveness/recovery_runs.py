@@ -38,9 +38,9 @@ class RecoveryRuns:
         liveness = replace(Liveness.of(eventual_synchrony()), when=lambda world: True)
         goal = replace(recovery.goal, sort=Sort.EVENTUALLY, liveness=liveness)
         bounds = replace(search.bounds, history=search.history)
+        limit = ProbeLimit(bounds.budget)
         # A checkpoint replays the steps of the search's tables, so these runs have their own.
-        self._stuck = StuckSearch(search.scenario.with_new_tables(), goal, bounds, seed)
-        self._stuck.limit = ProbeLimit(bounds.budget)
+        self._stuck = StuckSearch(search.scenario.with_new_tables(), goal, bounds, seed, limit)
 
     @property
     def runs(self) -> int:

@@ -81,8 +81,8 @@ class Prober:
         limit: The limit on the probes of one run. By default there is none.
     """
 
-    def __init__(self, prop: Property, seed: int) -> None:
-        self.limit = ProbeLimit()
+    def __init__(self, prop: Property, seed: int, limit: ProbeLimit | None = None) -> None:
+        self.limit = limit or ProbeLimit()
         # Otherwise a message can wait for free, and the probe decides whether it is lost.
         self._has_patience = prop.liveness.has_patience
         self.probes, self.random = 0, Random(seed, "probes")
@@ -130,8 +130,15 @@ class StuckSearch(Prober):
     all `runs` reached nothing new. `suspicion` is as for `Stalls`.
     """
 
-    def __init__(self, scenario: Scenario, prop: Property, bounds: Bounds, seed: int) -> None:
-        super().__init__(prop, seed)
+    def __init__(
+        self,
+        scenario: Scenario,
+        prop: Property,
+        bounds: Bounds,
+        seed: int,
+        limit: ProbeLimit | None = None,
+    ) -> None:
+        super().__init__(prop, seed, limit)
         self.prop, self.seed = prop, seed
         self.bounds = replace(bounds, by=None, uses_up=True)
         self.scenario = scenario
@@ -208,7 +215,7 @@ class StuckSearch(Prober):
         steps, calls, entries = map(sub, self._counts(), before)
         self._charge(steps, calls, entries, surcharges.total - charged)
 
-    def _charge(self, steps: int, calls: int, entries: int, surcharge: int) -> None:
+    def _charge(self, steps: int, calls: int, entries: int, surcharge: int = 0) -> None:
         """Add a run with these numbers of `steps`, handler `calls` and new archive `entries`."""
         self.runs += 1
         self.quiet_runs = 0 if calls or entries else self.quiet_runs + 1
@@ -275,8 +282,7 @@ def _series(
     scenario: Scenario, prop: Property, limit: ProbeLimit, bounds: Bounds, seed: int
 ) -> Iterator[SideRun]:
     """Yield the runs of a job; see `StuckSearch.run_beside`."""
-    search = StuckSearch(scenario.with_new_tables(), prop, bounds, seed)
-    search.limit = limit
+    search = StuckSearch(scenario.with_new_tables(), prop, bounds, seed, limit)
     while True:
         work, worn = search.work, search.worn_work
         probes, undecided = search.probes, search.undecided

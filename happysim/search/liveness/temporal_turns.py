@@ -12,6 +12,7 @@ from typing import Any
 from happysim.content.plain_text import count_of
 from happysim.kernel.contract import Exploration
 from happysim.search.liveness.graph import ASKED, HOT
+from happysim.search.liveness.probe_limit import ProbeLimit
 from happysim.search.liveness.stuck_search import StuckSearch
 from happysim.search.liveness.temporal_search import TemporalSearch
 from happysim.search.runs import work as prices
@@ -44,10 +45,12 @@ class RandomLassos:
 
     def advance(self, work: int) -> Iterator[None]:
         """See `Sampler`. Steps beyond `work` are not charged to the next turn."""
+        surcharges = self.search.tables.surcharges
         while self.work < work:
+            charged = surcharges.total
             steps = self.search.random_run(self.policy, needs_proof=True)
             self.runs, self.work = self.runs + 1, min(work, self.work + steps + 1)
-            self.budget_work += prices.BUDGET_LASSO_STEP * (steps + 1)
+            self.budget_work += prices.BUDGET_LASSO_STEP * (steps + 1) + surcharges.total - charged
             yield
 
 
@@ -61,7 +64,8 @@ class DeadStateRuns:
         # From now on, local states are not numbered in the order of the graph.
         search.tables.states_in_order = [range(len(each)) for each in search.tables.states]
         bounds = replace(search.bounds, history=search.history)
-        self.stuck = StuckSearch(search.scenario, search.prop, bounds, policy.seed)
+        limit = ProbeLimit(bounds.budget)
+        self.stuck = StuckSearch(search.scenario, search.prop, bounds, policy.seed, limit)
         self.jobs = SideJobs(search, self.stuck.bounds, policy)
 
     @property

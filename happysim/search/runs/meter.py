@@ -10,17 +10,20 @@ from typing import Any
 from happysim.worlds.tables.kernel_view import KernelView
 from happysim.worlds.tables.rows import Effect, Move
 from happysim.worlds.tables.tables import Tables
+from happysim.worlds.world import World
 
 
 class Meter:
     """The handler `calls` of a search, and the `field_calls` of a search by fields.
 
     For each of the `slots` processes, `states` has the local states in order of expansion.
-    `repeated_states` and `repeated_steps` count those of passes that were abandoned.
+    `repeated_states` and `repeated_steps` count those of passes that were abandoned. `surcharge`
+    is what the tables' `Surcharges` have gained in its turns.
     """
 
     def __init__(self, slots: int = 0) -> None:
         self.calls = self.field_calls = 0
+        self.surcharge = 0
         self.states: list[list[int]] = [[] for _ in range(slots)]
         self.repeated_states = self.repeated_steps = 0
 
@@ -45,6 +48,11 @@ class MeteredTables:
         self.symmetry = tables.symmetry
         # By slot and local state: the messages whose delivery is counted.
         self._counted: dict[tuple[int, int], set[int]] = {}
+
+    def count_steps_of(self, world: World) -> None:
+        """Count the calls for the enabled steps of `world`, for a search that needs no `Model`."""
+        for slot, cell in enumerate(world.cells):
+            self.moves(slot, cell)
 
     def moves(self, slot: int, cell: int) -> tuple[tuple[Move, ...], tuple[Move, ...]]:
         """See `Model`."""

@@ -62,6 +62,7 @@ class MixedRuns:
         self._runs = dict.fromkeys([*_STRATEGIES, _SIMULATED], 0)
         self._spent = dict.fromkeys(_STRATEGIES, 0)
         self._stale_runs = self._simulated_steps = 0
+        self._surcharge = 0
         self._call_work = budget_of_call(search)
         self._swarms: dict[str, Any] = {}
         has_timers = any(each.kind.happysim_handlers.timers for each in search.tables.nodes)
@@ -81,7 +82,7 @@ class MixedRuns:
         """See `Sampler`."""
         walks = self._walks
         steps = walks.steps + self._simulated_steps
-        return BUDGET_RANDOM * steps + self._call_work * walks.calls
+        return BUDGET_RANDOM * steps + self._call_work * walks.calls + self._surcharge
 
     @property
     def summary(self) -> str:
@@ -116,12 +117,15 @@ class MixedRuns:
         """Make the next run, with the random strategy whose runs have cost the least so far."""
         strategy = min(self._spent, key=self._spent.__getitem__)
         number = self._runs[strategy]
+        charged = self._surcharge
         work = (
             self._simulated_run(number) if strategy == _SIMULATED else self._walk(strategy, number)
         )
         if work is None:
             del self._spent[strategy]
             return
+        # Otherwise costly runs would take the budget of the other searches.
+        work += (self._surcharge - charged) // BUDGET_RANDOM
         self._runs[strategy] += 1
         self._spent[strategy] += work
         self.work += work
@@ -136,6 +140,9 @@ class MixedRuns:
         steps, calls = walks.steps, walks.calls
         # In long runs of the other strategies, messages pile up and make each step slower.
         length = _length(number) if strategy == "delays" else min(_length(number), 4 * _STEPS)
+        surcharges = search.tables.surcharges
+        charged = surcharges.total
+        evaluations = surcharges.evaluations
         with search.setting_uses_up():
             walks.run(number, _STRATEGIES[strategy](self.seed, steps=length))
         for prop, (start, schedule) in self._schedules.items():
@@ -143,6 +150,8 @@ class MixedRuns:
                 finding = search.checker.findings[prop]
                 self._note(prop, search.verdict(prop, finding, schedule, start), strategy)
         steps, calls = walks.steps - steps + 1, walks.calls - calls
+        surcharges.add_checks(steps, evaluations)
+        self._surcharge += surcharges.total - charged
         self._stale_runs += not calls
         return steps + RANDOM_CALL * calls if calls else _STALE_STEP * steps
 
@@ -162,7 +171,10 @@ class MixedRuns:
             undecided = [
                 prop for prop in asked if prop not in self.found and prop.liveness.can_simulate
             ]
-            suspects, schedule = self._swarms[start].run(number, events, undecided)
+            swarm = self._swarms[start]
+            charged = swarm.surcharge
+            suspects, schedule = swarm.run(number, events, undecided)
+            self._surcharge += swarm.surcharge - charged
         except HappysimError as error:
             self.notes = (f"simulated runs were abandoned: {error}",)
             return None

@@ -24,6 +24,7 @@ from happysim.search.checked_search import Announcements, CheckedSearch, Progres
 from happysim.search.liveness.dispatch import explore_in_jobs, has_liveness
 from happysim.search.programs.live_walk import PATIENCE_SECONDS, LiveWalks, has_live_runs
 from happysim.search.runs.lazy_walk import LazyWalks
+from happysim.search.runs.meter import Meter, MeteredTables
 from happysim.search.runs.parallel_walks import ParallelWalks
 from happysim.search.runs.walk import Picker, PlainWalks, Schedules, Walks, choices_at, seed_words
 from happysim.spec.policy import LivenessSearch
@@ -141,7 +142,7 @@ class RandomRuns(TablePolicy):
         if native is None or self.native_picker is None or checker.tables.joint:
             return PlainWalks(search, note, self.seed)
         walks: Walks = native(
-            checker.tables,
+            MeteredTables(checker.tables, Meter(len(checker.tables.names))),
             [world.numbers for world in worlds],
             checker,
             note_places,

@@ -14,6 +14,7 @@ from happysim.kernel.contract import DONE, LOCAL, OUTSIDE
 from happysim.model.choice import Choice
 from happysim.model.network import Inbox
 from happysim.search.checked_search import CheckedSearch
+from happysim.search.runs.meter import Meter, MeteredTables
 from happysim.search.vacuity.observed_runs import ObservedRuns
 from happysim.spec.evidence import Seen
 from happysim.spec.property import Property
@@ -111,6 +112,8 @@ class PlainWalks:
         # The states of the last run, after its initial one.
         self.visited: list[World] = []
         self._observed = ObservedRuns.of(search)
+        # It adds the surcharges on handler calls, as for the native runs.
+        self._metered = MeteredTables(search.tables, Meter(len(search.tables.names)))
 
     @property
     def seen(self) -> Seen | None:
@@ -173,6 +176,7 @@ class PlainWalks:
             enabled = [
                 each for each in world.enabled() if number % 2 == 1 or not is_ignored(each[2])
             ]
+            self._metered.count_steps_of(world)
             moving = any(isinstance(move, Move) and not move.cost for _, _, move in enabled)
             if not moving and self.checker.judges_quiescence:
                 self.conclude(self.checker.quiescent(0, world.numbers))

@@ -9,6 +9,7 @@ from functools import partial
 from happysim.errors import ProtocolError, reads_clock
 from happysim.kernel.contract import Exploration
 from happysim.search.checked_search import CheckedSearch
+from happysim.search.liveness.probe_limit import ProbeLimit
 from happysim.search.liveness.stalls import shortest
 from happysim.search.runs.side_jobs import SideJobs, SideRun
 from happysim.search.timing.searches import Guided, Live, Search
@@ -18,9 +19,14 @@ from happysim.spec.property import Property, PropertyError
 from happysim.spec.scenario import Bounds, Scenario
 
 
-def timed_runs(search: CheckedSearch, seed: int) -> list[Search]:
-    """Return the kinds of run that check the properties of `search`."""
-    stuck: list[Search] = [Stuck(search, e, seed) for e in search.properties if e.is_of_liveness]
+def timed_runs(search: CheckedSearch, seed: int, limit: ProbeLimit | None = None) -> list[Search]:
+    """Return the kinds of run that check the properties of `search`.
+
+    The `limit` on their probes is by default that of its budget.
+    """
+    limit = limit or ProbeLimit(search.bounds.budget)
+    of_liveness = [prop for prop in search.properties if prop.is_of_liveness]
+    stuck: list[Search] = [Stuck(search, prop, seed, limit) for prop in of_liveness]
     live = Live(search, seed)
     return stuck or [live, Guided(search, seed, live)]
 
@@ -41,7 +47,9 @@ class SideRuns(Search):
         if (asked := [each for each in properties if each is not no_raise]) != self._asked:
             self._asked = asked
             self.jobs.close()
-        if (run := self.jobs.next_run(partial(_series, self.search.scenario, asked))) is None:
+        limit = ProbeLimit(self.search.bounds.budget).for_jobs()
+        series = partial(_series, self.search.scenario, asked, limit)
+        if (run := self.jobs.next_run(series)) is None:
             return
         runs, steps, depth = run.counts
         self.work, self.runs, steps = self.jobs.work, self.runs + runs, self.explored.steps + steps
@@ -51,11 +59,11 @@ class SideRuns(Search):
 
 
 def _series(
-    scenario: Scenario, properties: Sequence[Property], bounds: Bounds, seed: int
+    scenario: Scenario, properties: Sequence[Property], limit: ProbeLimit, bounds: Bounds, seed: int
 ) -> Iterator[SideRun]:
     """Yield runs as `TimedCheck` makes them. A hit has its property's index."""
     search = CheckedSearch(scenario.with_new_tables(), properties, bounds)
-    kinds, asked = timed_runs(search, seed), search.properties
+    kinds, asked = timed_runs(search, seed, limit), search.properties
     while able := [each for each in kinds if each.can_check(properties or asked)]:
         kind = min(able, key=lambda each: each.work / each.share)
         work, runs, steps = kind.work, kind.runs, kind.explored.steps

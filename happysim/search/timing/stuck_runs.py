@@ -10,7 +10,7 @@ from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice
 from happysim.model.message_class import message_class
 from happysim.search.checked_search import CheckedSearch
-from happysim.search.liveness.probe_limit import CutShort
+from happysim.search.liveness.probe_limit import CutShort, ProbeLimit
 from happysim.search.liveness.product_space import ProductSpace
 from happysim.search.liveness.stalls import shortest
 from happysim.search.liveness.stuck_search import Prober
@@ -39,11 +39,13 @@ class Stuck(Search):
 
     name, share = "a guided run", 6.0
 
-    def __init__(self, search: CheckedSearch, prop: Property, seed: int) -> None:
+    def __init__(
+        self, search: CheckedSearch, prop: Property, seed: int, limit: ProbeLimit | None = None
+    ) -> None:
         super().__init__(search)
         self._prop = prop
         self._series = GuidedRuns(search, seed)
-        self.prober = Prober(prop, seed)
+        self.prober = Prober(prop, seed, limit)
         self._stalls: dict[Steps, TimedStalls] = {}
         self._visits, self._slowest = Counter[Hashable](), 0
         self._probed = 0

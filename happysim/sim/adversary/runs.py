@@ -30,6 +30,7 @@ from happysim.sandbox.rejecting_sandbox import RejectingSandbox
 from happysim.sim.adversary.adversary import Adversary
 from happysim.sim.adversary.timed_run import Bounds
 from happysim.sim.error_counterexample import broken_by, noted_errors
+from happysim.sim.run_surcharge import RunSurcharge
 from happysim.sim.runtime.event_queue import NS
 from happysim.sim.runtime.node import LiveNode
 from happysim.sim.runtime.world import LiveWorld
@@ -262,6 +263,7 @@ class _Run:
         self._series, self._properties, self._random = series, properties, Twister(plan[0].seed)
         self.adversary = adversary = Adversary(series.bounds, self._random.random, plan[0].scales)
         self.steps, self.reads_clock = 0, False
+        self._surcharge = RunSurcharge(adversary.tables, adversary.nodes)
         self.silences: set[int] = set()
         self.landmarks: dict[tuple[object, ...], tuple[int, int]] = {}
         self._turns = [*reversed(plan[1:])]
@@ -294,7 +296,8 @@ class _Run:
         adopted = sum(e.calls for e in adversary.nodes if getattr(e.kind, "happysim_adopts", False))
         events = adversary.cluster.history.version
         steps = (50 if adversary.clock_steps else 35) * self.steps
-        return 250 * len(adversary.processes) + steps + 130 * adopted + 300 * events
+        ordinary = 250 * len(adversary.processes) + steps + 130 * adopted + 300 * events
+        return ordinary + self._surcharge.total
 
     def finish(self, steps_max: int) -> dict[Property, tuple[Choice, ...]]:
         """Make the run, with about `steps_max` steps after its last turn, and return its hits."""
@@ -327,6 +330,10 @@ class _Run:
                 break
             if now > self._until and self.steps >= _STEPS_MIN and not turns:
                 break
+            if self._surcharge.is_due(self.steps):
+                self._surcharge.measure(self.steps, checker.evaluation_counts)
+                if self._surcharge.is_too_high:
+                    break
             queue.now = now
             adversary.sent.clear()
             call(first, second, third)
@@ -334,6 +341,7 @@ class _Run:
                 self._follow(*self._last)
             if queue.on_wait is not None:
                 self._wait()
+        self._surcharge.measure(self.steps, checker.evaluation_counts)
         if not any(live.raised for live in adversary.processes.values()):
             checker.check_final()
             # The end of a history may be outside `within`, but the step that spoils it comes first.

@@ -76,7 +76,13 @@ class Divergence:
     def finder(self, tables: Tables) -> Callable[[World], bool]:
         """Return `is_permanent` for a search of `tables`, which skips states if that is costly."""
         futures = self._new_futures(tables, is_live=False)
-        return partial(self._is_permanent, futures=futures, may_skip=True)
+
+        def is_permanent(world: World) -> bool:
+            result = self._is_permanent(world, futures, may_skip=True)
+            futures.pass_on_surcharges()
+            return result
+
+        return is_permanent
 
     def never_settled(self, name: str) -> Note:
         """Return the warning that the property `name` was not checked in any state."""

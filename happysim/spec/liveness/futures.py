@@ -65,6 +65,11 @@ class Futures:
         self._debts = Counter[Hashable]()
         self._dead: DeadStates | None = None
 
+    def pass_on_surcharges(self) -> None:
+        """Move the surcharges of its own tables to `source`, where a search pays for them."""
+        self.source.surcharges.total += self._tables.surcharges.total
+        self._tables.surcharges.total = 0
+
     def values_if_steady(self, states: Iterable[Any]) -> set[Frozen] | None:
         """Return the values of the replicas that are up, or None if one changes within two steps.
 
@@ -175,7 +180,8 @@ class Futures:
             if self.is_live and self.source.network.has_connections:
                 # A simulation may break connections without a budget, so they must be tracked.
                 faults = replace(faults, resets=1)
-            tables = self._tables = with_faults(self.source, faults)
+            tables = with_faults(self.source, faults)
+            self._tables: Tables = tables
             tables.pasts = None
             nodes = {each.name for each in tables.nodes}
 

@@ -21,12 +21,15 @@ from happysim.spec.property import Property, PropertyError
 from happysim.spec.property_marks import PARTS
 from happysim.worlds.step_lookup import find
 from happysim.worlds.tables.rows import FAIL, Move
+from happysim.worlds.tables.surcharges import SMALL_CALL
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 _Numbers = tuple[int, ...]
 # The states to search before a timed run is tried. They suffice next to a state that is known.
 _NEARBY = 8
+# The surcharge on a check for each step that its search or its timed runs take.
+_STEP = 8
 
 
 @dataclass
@@ -34,13 +37,13 @@ class _Results:
     """What is known about the states of one `Tables`.
 
     `known` has the result for each state that was checked, or that lies on a run to the goal.
-    `undecided` counts those that passed only because the search gave up, and `suspicion`
+    `undecided` has those that passed only because the search gave up, and `suspicion`
     is about the first of them that may be dead.
     """
 
     known: dict[_Numbers, bool | str] = field(default_factory=dict)
     stalls: dict[_Numbers, Stall] = field(default_factory=dict)
-    undecided: int = 0
+    undecided: set[_Numbers] = field(default_factory=set)
     suspicion: Suspicion | None = None
 
 
@@ -72,13 +75,21 @@ class RecoverySearch:
         results = self._results.get(tables) or self._results.setdefault(tables, _Results())
         if numbers not in results.known:
             unwatched = World(tables, world.cells, world.ledger, world.history_number)
+            taken = tables.taken
             with tables.using_up(True):
                 results.known[numbers] = self._search(unwatched, results)
+            tables.surcharges.total += _STEP * (tables.taken - taken)
         return results.known[numbers]
+
+    def clear_cache(self) -> None:
+        """Decide each state again, so that what a search pays does not depend on earlier ones."""
+        self._timed = None
+        for results in self._results.values():
+            results.known.clear()
 
     def undecided(self, tables: Tables) -> int:
         """Return the number of states of `tables` for which the search has given up."""
-        return self._results[tables].undecided if tables in self._results else 0
+        return len(self._results[tables].undecided) if tables in self._results else 0
 
     def suspicion(self, tables: Tables) -> Suspicion | None:
         """Return why one of those states may be dead, if timed runs from it did not recover."""
@@ -113,6 +124,7 @@ class RecoverySearch:
             memoized = MemoizedProperty(goal.name, partial(goal.ask, goal.function))
             self._timed = DeadStates(first.tables, "once", lambda _: Duty(), True), memoized
         dead, memoized = self._timed
+        dead.steps.spend = partial(_charge, first.tables)
         starts = [Start(each, partial(_Observer, memoized, each)) for each, _ in ends]
         runs = (dead.run(each, Trial(spares_writes=True), 1) for each in starts)
         if any(each.ending is Ending.RECOVERED for each in runs):
@@ -124,7 +136,7 @@ class RecoverySearch:
             dead.suspicion = None
             stalls = [dead.stall(each, Trial()) for each in starts]
             if not stalls or not all(stalls):
-                results.undecided += 1
+                results.undecided.add(first.numbers)
                 results.suspicion = results.suspicion or dead.suspicion
                 return True
             stall = next(filter(None, stalls))
@@ -143,6 +155,11 @@ def recoveries_in(prop: Property) -> list[RecoverySearch]:
     parts = PARTS.of(prop.function) or (prop,)
     found = (RECOVERY.of(each.function) for each in parts)
     return [each for each in found if each is not None]
+
+
+def _charge(tables: Tables, steps: int, calls: int, surcharge: int) -> None:
+    """Charge a part of a timed run, whose own `surcharge` is counted already."""
+    tables.surcharges.total += _STEP * steps + SMALL_CALL * calls
 
 
 def _is_unmet(goal: Property, world: World) -> bool:

@@ -32,22 +32,34 @@ _VALUES_PER_WORK = 3
 _ADOPTED = 3
 # The same for a value of a traitor, which looks through all that it knows for what it can forge.
 _OF_TRAITOR = 8
+# The size of a longer collection is estimated from about a quarter as many of its items.
+_COUNTED_ITEMS_MAX = 24
 _CONTAINERS = frozenset({tuple, frozenset, Snapshot})
 
 
 def size_of(frozen: object) -> int:
-    """Return the number of values in `frozen`, including its containers."""
+    """Return the number of values in `frozen`, including its containers, or an estimate."""
     size = 0
     containers: list[Any] = [(frozen,)]
     for container in containers:
         if type(container) is Snapshot:
             size += _ADOPTED * size_of(container.tree) - 1
             continue
+        if len(container) > _COUNTED_ITEMS_MAX and _is_collection(container):
+            # An odd stride takes both keys and values if they alternate.
+            sample = container[1 :: 4 * len(container) // _COUNTED_ITEMS_MAX | 1]
+            size += 1 + (size_of(sample) - 1) * (len(container) - 1) // len(sample)
+            continue
         size += len(container)
         for value in container:
             if type(value) in _CONTAINERS:
                 containers.append(value)
     return size
+
+
+def _is_collection(container: Any) -> bool:
+    """Return whether `container` is a frozen list, set or dict, whose items tend to be alike."""
+    return type(container) is tuple and container[0] in (tuple, list, dict, set, frozenset)
 
 
 class Surcharges:
@@ -87,7 +99,11 @@ class Surcharges:
             size *= _OF_TRAITOR
         if size <= self._ordinary_size or slot in self._tables.costly_slots:
             return 0
-        return (size - self._ordinary_size) // _VALUES_PER_WORK
+        return self.of_size(size)
+
+    def of_size(self, size: int) -> int:
+        """Return the surcharge on a call or a check that goes through `size` values."""
+        return max(0, size - self._ordinary_size) // _VALUES_PER_WORK
 
     def add_call(
         self, slot: int, state: int, cause: object, effects: Iterable[Effect] = ()
@@ -108,7 +124,7 @@ class Surcharges:
             cell = worlds[which].cells[slot]
             value = fields[slot][cell][index]
             if type(value) in _CONTAINERS and self.of_call(slot, self._tables.state(slot, cell)):
-                self.total += max(0, size_of(value) - self._ordinary_size) // _VALUES_PER_WORK
+                self.total += self.of_size(size_of(value))
 
     def add_checks(self, checks: int, evaluations_before: int) -> None:
         """Charge the evaluations since `evaluations_before` that so many `checks` do not cover."""

@@ -8,6 +8,7 @@ import pytest
 
 from happysim import eventually
 from happysim.search.liveness import stuck_search
+from happysim.search.liveness.probe_limit import ProbeLimit
 from happysim.search.liveness.stuck_search import StuckSearch, stuck_work
 from happysim.search.runs.side_jobs import SideRun
 from happysim.search.runs.work import STUCK_CALL, STUCK_STATE, STUCK_STEP
@@ -61,7 +62,8 @@ def test_the_runs_of_jobs_are_counted_until_the_time_is_up():
 def test_a_job_reports_the_counts_of_each_run_across_episodes(monkeypatch):
     monkeypatch.setattr(stuck_search, "_CALLS_MAX", -1)
     monkeypatch.setattr(stuck_search.gc, "collect", lambda: 0)
-    series, search = stuck_search._series(ENDS.scenario, ENDS, Bounds(), 1), new_search()
+    series = stuck_search._series(ENDS.scenario, ENDS, ProbeLimit(), Bounds(), 1)
+    search = new_search()
     runs = [next(series) for _ in range(3)]
     assert [search.run() for _ in runs] == [[], [], []]
     assert search._episodes == 4

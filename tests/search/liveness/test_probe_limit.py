@@ -1,0 +1,76 @@
+"""A liveness check of a growing state ends near its budget, and accuses nothing that it cut."""
+
+from __future__ import annotations
+
+import pytest
+
+from happysim import eventual_synchrony, explore, leads_to, portfolio
+from happysim.search.liveness import probe_limit
+from happysim.search.liveness.probe_limit import CutShort, ProbeLimit
+from happysim.search.liveness.stuck_search import StuckSearch
+from happysim.spec.budget import SECOND, Budget
+from happysim.spec.scenario import Bounds
+from tests.models.growing_journal import journal
+
+
+@pytest.fixture(autouse=True)
+def small_probes(monkeypatch):
+    monkeypatch.setattr(probe_limit, "_WORK_MIN", SECOND // 50)
+
+
+def is_backed_up(**options):
+    def scenario():
+        return journal(**options)
+
+    @leads_to(scenario, when=lambda world: bool(world["journal"].lines), fair=eventual_synchrony())
+    def first_line_is_backed_up(world):
+        return bool(world["archive"].lines)
+
+    return first_line_is_backed_up
+
+
+def first_probes(prop):
+    search = StuckSearch(prop.scenario, prop, Bounds(), 1, ProbeLimit(work_max=SECOND // 4))
+    while not search.probes:
+        assert search.run() == []
+    return search
+
+
+def test_a_probe_gets_to_a_slow_timer_without_thousands_of_writes():
+    search = first_probes(is_backed_up(batch=20))
+    assert search.undecided == 0
+
+
+def test_a_probe_that_is_cut_short_is_undecided_and_raises_no_suspicion():
+    search = first_probes(is_backed_up(batch=20, has_users=False))
+    assert search.limit.is_reached
+    assert search.undecided == 1
+    assert search.suspicion is None
+
+
+@pytest.mark.parametrize("is_timed", [False, True])
+def test_a_check_ends_near_its_budget_if_each_probe_would_outlast_it(is_timed):
+    prop = is_backed_up(batch=5, has_users=False, is_timed=is_timed)
+    budget = Budget(0.3, must_yield=True)
+    by = portfolio(workers=1)
+    report = explore(prop.scenario, prop, by=by, budget=budget, beyond_bound=False)
+    assert report[prop].unknown
+    assert budget.limit <= budget.work < 2 * budget.limit
+
+
+def test_the_cap_on_time_cuts_a_probe_of_slow_handlers():
+    budget = Budget()
+    limit = ProbeLimit(budget)
+    limit.spend(steps=1, calls=1, surcharge=0)
+    budget.cap_seconds = 1e-9
+    with pytest.raises(CutShort):
+        limit.spend(steps=1, calls=1, surcharge=0)
+
+
+def test_the_limit_of_a_job_does_not_depend_on_when_it_runs():
+    budget = Budget(10)
+    limit = ProbeLimit(budget).for_jobs()
+    budget.work = budget.limit - 1
+    limit.spend(steps=0, calls=0, surcharge=4 * SECOND)
+    with pytest.raises(CutShort):
+        limit.spend(steps=0, calls=0, surcharge=4 * SECOND)
