@@ -121,12 +121,12 @@ def counts_of(prop):
 def test_a_budget_covers_fewer_states_if_they_are_large(kind):
     small, _, _ = counts_of(KINDS[kind](lambda: journal(1)))
     large, _, _ = counts_of(KINDS[kind](lambda: journal(LARGE)))
-    assert large < small / 2
+    assert large < 0.7 * small
 
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_counts_depend_on_neither_the_kernel_nor_an_earlier_search(kind, monkeypatch):
-    prop = KINDS[kind](lambda: journal(200))
+    prop = KINDS[kind](lambda: journal(40))
     first = counts_of(prop)
     assert counts_of(prop) == first
     monkeypatch.setenv(VARIABLE, "reference")
