@@ -6,6 +6,8 @@ The tables are cyclic, and have survived many collections. Python would seldom f
 from __future__ import annotations
 
 from happysim.kernel.memory import release_garbage, used_mib
+from happysim.spec.liveness.recovery_search import recoveries_in
+from happysim.spec.property_marks import PARTS
 from happysim.spec.report import Report
 
 # A full collection may take longer than a small search, so it waits for this growth, in MiB.
@@ -13,11 +15,16 @@ _GROWTH_MIB = 32
 
 
 def discard_tables(report: Report) -> None:
-    """Discard the cached states and steps that `report` keeps alive."""
+    """Discard the cached states and steps that `report` and its properties keep alive."""
     report.scenario.renew()
     for prop, verdict in report.verdicts.items():
         prop.scenario.renew()
         verdict.of.scenario.renew()
+        for part in PARTS.of(prop.function) or (prop,):
+            if part.divergence is not None:
+                part.divergence.renew()
+        for recovery in recoveries_in(prop):
+            recovery.renew()
 
 
 class _Collector:

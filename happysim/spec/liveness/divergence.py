@@ -53,6 +53,12 @@ class Divergence:
             self._of_any_values = Divergence(None, self.value, self.updates)
         return self._of_any_values
 
+    def renew(self) -> None:
+        """Discard the cached results, which keep the tables of a search alive."""
+        self._futures = None
+        if self._of_any_values is not None:
+            self._of_any_values.renew()
+
     def covers(self, tables: Tables) -> bool:
         """Return whether `tables` have replicas that can keep busy, with repeatable steps.
 

@@ -59,6 +59,10 @@ class RecoverySearch:
     def __reduce__(self) -> tuple[object, ...]:
         return RecoverySearch, (self.goal, self.worlds_max)
 
+    def renew(self) -> None:
+        """Discard the cached steps, which keep the tables of a search alive."""
+        self._timed = None
+
     def judge(self, world: World) -> bool | str:
         """Return a message if no fault-free run from `world` reaches the goal, and else True.
 

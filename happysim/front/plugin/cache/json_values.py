@@ -12,6 +12,7 @@ from dataclasses import fields, is_dataclass
 from typing import Any
 
 from happysim._lazy import imported
+from happysim.errors import HappysimError
 from happysim.model.note import Note, RunBeyondBound, SampledBeyondBound
 
 _COLLECTIONS = list, set, frozenset, RunBeyondBound
@@ -39,9 +40,13 @@ class JsonValues:
         """Return the value that `encode` has turned into `data`. Raises `NotConvertible`."""
         if isinstance(data, list):
             return tuple(self.decode(part) for part in data)
-        if isinstance(data, dict):
-            return self.join(data["kind"], self.decode(data["parts"]))
-        return data
+        if not isinstance(data, dict):
+            return data
+        parts = self.decode(data["parts"])
+        try:
+            return self.join(data["kind"], parts)
+        except (TypeError, ValueError, HappysimError) as error:
+            raise NotConvertible(f"{data['kind']} rejects its stored parts") from error
 
     def split(self, value: Any) -> tuple[str, tuple[Any, ...]]:
         """Return the name of the kind of `value`, and its parts."""
@@ -56,8 +61,7 @@ class JsonValues:
         if isinstance(value, enum.Enum):
             return name, (value.value,)
         if is_dataclass(value):
-            names = [field.name for field in fields(value) if field.init]
-            return name, tuple((field, getattr(value, field)) for field in names)
+            return name, tuple((field.name, getattr(value, field.name)) for field in fields(value))
         if kind is Note:
             return name, (value.kind, value.text, value.brief, value.subject, value.detail)
         if kind is SampledBeyondBound:
@@ -73,9 +77,14 @@ class JsonValues:
             if name == name_of_class(mapping):
                 return mapping(dict(parts))
         kind = _own_record(name)
-        if is_dataclass(kind):
-            return kind(**dict(parts))
-        return kind(*parts)
+        if not is_dataclass(kind):
+            return kind(*parts)
+        record = object.__new__(kind)  # Its constructor may take other arguments than its fields.
+        for field, value in parts:
+            object.__setattr__(record, field, value)
+        if hasattr(record, "__post_init__"):
+            record.__post_init__()
+        return record
 
 
 def name_of_class(kind: type) -> str:

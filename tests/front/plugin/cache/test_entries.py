@@ -7,6 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from happysim.faults import Partition
 from happysim.front.plugin.cache.entries import UNREADABLE, Entries
 from happysim.front.plugin.cache.json_values import JsonValues, NotConvertible
 from happysim.search.search_key import SearchKey
@@ -42,6 +43,11 @@ def test_a_full_cache_drops_the_entries_that_were_used_longest_ago(entries, tmp_
     entries.store("d", key(), "d")
     entries.prune()
     assert [entries.look_up(name, key).result for name in "abcd"] == ["a", None, None, "d"]
+
+
+def test_a_record_with_its_own_constructor_is_restored():
+    fault = Partition(["a"], ["b"])
+    assert JsonValues().decode(JsonValues().encode(fault)) == fault
 
 
 def test_only_the_records_of_happysim_are_converted():
