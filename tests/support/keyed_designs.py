@@ -280,6 +280,22 @@ class Voter:
 Server = connect(lambda name, peers: Voter(), receive="receive", outbox="outbox",
                  timeouts=["on_timeout"])
 def pair(): return World.of(Server("a"), Server("b"))
+--- lambda in a connected object
+import asyncio, heapq, queue, uuid
+from happysim.sans_io import connect
+class Voter:
+    def __init__(self, send):
+        self.send = send
+        self.votes = collections.defaultdict(lambda: self.size + SIZE)
+        self.size = 0
+        self.inbox = queue.Queue()
+        self.stopped = threading.Event()
+        self.errors = (asyncio.TimeoutError, OSError)
+    def receive(self, sender, sent): heapq.heappush([], json.dumps(uuid.uuid4().hex))
+    def on_timeout(self): self.size = self.votes["a"]
+SIZE = $N
+Server = connect(lambda name, peers, send: Voter(send), receive="receive", timeouts=["on_timeout"])
+def pair(): return World.of(Server("a"), Server("b"))
 --- suite of a connected object
 from happysim.sans_io import connect
 class Voter:

@@ -13,8 +13,10 @@ import warnings
 import weakref
 from collections.abc import Callable, Iterator
 from functools import cached_property
+from types import CellType, FunctionType
 from typing import Any
 
+from happysim.content.snapshots import tree
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.model.site import Site
 from happysim.sandbox.cpython import ATOMS, attributes_of, base_in_c, behind_proxy, local_values
@@ -164,7 +166,18 @@ def scenario_settings(scenario: Scenario) -> Any:
 def _snapshot(snapshot: Snapshot) -> Any:
     if snapshot.is_opaque:
         raise CannotKey(f"holds a {snapshot.uncopied}, whose state cannot be read")
-    return snapshot.tree, snapshot.history, snapshot.shared
+    return _with_functions(snapshot.tree), snapshot.history, snapshot.shared
+
+
+def _with_functions(node: Any) -> Any:
+    """Join the code and the globals of each function in a tree, so only named globals count."""
+    if type(node) is not tuple:
+        return node
+    if node and type(node[0]) is str and node[0] == tree.FUNCTION:
+        tag, code, home, *held = node
+        cells = tuple(CellType() for _ in code.value.co_freevars)
+        node = (tag, FunctionType(code.value, home.value, closure=cells), *held)
+    return tuple(map(_with_functions, node))
 
 
 # -- Python and libraries ------------------------------------------------------------------------
