@@ -5,6 +5,9 @@ The ratio is its CPU time to the nominal time, which is twice `--budget` for tim
 clusters. The exit code is 1 unless nine of ten ratios lie between 0.5 and 2. A model that is proved
 before its budget ends has no ratio.
 
+With `--held-out`, the models are 15 that no price is fitted to. The exit code is 1 if the highest
+ratio is more than twice their median, which does not depend on the speed of the machine.
+
 With `--equal`, each model is searched with one worker, with two, and on the reference kernel. The
 exit code is 1 if the work, states, steps or runs differ. That kernel is up to twenty times slower,
 so the cap on CPU time is lifted; give it a smaller `--budget`.
@@ -16,6 +19,7 @@ import argparse
 import json
 import math
 import os
+import statistics
 import subprocess
 import sys
 import time
@@ -23,20 +27,23 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
-from benchmarks.correct_models import STYLES
+from benchmarks.correct_models import HELD_OUT, STYLES
 from happysim import Property, explore, portfolio
 from happysim.spec import budget as budgets
 
 MODELS = {f"{style}/{name}": prop for style, some in STYLES.items() for name, prop in some.items()}
+UNFITTED = {f"{style}/{name}": some[name] for style, some in HELD_OUT.items() for name in some}
 RATIO_MIN, RATIO_MAX, SHARE_MIN = 0.5, 2.0, 0.9
 
 
-def measure(prop: Property, seconds: float, workers: int) -> dict:
-    """Search `prop` for one budget of `seconds`, and return its time and counts."""
+def measure(model: Property | list[Property], seconds: float, workers: int) -> dict:
+    """Search `model` for one budget of `seconds`, and return its time and counts."""
+    properties = model if isinstance(model, list) else [model]
+    prop = properties[0]
     budgets.CAP_FACTOR = math.inf
     budget = budgets.Budget(seconds, must_yield=True)  # So that it never goes on.
     began = time.process_time()
-    report = explore(prop.scenario, prop, by=portfolio(workers=workers), budget=budget)
+    report = explore(prop.scenario, *properties, by=portfolio(workers=workers), budget=budget)
     if report.stopped != "budget" and not report[prop].holds:
         raise SystemExit(f"{prop.name} has not used its budget: {report[prop]}")
     return {
@@ -54,20 +61,35 @@ def in_process(name: str, seconds: float, workers: int = 1, kernel: str = "nativ
     return json.loads(subprocess.check_output(command, env=environment))
 
 
-def times(names: list[str], seconds: float) -> bool:
-    """Print the time of each model, and return whether enough are near their nominal time."""
-    near = sampled = 0
+def times(names: list[str], seconds: float) -> list[float]:
+    """Print the time of each model, and return the ratios to their nominal time."""
+    ratios = []
     for name in names:
         found = in_process(name, seconds)
         if found["is_proved"]:
             print(f"{name:34}{found['seconds']:6.1f} CPU s, proved within its budget", flush=True)
             continue
-        sampled += 1
         ratio = found["seconds"] / found["nominal"]
-        near += RATIO_MIN <= ratio <= RATIO_MAX
+        ratios.append(ratio)
         print(f"{name:34}{found['seconds']:6.1f} CPU s, {ratio:.2f} of nominal", flush=True)
-    print(f"{near} of {sampled} took between half and twice their nominal time")
-    return near >= SHARE_MIN * sampled
+    return ratios
+
+
+def are_near_nominal(ratios: list[float]) -> bool:
+    """Print how many `ratios` are near 1, and return whether that is enough."""
+    near = sum(RATIO_MIN <= ratio <= RATIO_MAX for ratio in ratios)
+    print(f"{near} of {len(ratios)} took between half and twice their nominal time")
+    return near >= SHARE_MIN * len(ratios)
+
+
+def are_alike(ratios: list[float]) -> bool:
+    """Print how far the highest of `ratios` is above their median. Return whether it is near."""
+    if not ratios:
+        return True
+    median = statistics.median(ratios)
+    factor = max(ratios) / median
+    print(f"the slowest of {len(ratios)} took {factor:.2f} times the median, {median:.2f}")
+    return factor <= RATIO_MAX
 
 
 def equal_counts(names: list[str], seconds: float) -> bool:
@@ -88,15 +110,21 @@ def main() -> int:
     parser.add_argument("names", nargs="*", help="parts of the names of the models to measure")
     parser.add_argument("--budget", type=float, default=budgets.SECONDS)
     parser.add_argument("--equal", action="store_true", help="compare the counts, not the time")
+    parser.add_argument("--held-out", action="store_true", help="use models that were not fitted")
     parser.add_argument("--one", type=int, help=argparse.SUPPRESS)
     options = parser.parse_args()
     if options.one:
-        print(json.dumps(measure(MODELS[options.names[0]], options.budget, options.one)))
+        model = (MODELS | UNFITTED)[options.names[0]]
+        print(json.dumps(measure(model, options.budget, options.one)))
         return 0
-    names = [name for name in MODELS if any(part in name for part in options.names or [""])]
+    models = UNFITTED if options.held_out else MODELS
+    names = [name for name in models if any(part in name for part in options.names or [""])]
     if not names:
-        parser.error(f"no such model; choose from {', '.join(MODELS)}")
-    return int(not (equal_counts if options.equal else times)(names, options.budget))
+        parser.error(f"no such model; choose from {', '.join(models)}")
+    if options.equal:
+        return int(not equal_counts(names, options.budget))
+    is_good = are_alike if options.held_out else are_near_nominal
+    return int(not is_good(times(names, options.budget)))
 
 
 if __name__ == "__main__":

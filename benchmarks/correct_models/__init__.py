@@ -4,7 +4,7 @@
 """
 
 from benchmarks import deep_bugs, public_bugs, stuck_bugs, timed_bugs
-from benchmarks.correct_models import heartbeats, programs, window
+from benchmarks.correct_models import feeds, heartbeats, programs, window
 from happysim import Property
 
 
@@ -32,4 +32,22 @@ STYLES: dict[str, dict[str, Property]] = {
     "program": {"tasks": programs.no_lost_task, "threads": programs.no_lost_update},
     "cluster": {"election": programs.one_leader, "pings": programs.pings_arrive},
     "timed cluster": {"election": programs.one_leader_when_timed},
+}
+
+# No price is fitted to these. A list has properties that share one search.
+HELD_OUT: dict[str, dict[str, Property | list[Property]]] = {
+    "nodes": {**_of_modules(deep_bugs.CORRECT, "zab mongo")},
+    "growing": {
+        **_of_modules(deep_bugs.CORRECT, "crdt"),
+        **_of_modules(public_bugs.CORRECT, "riak"),
+        "feeds": feeds.subscribers_have_a_prefix,
+    },
+    "traitor": {**_of_modules(public_bugs.CORRECT, "istanbul")},
+    "tcp": {**_of_modules(public_bugs.CORRECT, "bun_redis agent_portal")},
+    "80 properties": {"feeds": feeds.POSTS_ARE_IN_PLACE},
+    "liveness": {
+        **_of_modules(stuck_bugs.CORRECT, "vr quic kafka"),
+        "feeds": feeds.first_post_arrives,
+    },
+    "timed": {**_of_modules(timed_bugs.CORRECT, "raft_rs tikv")},
 }
