@@ -44,7 +44,7 @@ class Broker(Node):
 
 
 class Subscriber(Node):
-    posts: list[Post] = []
+    posts: tuple[Post, ...] = ()
 
     def on_start(self, host):
         host.set_timer("poll", seconds=20)
@@ -66,7 +66,7 @@ def feed():
 
 @always(feed)
 def subscribers_have_a_prefix(world):
-    posts = world["broker"].posts
+    posts = tuple(world["broker"].posts)
     return all(node.posts == posts[: len(node.posts)] for node in world.nodes(Subscriber))
 
 

@@ -25,7 +25,7 @@ from happysim.search.strategies.pct import pct  # noqa: F401
 from happysim.search.strategies.portfolio import Portfolio, portfolio  # noqa: F401
 from happysim.search.strategies.state_sets import StateSets, state_sets  # noqa: F401
 from happysim.search.strategies.uniform import uniform  # noqa: F401
-from happysim.spec.budget import SECONDS
+from happysim.spec.budget import SECONDS, default_seconds
 from happysim.spec.policy import POLICIES, Policy, capabilities
 from happysim.spec.property import Property
 from happysim.spec.report import Report
@@ -220,7 +220,16 @@ class PolicyOptions:
         """The `Search.budget` that these options give."""
         if self.by is not None or self.budget == inf:
             return None
-        return SECONDS if self.budget is None else self.budget
+        return default_seconds() if self.budget is None else self.budget
+
+    def smaller_budget_note(self, flag: str) -> str:
+        """Say that the default budget is smaller than usual, or return "". `flag` gives another."""
+        if self.budget is not None or default_seconds() == SECONDS:
+            return ""
+        return (
+            f"without the native kernel, the default budget is {default_seconds():g}; "
+            f"{flag} {SECONDS:g} searches as far as with it"
+        )
 
     def applied(self, own: Policy | None) -> Policy | None:
         """Return the policy `own` of a scenario with these options applied.

@@ -16,8 +16,8 @@ from happysim.model.link import Link
 from happysim.sim.faults.network import Clog, Partition, Reset
 from happysim.sim.faults.node import Crash, Pause
 from happysim.sim.nemesis import At, Randomly
-from happysim.sim.run_surcharge import RunSurcharge
 from happysim.sim.runtime.event_queue import NS
+from happysim.sim.runtime.run_surcharge import RunSurcharge
 from happysim.sim.simulation import Simulation
 from happysim.sim.swarm import Menu, Swarm
 from happysim.spec.property import Property, Sort

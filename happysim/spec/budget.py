@@ -13,12 +13,16 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
+from happysim.kernel import reference
+from happysim.kernel.switch import kernel
 from happysim.spec.property import Property, Sort
 from happysim.spec.verdict import Verdict
 from happysim.spec.witness import is_companion, is_required
 
 # The default budget, in nominal CPU seconds, and the work of one such second.
 SECONDS, SECOND = 20.0, 1_000_000
+# The reference kernel takes about this many times as long for the same work.
+_REFERENCE_SLOWDOWN = 5
 # Timed models and clusters of programs get this many times as much, because their steps are slow.
 SLOW_MODELS = 2
 # The most budgets of a search that lacks required evidence.
@@ -30,6 +34,15 @@ CAP_FACTOR, _CAP_SECONDS_MIN = 3, 30.0
 _WALL_CLOCK_SHARE = 0.5
 # The work between two readings of the clocks, which are slow while they are intercepted.
 _WORK_PER_READING = SECOND // 500
+
+
+def default_seconds() -> float:
+    """Return the default budget, which takes about the same time on either kernel."""
+    return SECONDS / _slowdown()
+
+
+def _slowdown() -> int:
+    return _REFERENCE_SLOWDOWN if kernel() is reference else 1
 
 
 class Outlook(enum.Enum):
@@ -135,7 +148,7 @@ class Budget:
     def begin(self, factor: int = 1) -> None:
         """Start to count the work of an engine that gets `factor` times the budget."""
         self.limit = max(1, round(factor * self.seconds * SECOND))
-        self.cap_seconds = max(_CAP_SECONDS_MIN, CAP_FACTOR * factor * self.seconds)
+        self.cap_seconds = max(_CAP_SECONDS_MIN, CAP_FACTOR * factor * self.seconds * _slowdown())
         self._began = time.process_time(), time.perf_counter()
         self._time_used, self._next_reading, self._next_outlook = 0.0, 0, 1
         self.work, self.outlook, self._is_stopped = 0, Outlook.UNCLEAR, False

@@ -25,6 +25,7 @@ from happysim.front.reporting.totals import Outcome
 from happysim.kernel.switch import kernel, slower_kernel
 from happysim.model.note import LostJob
 from happysim.search.vacuity.required import with_inconclusive
+from happysim.spec.budget import budget_sample_of
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.suite import invariant_of
@@ -114,6 +115,11 @@ class CheckSummary:
             document.notes += never.splitlines()
         if self.results.is_slow and slower_kernel():
             log(f"\nhappysim: {slower_kernel()}")
+        verdicts = (verdict for report in reports for verdict in report.verdicts.values())
+        note = self.results.chosen.smaller_budget_note("--budget")
+        if note and any(map(budget_sample_of, verdicts)):
+            log(f"\nhappysim: {note}")
+            document.notes.append(note)
         others = {first: rest for first, *rest in self.results.alike.values() if rest}
         for text in (
             e

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from happysim.front.plugin.session_progress import SessionProgress
+from happysim.front.plugin.settings import search_settings
 from happysim.front.plugin.terminal_output import TerminalOutput
 from happysim.front.reporting.evidence_text import exception_lines, merged
 from happysim.front.reporting.reporter import Reporter, not_checked, warned
@@ -78,6 +79,10 @@ def summarize(terminal: Any, reports: Sequence[Any]) -> None:
         terminal.section("verdicts" if reporter.is_verbose else "happysim warnings")
         for line in lines:
             terminal.line(line)
+    if any(row.short_reason for row in rows):  # The budget has ended a search.
+        chosen, _ = search_settings(terminal.config)
+        if note := chosen.smaller_budget_note("--happysim-budget"):
+            terminal.line(f"happysim: {note}")
     last = screen.wrapped(f"happysim: {totals(outcomes, *more)}")
     unfinished = unfinished_lines(rows, screen, "--happysim-budget")
     proved = () if reporter.is_verbose else proved_lines(rows, screen)

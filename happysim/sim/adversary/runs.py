@@ -30,9 +30,9 @@ from happysim.sandbox.rejecting_sandbox import RejectingSandbox
 from happysim.sim.adversary.adversary import Adversary
 from happysim.sim.adversary.timed_run import Bounds
 from happysim.sim.error_counterexample import broken_by, noted_errors
-from happysim.sim.run_surcharge import RunSurcharge
 from happysim.sim.runtime.event_queue import NS
 from happysim.sim.runtime.node import LiveNode
+from happysim.sim.runtime.run_surcharge import RunSurcharge
 from happysim.sim.runtime.world import LiveWorld
 from happysim.sim.step_checker import StepChecker
 from happysim.spec.evidence import RunObserver, Seen, Sometimes, faults_among
