@@ -342,6 +342,7 @@ def test_a_search_that_fills_the_memory_is_no_sample(checked):
 
 def test_a_verdict_says_if_the_cap_has_cut_it(checked, monkeypatch):
     monkeypatch.setattr(budgets, "CAP_FACTOR", 0.0002)
+    monkeypatch.setattr(budgets, "_REFERENCE_SLOWDOWN", 1)
     monkeypatch.setattr(budgets, "_CAP_SECONDS_MIN", 0)
     text, (result,) = checked(f"prop = {STYLES['nodes']}", "--budget", "3000")
     assert (result["status"], result["details"]["budget"]["capped"]) == ("passed", True)

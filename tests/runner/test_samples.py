@@ -86,6 +86,7 @@ def test_a_complete_search_of_sampled_draws_passes_and_names_the_idle_handlers(h
 )
 def test_a_capped_sample_says_how_much_of_its_work_was_done(is_by_wall_clock, cap, cause):
     budget = Budget(20)
+    budget.cap_seconds = 60
     budget.is_capped, budget.is_by_wall_clock, budget.work = True, is_by_wall_clock, 19_999_999
     assert sampled(budget).notes[0] == (
         f"the cap of {cap} seconds for each budget cut this search after 99% of a budget's work, "

@@ -90,7 +90,8 @@ def test_the_cap_ends_a_search_whose_work_is_slow(monkeypatch, clock, enough, na
     now = {"process_time": 0.0, "perf_counter": 0.0}
     for function in ("process_time", "perf_counter"):
         monkeypatch.setattr(time, function, lambda function=function: now[function])
-    budget, arguments = Budget(), (lambda: [invariant], lambda: Outlook.UNCLEAR)
+    budget = Budget(budgets.default_seconds())
+    arguments = lambda: [invariant], lambda: Outlook.UNCLEAR
     now[clock] = enough - 1
     assert budget.decide(SECOND, *arguments) is Decision.GO_ON
     now[clock] = enough

@@ -50,8 +50,8 @@ _STARTS_MAX = 4
 # The work of the breadth-first search before guided runs take turns with it, and that of one step.
 _HEAD_START = 3000
 _STEP_WORK = 4
-# One probe may cost this many times the work of the whole search, to confirm what it has found.
-_PROBE_FACTOR = 4
+# The probes of one run may cost this many times the work of the whole search, to confirm a find.
+_PROBE_FACTOR = 2
 
 
 class EndlessActions:

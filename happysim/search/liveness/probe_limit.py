@@ -7,7 +7,7 @@ import math
 from happysim.search.runs.work import BUDGET_STUCK, SECOND, STUCK_CALL
 from happysim.spec.budget import Budget
 
-# However little of the budget is left, probes get enough to confirm a dead state of a small model.
+# However little is left, a probe that has begun may confirm a dead state of a small model.
 _WORK_MIN = SECOND // 2
 
 
@@ -43,10 +43,19 @@ class ProbeLimit:
     def spend(self, steps: int, calls: int, surcharge: int) -> None:
         """Count a part of a continuation; see `Steps.spend`. Raise `CutShort` at the limit."""
         self.spent += BUDGET_STUCK * (steps + STUCK_CALL * calls) + surcharge
-        allowed = self._work_max
-        if self._budget is not None:
-            allowed = min(allowed, self._budget.work_left)
-            self.is_reached |= calls > 0 and self._budget.is_out_of_time()
-        self.is_reached |= self.spent > max(allowed, _WORK_MIN)
+        self.is_reached = self.spent > max(self._allowed, _WORK_MIN)
+        if calls and self._budget is not None and self._budget.is_out_of_time():
+            self.is_reached = True
         if self.is_reached:
             raise CutShort
+
+    @property
+    def allows_another(self) -> bool:
+        """Whether another probe of this run may begin."""
+        return self.spent <= self._allowed
+
+    @property
+    def _allowed(self) -> float:
+        if self._budget is None:
+            return self._work_max
+        return min(self._work_max, self._budget.work_left)

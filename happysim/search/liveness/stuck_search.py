@@ -198,6 +198,8 @@ class StuckSearch(Prober):
         if self._counts()[2] > before[2] or self.random.unit() < _UNFRUITFUL:
             name, root = self._roots[episode.runs.start()]
             for each in self._rare_along(root):
+                if not self.limit.allows_another:
+                    break
                 undecided, cleared = dead.undecided, dead.cleared
                 try:
                     found = self.probe(self._stalls, each)

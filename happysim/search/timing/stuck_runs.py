@@ -69,6 +69,8 @@ class Stuck(Search):
         work = self.work
         try:
             for moment in (*rare[-_PROBES_MAX:], *moments[-1:]):
+                if not self.prober.limit.allows_another:
+                    break
                 with steps.tables.using_up(True):
                     self._probe(start, self._stalls_of(steps), moment)
         except CutShort:

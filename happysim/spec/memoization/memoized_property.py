@@ -157,7 +157,7 @@ class MemoizedProperty:
             made = Evaluation(wrong, are_local(keys), keys)
             if wrong is None:
                 self._passes[reads] = made
-        worlds[0].tables.surcharges.add_evaluation(worlds, made.reads)
+        worlds[0].tables.surcharges.add_evaluation(worlds, made.reads, len(log))
         return made
 
     def _insert(

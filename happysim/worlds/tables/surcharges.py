@@ -31,7 +31,7 @@ _VALUES_PER_WORK = 3
 # A value inside an adopted object costs as much as this many in fields.
 _ADOPTED = 3
 # The same for a value of a traitor, which looks through all that it knows for what it can forge.
-_OF_TRAITOR = 8
+_OF_TRAITOR = 6
 # The size of a longer collection is estimated from about a quarter as many of its items.
 _COUNTED_ITEMS_MAX = 24
 _CONTAINERS = frozenset({tuple, frozenset, Snapshot})
@@ -113,9 +113,16 @@ class Surcharges:
             outcomes = sum(not effect.cost for effect in effects)
             self.total += surcharge * max(1, outcomes)
 
-    def add_evaluation(self, worlds: Sequence[World], reads: Iterable[tuple[Any, ...]]) -> None:
-        """Charge an evaluation of a property for its `reads` of `worlds`; see `Evaluation`."""
+    def add_evaluation(
+        self, worlds: Sequence[World], reads: Iterable[tuple[Any, ...]], accesses: int
+    ) -> None:
+        """Charge an evaluation of a property for its `reads` of `worlds`; see `Evaluation`.
+
+        `accesses` counts them with their repetitions, as in a loop. Each takes about a microsecond.
+        """
         self.evaluations += 1
+        if accesses > CHECK:
+            self.total += accesses - CHECK
         fields = self._tables.fields_by_cell
         for read in reads:
             if read[1] != "field":
