@@ -113,6 +113,13 @@ class CheckedSearch:
         """Return a new checker of `properties` for the states of this search."""
         return PropertyChecker(self.tables, properties, self.bounds.within, self.history)
 
+    def bounds_left(self) -> Bounds:
+        """Return the bounds for a part of this search that starts now, with the time left."""
+        if self.bounds.seconds is None:
+            return self.bounds
+        left = self.bounds.seconds - (time.perf_counter() - self.began)
+        return replace(self.bounds, seconds=max(1e-9, left))
+
     def setting_uses_up(self) -> AbstractContextManager[None]:
         """Return a context that sets whether delivering an ignored message is a step."""
         return self.tables.using_up(self.uses_up)

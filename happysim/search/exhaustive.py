@@ -280,17 +280,13 @@ class Exhaustive(CheckedSearch):
         progress, announce = self.progress, getattr(self.progress, "found", None)
         if progress is None or announce is None:
             return progress
-        again = replace(plan, checkpointer=None, resume=None, disk=None)
         noticed: dict[Property, float] = {}
         began, spent = time.perf_counter(), 0.0
 
         def verdict(prop: Property, finding: Finding) -> Verdict:
             nonlocal spent
-            if prop in self.decided:
-                return self.decided[prop]
             asked = time.perf_counter()
-            visited = self.visit_again(again, finding.at)
-            made = self.verdict_found(prop, finding, visited, plan, not plan.depth_first)
+            made = self.early_verdict(prop, finding, plan)
             spent += time.perf_counter() - asked
             return made
 
@@ -307,6 +303,14 @@ class Exhaustive(CheckedSearch):
                     announce(prop, partial(verdict, prop, finding))
 
         return report_progress
+
+    def early_verdict(self, prop: Property, finding: Finding, plan: Plan) -> Verdict:
+        """Return the verdict on a `finding` of the search `plan`, which has not ended yet."""
+        if prop in self.decided:
+            return self.decided[prop]
+        again = replace(plan, checkpointer=None, resume=None, disk=None)
+        visited = self.visit_again(again, finding.at)
+        return self.verdict_found(prop, finding, visited, plan, not plan.depth_first)
 
     @contextmanager
     def searching(self, plan: Plan, patience: float = _PATIENCE) -> Iterator[None]:

@@ -29,7 +29,6 @@ from happysim.search.checked_search import Announcements, CheckedSearch, Progres
 from happysim.spec.budget import Decision, Outlook
 from happysim.spec.property import Property
 from happysim.spec.report import Report
-from happysim.spec.scenario import Bounds
 from happysim.spec.verdict import Verdict
 
 # The seconds that a participant gets to pause after a limit, before the watchdog interrupts it.
@@ -115,6 +114,10 @@ class TurnLoop(ABC):
         """Return the properties in `found` whose run is not about to be replaced by a shorter."""
         return self.found
 
+    def early_verdicts(self, known: Collection[Property]) -> dict[Property, Verdict]:
+        """Return the verdicts with a run so far, but for those on the `known` properties."""
+        return {prop: self.found[prop] for prop in self.announceable() if prop not in known}
+
     def take_last_findings(self) -> None:  # noqa: B027 - optional
         """Look for violations in the work that is done already, unless Ctrl-C was pressed."""
 
@@ -190,12 +193,6 @@ class TurnLoop(ABC):
     def seconds(self) -> float:
         """The wall-clock time since the search began."""
         return time.perf_counter() - self._began
-
-    def bounds_left(self) -> Bounds:
-        """Return the bounds for a search that starts now, with the time that is left."""
-        if self.bounds.seconds is None:
-            return self.bounds
-        return replace(self.bounds, seconds=max(1e-9, self.bounds.seconds - self.seconds))
 
 
 def turn_of(parts: Iterator[None], is_wanted: Callable[[], bool]) -> Turns:

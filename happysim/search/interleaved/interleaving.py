@@ -8,7 +8,7 @@ so does the search over sets of local states.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import AbstractContextManager, closing
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
@@ -35,6 +35,7 @@ from happysim.spec.budget import Decision, Outlook
 from happysim.spec.liveness.recovery_search import RecoverySearch, recoveries_in
 from happysim.spec.property import Property
 from happysim.spec.report import Report
+from happysim.spec.verdict import Verdict
 
 # Once the search has used this part of the default budget, it also pauses to ask for more each time
 # it has grown by the second part.
@@ -200,12 +201,21 @@ class Interleaving(TurnLoop):
     def announceable(self) -> list[Property]:
         return [] if self.shares.is_young(self.spent) else self.only_sampled()
 
+    def early_verdicts(self, known: Collection[Property]) -> dict[Property, Verdict]:
+        verdicts = super().early_verdicts(known)
+        for prop, finding in [*self.search.checker.findings.items()]:
+            if prop not in known:
+                verdicts[prop] = self.search.early_verdict(prop, finding, self.plan)
+        return verdicts
+
     def counts(self) -> Exploration:
         return self.explored
 
     @property
     def budget_work(self) -> int:
         work = self.other_work
+        if self.bounds.budget is None:
+            return work + self.proofs.budget_work
         return work + self.proofs.counted_work(work, self.bounds.budget.limit)
 
     @property

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
@@ -20,6 +21,7 @@ from happysim.search.liveness.graph_search import (
 )
 from happysim.search.liveness.temporal_search import TemporalSearch
 from happysim.search.liveness.temporal_turns import RunsOnly
+from happysim.search.turn_loop import TurnLoop
 from happysim.spec.evidence import Evidence
 from happysim.spec.policy import LivenessSearch, Policy, capabilities
 from happysim.spec.property import Property, PropertyError
@@ -148,11 +150,7 @@ class _TemporalPolicy:
         """See `Policy`."""
         (prop,) = properties
         search = TemporalSearch(scenario, prop, bounds, progress)
-        if not search.initial_states:
-            return search.conclude(
-                Unknown(prop, reason="no initial state satisfies the constraint `within`")
-            )
-        if self.how.is_exhaustive:
+        if self.how.is_exhaustive or not search.initial_states:
             return GraphSearch(search, self.how).report()
         guided = guided_for(search, self.how)
         if guided is None:
@@ -160,3 +158,11 @@ class _TemporalPolicy:
         report: Report = guided.report(search, progress)
         search.check_monitor_class()
         return report
+
+    def turn_loop(
+        self, scenario: Scenario, properties: Sequence[Property], bounds: Bounds
+    ) -> AbstractContextManager[TurnLoop]:
+        """See `Portfolio.turn_loop`."""
+        (prop,) = properties
+        how = replace(self.how, monitors=self.how.monitors.in_one_process())
+        return nullcontext(GraphSearch(TemporalSearch(scenario, prop, bounds, None), how))

@@ -31,13 +31,14 @@ from happysim.search.turn_loop import Turns, turn_of
 from happysim.spec.budget import Decision, Outlook
 from happysim.spec.policy import LivenessSearch
 from happysim.spec.report import Report
+from happysim.spec.scenario import Bounds
 from happysim.spec.search_size import Unit
 from happysim.spec.stop_reason import HANDLER_RAISED, Stop
 from happysim.spec.suite import advice
 from happysim.spec.verdict import Holds, Unknown, Verdict
 
-# The states expanded, or the guided runs made, between two checks of the limits.
-_WORLDS_PER_TICK, _PROGRAM_WORLDS_PER_TICK, _RUNS_PER_TICK = 256, 16, 16
+# The states expanded between two checks of the limits.
+_WORLDS_PER_TICK, _PROGRAM_WORLDS_PER_TICK = 256, 16
 # The graph is checked at this many states, and then each time it has grown by this factor.
 _FIRST_CHECK, _GROWTH = 1024, 4
 # The search for dead states gets a turn each time the graph has grown by this factor.
@@ -93,6 +94,9 @@ class GraphSearch(TemporalTurns):
     def turns(self) -> Turns:
         search = self.search
         done = self.exploration
+        if not search.initial_states:
+            self._is_checked = True
+            return
         next_check = next_probe = _FIRST_CHECK
         while self.graph.expanded < self.graph.worlds and not (search.found or done.stopped):
             yield
@@ -106,8 +110,7 @@ class GraphSearch(TemporalTurns):
                     yield from self._turn_for_piles()
                 next_check *= _GROWTH
             if self.graph.expanded >= next_probe and self.seeks_dead_states:
-                work = stuck_work(search.tables, self.bounds, next_probe)
-                yield from self._turn(self.dead_states, work)
+                yield from self._dead_states_turn(self.bounds, next_probe)
                 next_probe = math.ceil(next_probe * _PROBE_GROWTH)
             if guided := guided_for(search, self.how):
                 yield from self._guided_turn(guided)
@@ -154,6 +157,13 @@ class GraphSearch(TemporalTurns):
         if self.search.found:
             self.exploration.stopped = "done"
 
+    def _dead_states_turn(self, bounds: Bounds, states: int) -> Turns:
+        """Give the search for dead states its share of so many `states` within `bounds`."""
+        tables = self.search.tables
+        if tables.declared.timing is not None:  # The timed check has such a search of its own.
+            bounds = replace(bounds, max_worlds=min(states, bounds.max_worlds or states))
+        return self._turn(self.dead_states, stuck_work(tables, bounds, states))
+
     @cached_property
     def _random_runs(self) -> RandomLassos:
         runs = RandomLassos(self.search, self.how.runs)
@@ -186,9 +196,7 @@ class GraphSearch(TemporalTurns):
         runs.other_work = spent.work
         runs.may_run_ahead = self._shares.is_far_from_end(spent)
         parts = runs.advance(self._shares.for_new_states(spent), at_least)
-        for _ in turn_of(parts, lambda: self.wants_runs() and not runs.found):
-            if runs.found or runs.runs % _RUNS_PER_TICK == 0:
-                yield
+        yield from turn_of(parts, lambda: self.wants_runs() and not runs.found)
         # A young search goes on, because it may find a shortest schedule.
         if not self._shares.is_young(spent):
             self.search.found |= runs.found
@@ -203,8 +211,7 @@ class GraphSearch(TemporalTurns):
                 if not search.found:
                     search.random_run(self.how.planned, needs_proof=True)
             bounds = replace(self.bounds, within=None, max_depth=None)
-            work = stuck_work(search.tables, bounds, max(done.worlds, _LAST_TURN))
-            yield from self._turn(self.dead_states, work)
+            yield from self._dead_states_turn(bounds, max(done.worlds, _LAST_TURN))
 
     def _check_view(self) -> Turns:
         """Look for states that the view has merged although they differ, before it gives a pass."""
@@ -316,6 +323,9 @@ class GraphSearch(TemporalTurns):
 
     def conclude(self) -> Report:
         search = self.search
+        if not search.initial_states:
+            reason = "no initial state satisfies the constraint `within`"
+            return search.conclude(Unknown(search.prop, reason=reason))
         search.found = self.found | search.found
         self.exploration.stopped = self.stopped or self.exploration.stopped
         warnings = [*self.vacuous(), *self.timed_warnings(), *self.limitations]

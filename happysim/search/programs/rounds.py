@@ -104,13 +104,13 @@ class ProgramRounds(TurnLoop):
 
     def __init__(self, search: CheckedSearch, progress: Progress | None, policy: Guided) -> None:
         super().__init__(search, progress)
+        self.search = search
         self.scenario = search.scenario
         self.properties = search.properties[:-1]
         self.policy = policy
         self.tables = search.tables
         assert self.tables.programs is not None
         self.programs = self.tables.programs
-        self.misses = search.misses
         # The report of the largest full search so far.
         self.searched = Report.empty(self.scenario, self.properties, "interrupt")
         self.sampler: CompleteRuns | MixedRuns | None = None
@@ -220,7 +220,7 @@ class ProgramRounds(TurnLoop):
             report,
             verdicts=joined_verdicts(report, self.found, self.bounds, samplers),
             seconds=self.seconds,
-            handler_calls=self.tables.misses - self.misses,
+            handler_calls=self.tables.misses - self.search.misses,
             runs=self.runs,
             warnings=(*report.warnings, *getattr(self.sampler, "warnings", ())),
             held_fixed=self.tables.held_fixed,
@@ -231,7 +231,7 @@ class ProgramRounds(TurnLoop):
     def _bfs(self, scenario: Scenario, worlds: int, factor: int = 1) -> Turns:
         """Search breadth first, in the round of `worlds` states, up to `factor` times as many."""
         most = min(factor * worlds, self.bounds.max_worlds or factor * worlds)
-        bounds = replace(self.bounds_left(), max_worlds=most)
+        bounds = replace(self.search.bounds_left(), max_worlds=most)
         # Hide `progress.found`, because a round's schedule is shortest only within its bound.
         progress = self.progress and partial(self.progress)
         search = Exhaustive(scenario, self.properties, bounds, progress, "exact", False)
@@ -361,7 +361,7 @@ class ProgramRounds(TurnLoop):
         proof_worlds = worlds if worlds >= _PROOF_WORLDS else 0
         if steps := _TIMED_STEPS[is_sampled] * (worlds if is_sampled else proof_worlds):
             if self.timed is None:
-                bounds = replace(self.bounds_left(), by=SimpleNamespace(**self._arguments))
+                bounds = replace(self.search.bounds_left(), by=SimpleNamespace(**self._arguments))
                 self.timed = AdversarialRuns(
                     self.scenario, self.properties, bounds, self.ask_budget
                 )
@@ -419,7 +419,7 @@ class ProgramRounds(TurnLoop):
             return
         samples = self._samples
         while samples.steps < steps:
-            if samples.take(_SAMPLE_STEPS, self.bounds_left().seconds) == "interrupt":
+            if samples.take(_SAMPLE_STEPS, self.search.bounds_left().seconds) == "interrupt":
                 raise KeyboardInterrupt
             self.account.found |= samples.found
             self.account.of_samples = BUDGET_PROGRAM_CALL * samples.steps

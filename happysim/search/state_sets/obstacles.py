@@ -11,16 +11,14 @@ from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 
-_TIMING = "the scenario has a timing"
-
 
 def obstacle_in(search: CheckedSearch) -> str:
     """Return why the scenario or the bounds of `search` cannot be covered, or "" if they can."""
     tables, bounds = search.tables, search.bounds
     if tables.has_programs or tables.joint or tables.externals:
         return "the scenario has programs or external nodes"
-    if tables.declared.timing is not None or search.scenario.loose:
-        return _TIMING
+    if search.scenario.loose:
+        return "the scenario has a timing"
     if tables.network.kind not in ("unordered", "duplicating"):
         return f"the network is {tables.network.name}"
     if bounds.max_depth is not None:
@@ -49,14 +47,13 @@ def obstacle_note(obstacle: str) -> Note:
 
 
 def with_obstacle_notes(report: Report, by: Policy) -> Report:
-    """Add that note to the timed and liveness verdicts of `report`, if `by` is the default."""
+    """Add that note to the liveness verdicts of `report`, if `by` is the default."""
     is_built = "worlds" in vars(report.scenario)
     if not (capabilities(by).has_all_searches and is_built) or report.scenario.tables.has_programs:
         return report
-    is_timed = report.scenario.tables.declared.timing is not None
     verdicts = dict(report.verdicts)
     for prop in report.undecided:
-        if is_timed or prop.sort.is_of_runs:
-            note, notes = obstacle_note(obstacle_of(prop) or _TIMING), verdicts[prop].notes
+        if prop.sort.is_of_runs:
+            note, notes = obstacle_note(obstacle_of(prop)), verdicts[prop].notes
             verdicts[prop] = replace(verdicts[prop], notes=(*dict.fromkeys((*notes, note)),))
     return replace(report, verdicts=verdicts)

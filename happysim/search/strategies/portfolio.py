@@ -6,7 +6,8 @@ Its loop is in `search/turn_loop.py`.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field, fields, replace
 from typing import Any, ClassVar
 
@@ -23,6 +24,7 @@ from happysim.search.runs.sampler import HEAD_START
 from happysim.search.strategies.bfs import TOO_COARSE, Bfs, report_of
 from happysim.search.strategies.guided import Guided
 from happysim.search.strategies.uniform import uniform
+from happysim.search.turn_loop import TurnLoop
 from happysim.spec.policy import LivenessSearch, capabilities, register_policy
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
@@ -92,6 +94,14 @@ class Portfolio(Bfs):
                 return Interleaving(search, plan, self._guided, self.head_start).report()
         except TOO_COARSE as error:
             return self._started_over(error, scenario, properties, bounds, progress)
+
+    @contextmanager
+    def turn_loop(
+        self, scenario: Scenario, properties: Sequence[Property], bounds: Bounds
+    ) -> Iterator[TurnLoop]:
+        """For the engine. Yield the search of nodes, for a timed check that gives it turns."""
+        with self._exhaustive._prepared(scenario, properties, bounds, None) as (search, plan):
+            yield Interleaving(search, plan, self._guided, self.head_start)
 
     def in_one_process(self) -> Portfolio:
         """See `Capabilities`."""

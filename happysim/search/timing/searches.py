@@ -1,44 +1,32 @@
-"""The four searches that take turns under a `Timing`, behind one interface; see `strategy.py`."""
+"""The searches that take turns under a `Timing`, behind one interface; see `strategy.py`."""
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 from typing import Any
 
 from happysim.content.plain_text import count_of
-from happysim.errors import DeterminismError, HappysimError, ScenarioError
+from happysim.errors import HappysimError, ScenarioError
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice
 from happysim.model.faults import unlimited
-from happysim.model.note import assumption, info
+from happysim.model.note import assumption
 from happysim.search.checked_search import CheckedSearch
-from happysim.search.liveness.stuck_search import has_timers, stuck_work
 from happysim.search.option_notes import symmetry_notes
 from happysim.search.outlook import Frontier
 from happysim.search.runs import work as prices
 from happysim.search.timing.guided_runs import GuidedRuns
 from happysim.search.zones.checks import looks_ahead
 from happysim.search.zones.search import ZoneSearch
-from happysim.spec.budget import BudgetPart, Outlook
-from happysim.spec.evidence import count_run, counted_by, sometimes_of
+from happysim.spec.budget import Outlook
+from happysim.spec.evidence import count_run, sometimes_of
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.liveness.stall import Suspicion
-from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, PropertyError, Sort
-from happysim.spec.report import Report
-from happysim.spec.stop_reason import stop_in
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 from happysim.worlds.schedule_steps import schedule_start
 
 _TURN = prices.SECOND // 50
-# The states of the first untimed search, and how many times more each later one has.
-_FIRST_STATES, _GROWTH = 2000, 4
-# If it can prove nothing, it gives up before a round of so many.
-_STATES_WITHOUT_PROOF = 100_000
-# One in so many of its first states also calls a handler.
-_STATES_PER_CALL, _CALLS_MAX = 4, 20_000
 # Beside runs, the search over zones gives up after this many states.
 _ZONES_MAX = 400_000
 # After this much work, it gets only half of its share.
@@ -127,130 +115,6 @@ class Search:
     def why_not(self, prop: Property) -> str:
         """Return why this search has not proved `prop`, or "" if there is nothing to say."""
         return self.declined.get(prop, "")
-
-
-class Untimed(Search):
-    """The search by `policy` that ignores time. If `in_rounds`, it starts over with more states.
-
-    `impossible` has its verdicts whose schedules could not be given times. If it `is_alone`, no
-    other search could tell whether an error happens in time.
-    """
-
-    name, share = "the untimed search, and then given times", 1.5
-    report: Report
-
-    def __init__(
-        self, search: CheckedSearch, policy: Policy, in_rounds: bool, is_alone: bool
-    ) -> None:
-        super().__init__(search)
-        alone = capabilities(policy).in_one_process
-        self._policy = alone() if alone and in_rounds else policy
-        self._states = _FIRST_STATES if in_rounds else None
-        self._is_alone = is_alone
-        self.impossible: dict[Property, Verdict] = {}
-        # The part of the default budget for its current round, and the work of the earlier ones.
-        self.part: BudgetPart | None = None
-        self._earlier_work = self._depth_in_full = 0
-
-    @property
-    def budget_work(self) -> int:
-        """See `Search`."""
-        return self._earlier_work + (self.part.work if self.part else 0)
-
-    @property
-    def depth_in_full(self) -> int:
-        """See `Search`."""
-        return self._depth_in_full
-
-    def outlook(self) -> Outlook:
-        """See `Search`."""
-        return self.part.outlook() if self.part else Outlook.UNCLEAR
-
-    def advance(self, properties: list[Property]) -> None:
-        """See `Search`."""
-        search, bounds = self.search, self.search.bounds
-        no_raise = search.properties[-1]
-        asked = [each for each in properties if each is not no_raise]
-        is_last = self._states is None or (bounds.max_worlds or unlimited) <= self._states
-        left = bounds.seconds and max(1e-9, bounds.seconds - (time.perf_counter() - search.began))
-        states = bounds.max_worlds if is_last else self._states
-        limits = replace(bounds, by=self._policy, max_worlds=states, seconds=left, budget=self.part)
-        if self.part is not None:
-            self._earlier_work, self.part.work = self.budget_work, 0
-        limits = counted_by(None, limits)  # Untimed runs may be impossible.
-        report = self.report = self._policy.explore(search.scenario, asked, limits, None)
-        if report.stopped == "interrupt":
-            raise KeyboardInterrupt
-        if self.part is not None:
-            outlook = self.part.outlook()
-            # The round's own functions would keep its states alive.
-            self.part.outlook, self.part.undecided = lambda: outlook, None
-        # An initial state has depth 1, and the deepest level is incomplete.
-        self._depth_in_full = max(self._depth_in_full, report.depth - 2)
-        calls = min(report.worlds // _STATES_PER_CALL, _CALLS_MAX)
-        self.work += 1 + prices.UNTIMED_STATE * report.worlds + prices.UNTIMED_RUN * report.runs
-        self.work += prices.call_work(search) * calls
-        if any(each.is_of_liveness for each in asked):
-            self.work += prices.UNTIMED_STUCK_STEP * stuck_work(
-                search.tables, limits, report.worlds
-            )
-        self.is_over, self.is_complete = is_last or report.stopped != "worlds", report.complete
-        stopped = report.stopped if self.is_over else None
-        self.explored = Exploration(report.worlds, report.steps, report.depth, stopped=stopped)
-        self._states = self._states and self._states * _GROWTH
-        for prop, verdict in report.verdicts.items():
-            self._note(prop if prop in asked else no_raise, verdict)
-
-    def _note(self, prop: Property, verdict: Verdict) -> None:
-        if isinstance(verdict, Broken | Holds) and verdict.schedule is not None:
-            self._hits.append((prop, verdict.start, verdict.schedule))
-            self.impossible[prop] = verdict
-        elif why := self._why_no_proof(prop, verdict):
-            self.declined[prop] = why
-        elif verdict.unknown:
-            if self.is_over and not stop_in(verdict.reason) and self.report.stopped != "done":
-                self.declined[prop] = verdict.reason
-        else:
-            note = info("this does not depend on the timing")
-            self.proved[prop] = replace(verdict, of=prop, notes=(*verdict.notes, note))
-
-    def _why_no_proof(self, prop: Property, verdict: Verdict) -> str:
-        """Return why `prop` may fail in time even if it holds without, or "".
-
-        Other properties hold in time because timed runs are untimed ones, and as fair.
-        """
-        tables, liveness = self.search.tables, prop.liveness
-        declared, faults, names = tables.declared, tables.faults, tables.names
-        may_find_more = not self.is_over and (self._states or 0) < _STATES_WITHOUT_PROOF
-        if verdict.broken or (verdict.unknown and may_find_more):
-            return ""
-        latencies = [declared.latency_ns(a, b) for a in names for b in names]
-        is_bounded = any(high < unlimited for _, high in latencies)
-        if any(recoveries_in(prop)) and (is_bounded or has_timers(tables)):
-            return "time may rule out the runs by which it recovers"
-        if liveness.has_patience and any(low for low, _ in latencies):
-            return "a patient timer does not wait for a message's minimum latency"
-        if faults.pauses and prop.sort is Sort.EVENTUALLY and not (liveness.when or liveness.stays):
-            return "the goal must be reached again after a pause"
-        if not (prop.is_of_liveness or prop.sort is Sort.QUIESCENT) or declared.is_ordered:
-            return ""
-        has_outages = faults.crashes or faults.restarts or faults.fills or faults.blocks_links
-        if is_bounded and has_outages and not (faults.drops == unlimited and declared.loses):
-            return "a crash or a partition can outlast a message, and lose it"
-        return ""
-
-    def reject(self, prop: Property) -> None:
-        """See `Search`."""
-        self.declined[prop] = "it fails if time is ignored"
-        self.is_over |= prop.sort is Sort.NO_RAISE
-
-    def declines(self, error: HappysimError, is_about_time: bool) -> bool:
-        """See `Search`. Any other error may be that of a state which time rules out."""
-        if not super().declines(error, is_about_time):
-            if isinstance(error, DeterminismError) or self._is_alone:
-                return False
-            self.is_over = True
-        return True
 
 
 class Zones(Search):

@@ -1,7 +1,8 @@
 """How each strategy checks a world that declares a `Timing`. Four searches take turns:
 
-- The untimed search allows every timed run, so what holds in it is proved. One of its violations
-  counts only if its steps can be given times. Otherwise it is of no more use for that property.
+- The untimed search (`untimed.py`) allows every timed run, so what holds in it is proved. One of
+  its violations counts only if its steps can be given times. Otherwise it is of no more use for
+  that property.
 - The search over zones (`search/zones/`) proves or breaks small models that read no clock.
 - Live runs (`sim/adversary/`) have the cheapest steps.
 - Guided runs (`guided_runs.py`) restart from rare states, and inject every kind of fault. For a
@@ -35,12 +36,13 @@ from happysim.search.schedule import follow
 from happysim.search.strategies.replay import Replay
 from happysim.search.timing.liveness import TimedStalls, examined
 from happysim.search.timing.plans import Follower, Manner
-from happysim.search.timing.searches import Search, Untimed, Zones
+from happysim.search.timing.searches import Search, Zones
 from happysim.search.timing.side_runs import SideRuns, timed_runs
 from happysim.search.timing.stuck_runs import with_lasso
+from happysim.search.timing.untimed import Untimed, UntimedInTurns
 from happysim.search.timing.validation import forbidden_by_timing
 from happysim.search.turn_loop import TurnLoop, Turns
-from happysim.spec.budget import BudgetPart, Decision, Outlook
+from happysim.spec.budget import Decision, Outlook
 from happysim.spec.liveness.stall import Suspicion
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, PropertyError, Sort
@@ -90,7 +92,9 @@ class TimedCheck(TurnLoop):
         self.verdicts: dict[Property, Verdict] = {}
         can, own, bounds = capabilities(chosen), TIMED_RUNS.arguments(chosen), search.bounds
         is_default = can.has_all_searches
-        self.untimed = Untimed(search, policy.untimed, is_default, is_alone=not can.uses_tables)
+        self.untimed = Untimed(search, policy.untimed, is_alone=not can.uses_tables)
+        if is_default and hasattr(policy.untimed, "turn_loop"):
+            self.untimed = UntimedInTurns(search, policy.untimed, self)
         self.proofs: list[Search] = [] if can.is_sampling else [self.untimed]
         if can.uses_tables and not can.is_sampling:
             self.proofs.append(Zones(search, is_alone=not is_default))
@@ -107,8 +111,6 @@ class TimedCheck(TurnLoop):
         self._witnesses_until = math.inf
         # The properties with a run that did not replay. It had possible times, so that is odd.
         self._unconfirmed = set[Property]()
-        if bounds.budget is not None:
-            self.untimed.part = BudgetPart(bounds.budget, self.ask_budget)
         self._suspicions: dict[Property, Suspicion | None] = {}
 
     def undecided(self) -> list[Property]:
@@ -174,6 +176,16 @@ class TimedCheck(TurnLoop):
                 self.stop(next(limits, limit or "done"))
             self._give_turn(self._next_of(able), self.undecided())
         self.stop("done")
+
+    def take_last_findings(self) -> None:
+        """End the untimed search, which may have proofs or bounds for some of the properties."""
+        untimed = self.untimed
+        if (
+            isinstance(untimed, UntimedInTurns)
+            and untimed.loop
+            and untimed.can_check(self._wanted())
+        ):
+            self._give_turn(untimed, self.undecided())
 
     def _wanted(self) -> list[Property]:
         """Return the undecided properties that are worth another turn."""
@@ -315,7 +327,8 @@ class TimedCheck(TurnLoop):
             more += f"; no violation in any run of up to {count_of(depth, 'step')}"
         if not self.samplers and stopped == "done":
             more += "; the default strategy makes timed runs"
-        return Unknown(prop, reason=after_runs(said, stopped, more, runs))
+        notes = tuple(self.untimed.notes.get(prop, ()))
+        return Unknown(prop, reason=after_runs(said, stopped, more, runs), notes=notes)
 
     def _depth_in_full(self, prop: Property) -> int:
         """Return the most steps up to which every run was checked for the invariant `prop`."""

@@ -204,7 +204,7 @@ class _Search(TurnLoop):
         """Check `properties` breadth first, in at `most` so many states."""
         if not properties:
             return
-        bounds = replace(self.bounds_left(), max_worlds=most, by=policy)
+        bounds = replace(self._search.bounds_left(), max_worlds=most, by=policy)
         report = policy.explore(self._search.scenario, properties, bounds, self.progress)
         self._searched = report
         is_users_limit = most == self.bounds.max_worlds

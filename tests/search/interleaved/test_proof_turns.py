@@ -9,7 +9,6 @@ import pytest
 from happysim import (
     Host,
     Node,
-    Timing,
     World,
     action,
     always,
@@ -92,7 +91,6 @@ def test_only_a_scenario_that_it_cannot_prove_counts_as_endless(options, outlook
     ("prop", "why"),
     [
         (stored(most=None, network=ordered()), "the network is ordered"),
-        (stored(most=None, timing=Timing()), "the scenario has a timing"),
         (always(writer_and_disk)(lambda world: len(world.in_flight) >= 0), "it reads messages"),
         (monitor(writer_and_disk, most=None)(Content), "it is a property of whole runs"),
     ],

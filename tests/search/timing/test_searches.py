@@ -29,8 +29,8 @@ from happysim import (
     unlimited,
 )
 from happysim.search.checked_search import CheckedSearch
-from happysim.search.timing import searches
-from happysim.search.timing.searches import Guided, Live, Untimed, Zones
+from happysim.search.timing.searches import Guided, Live, Zones
+from happysim.search.timing.untimed import Untimed
 from happysim.spec.budget import Outlook
 from happysim.spec.scenario import Bounds
 
@@ -69,8 +69,8 @@ def search_of(prop, **bounds):
     return CheckedSearch(prop.scenario, [prop], Bounds(**bounds))
 
 
-def untimed(prop, in_rounds=False, is_alone=False, **bounds):
-    return Untimed(search_of(prop, **bounds), bfs(), in_rounds, is_alone)
+def untimed(prop, is_alone=False, **bounds):
+    return Untimed(search_of(prop, **bounds), bfs(), is_alone)
 
 
 @pytest.mark.parametrize(
@@ -105,21 +105,16 @@ def test_a_pause_does_not_restart_a_goal_that_has_a_trigger():
 
 def test_an_untimed_search_that_cannot_prove_goes_on_while_it_may_find_a_violation():
     prop = quiescent(ticker(faults=Faults(crashes=1)))(is_true)
-    search = untimed(prop, in_rounds=True)
+    search = untimed(prop)
     assert search._why_no_proof(prop, Unknown(prop)) == ""
     search.is_over = True
     assert search._why_no_proof(prop, Unknown(prop)) == LOST
     assert search._why_no_proof(prop, Broken(prop)) == ""
 
 
-def test_each_untimed_round_is_larger_until_one_is_complete(monkeypatch):
-    monkeypatch.setattr(searches, "_FIRST_STATES", 2)
+def test_a_complete_untimed_search_is_a_proof():
     prop = always(ticker())(is_true)
-    search = untimed(prop, in_rounds=True)
-    assert (search.depth_in_full, search.budget_work, search.outlook()) == (0, 0, Outlook.UNCLEAR)
-    search.advance([prop])
-    assert (search.is_over, search.is_complete, search.explored.stopped) == (False, False, None)
-    assert not search.proved
+    search = untimed(prop)
     search.advance([prop])
     assert (search.is_over, search.is_complete, search.explored.worlds) == (True, True, 4)
     assert search.depth_in_full == 2

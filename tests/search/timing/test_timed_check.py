@@ -95,7 +95,7 @@ def test_a_random_strategy_makes_just_its_runs_and_proves_nothing():
 )
 def test_a_sample_names_the_depth_that_was_checked_in_full(stopped, depth, is_declined, is_named):
     check = check_of()
-    check.untimed._depth_in_full = depth
+    check.untimed.explored.depth = depth + 2
     check.untimed.declined = {FINE: ""} if is_declined else {}
     reason = check._unknown(FINE, stopped).reason
     assert ("; no violation in any run of up to" in reason) == is_named
