@@ -17,6 +17,10 @@ from happysim.spec.verdict import Unknown
 # The values of `Report.stopped` after which a search has been a sample. Under the default budget,
 # its only limit on time is that of a long check, whose jobs come next.
 _ENDS_OF_SAMPLE = "budget", "runs", "seconds", "turn"
+_MEMORY_WAS_FULL = (
+    "the states filled the memory, and runs used the rest of the budget, so this sample depends on "
+    "the machine"
+)
 
 
 def as_sample(report: Report, budget: Budget) -> Report:
@@ -55,8 +59,12 @@ def _sampled(verdict: Unknown, report: Report, budget: Budget, passes: bool) -> 
     notes = [*verdict.notes]
     if budget.is_capped:
         notes.append(Note(NoteKind.UNEXPLORED, _cap_text(budget)))
+    if budget.earlier_work:
+        notes.append(Note(NoteKind.UNEXPLORED, _MEMORY_WAS_FULL))
     if passes:
-        sample = BudgetSample(budget.work, (*sorted(faults),), may_be_finite, budget.is_capped)
+        work = budget.earlier_work + budget.work
+        is_capped = budget.is_capped or budget.earlier_work > 0
+        sample = BudgetSample(work, (*sorted(faults),), may_be_finite, is_capped)
         text = "it has passed as a sample, within the default budget"
         notes.append(Note(NoteKind.INFO, text, detail=sample))
         gap = report.scenario.tables.gap if "worlds" in vars(report.scenario) else ""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 from happysim.content.strong_components import components
@@ -129,6 +129,38 @@ def unbounded_sends(
     Those are the steps on a cycle of a node's local states in which it receives nothing. A
     constraint `within` is taken to bound the messages if it reads the receiver's, or a history.
     """
+    for resend in _resends(scenario, within):
+        yield resend.choice, scenario.tables.envelopes.values[resend.envelope].text
+
+
+def messages_pile_up(
+    scenario: Scenario, within: Callable[[World], bool] | None, reached: Sequence[Iterable[int]]
+) -> bool:
+    """Return whether a message that has an effect can be sent forever.
+
+    Only the local states that a search has `reached` count, because the prover caches others too.
+    """
+    tables = scenario.tables
+    states = [set(numbers) for numbers in reached]
+    resends = _resends(scenario, within)
+    piling = {resend.envelope for resend in resends if resend.state in states[resend.slot]}
+    if not piling or tables.network.kind == "ordered":  # There even a dead message counts.
+        return bool(piling)
+    return any(
+        taken in piling and (effect.state != before or effect.sends)
+        for slot in range(len(states))
+        for before, taken, effect in tables.free_effects(slot)
+    )
+
+
+class _Resend(NamedTuple):
+    slot: int
+    state: int
+    choice: Choice
+    envelope: int
+
+
+def _resends(scenario: Scenario, within: Callable[[World], bool] | None) -> Iterator[_Resend]:
     tables = scenario.tables
     reads: list[tuple[Any, ...]] = []
     try:
@@ -155,4 +187,4 @@ def unbounded_sends(
             for to, batch in (slot, effect.own), *batches:
                 if ("inbox", to) not in reads:
                     for sent in batch:
-                        yield effect.choice, tables.envelopes.values[sent].text
+                        yield _Resend(slot, before, effect.choice, sent)

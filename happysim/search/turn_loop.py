@@ -35,6 +35,8 @@ from happysim.spec.verdict import Verdict
 _PATIENCE = 2.0
 # The seconds between two reports of progress, and two readings of the memory.
 _TICK_SECONDS = 0.01
+# The part of the default budget after which a breadth-first search is seldom first to find a bug.
+SMALL_PART = 1 / 64
 
 # Searches, and yields whenever it can pause.
 Turns = Generator[None, None, None]
@@ -83,6 +85,7 @@ class TurnLoop(ABC):
         self._memory_mib = self.bounds.memory_mib or default_budget_mib()
         self._announcements = Announcements(progress)
         self._next_tick = 0.0
+        self._next_test = SMALL_PART
 
     # -- what a kind of model defines ------------------------------------------------------------
 
@@ -174,6 +177,25 @@ class TurnLoop(ABC):
         if (budget := self.bounds.budget) is not None:
             self.decision = budget.decide(self.budget_work, self.undecided, self.outlook)
         return self.decision
+
+    def may_save_work(self) -> bool:
+        """Return whether a sample will do, so that searches for a proof may give up early."""
+        budget = self.bounds.budget
+        if budget is None or self.bounds.has_size_bound or self.bounds.max_depth is not None:
+            return False
+        undecided = self.undecided()
+        return bool(undecided) and budget.accepts_sample(undecided)
+
+    def should_stop_states(self, work: int, is_endless: Callable[[], bool]) -> bool:
+        """Return whether a search of states that has done `work` leaves the rest to the runs."""
+        if not self.may_save_work():
+            return False
+        if self.bounds.budget.earlier_work:  # Its states have filled the memory before.
+            return True
+        if work < self._next_test * self.bounds.budget.limit:
+            return False
+        self._next_test *= 4  # `is_endless` is costly.
+        return is_endless()
 
     def wants_runs(self) -> bool:
         """Return whether participants that can prove nothing still get turns."""

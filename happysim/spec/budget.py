@@ -57,7 +57,7 @@ class Outlook(enum.Enum):
 
 
 # The most budgets of a search that is on course to end, by its outlook.
-_BUDGETS_TO_END = {Outlook.ENDING: 6, Outlook.POSSIBLE: 2}
+BUDGETS_TO_END = {Outlook.ENDING: 6, Outlook.POSSIBLE: 2}
 
 
 class Decision(enum.Enum):
@@ -91,7 +91,7 @@ class BudgetSample(NamedTuple):
         work: The work of its search, in nominal microseconds.
         faults: The names of the faults that were injected.
         may_be_finite: Whether a larger budget might give a proof.
-        is_capped: Whether the cap on time has ended the search.
+        is_capped: Whether the cap on time, or the memory, has cut the search.
     """
 
     work: int
@@ -122,6 +122,7 @@ class Budget:
         is_capped: Whether the cap on time has stopped the search, and not its work.
         is_by_wall_clock: Whether the wall-clock time has used more of that cap than the CPU time.
         has_yielded: Whether it has stopped only because of `must_yield`.
+        earlier_work: The work of searches that have filled the memory, and that this one continues.
         faults: The names of the faults in the runs whose steps are not cached in the tables.
     """
 
@@ -136,6 +137,7 @@ class Budget:
     is_capped: bool = field(default=False, init=False)
     is_by_wall_clock: bool = field(default=False, init=False)
     has_yielded: bool = field(default=False, init=False)
+    earlier_work: int = field(default=0, init=False)
     faults: set[str] = field(default_factory=set, init=False)
 
     def __post_init__(self) -> None:
@@ -147,7 +149,7 @@ class Budget:
 
     def begin(self, factor: int = 1) -> None:
         """Start to count the work of an engine that gets `factor` times the budget."""
-        self.limit = max(1, round(factor * self.seconds * SECOND))
+        self.limit = max(1, round(factor * self.seconds * SECOND) - self.earlier_work)
         self.cap_seconds = max(_CAP_SECONDS_MIN, CAP_FACTOR * factor * self.seconds * _slowdown())
         self._began = time.process_time(), time.perf_counter()
         self._time_used, self._next_reading, self._next_outlook = 0.0, 0, 1
@@ -191,6 +193,10 @@ class Budget:
         self._is_stopped = decision is Decision.STOP
         return decision
 
+    def accepts_sample(self, undecided: Iterable[Property]) -> bool:
+        """Return whether the `undecided` properties pass if no search finds anything."""
+        return not self.wants_proof and not any(map(_needs_run, undecided))
+
     def _after_budget(self, properties: list[Property], outlook: Callable[[], Outlook]) -> Decision:
         used = self.used
         if sought := [each for each in properties if _needs_run(each)]:
@@ -199,7 +205,7 @@ class Budget:
             self.outlook, self._next_outlook = outlook(), math.floor(used) + 1
         if self.wants_proof and self.outlook is not Outlook.ENDLESS:
             return self._go_on(Awaited.PROOF, properties)
-        if used < _BUDGETS_TO_END.get(self.outlook, 1):
+        if used < BUDGETS_TO_END.get(self.outlook, 1):
             return self._go_on(Awaited.END, properties)
         untested = [each for each in properties if is_required(each)]
         if untested and not self.wants_proof and used < _BUDGETS_FOR_EVIDENCE:

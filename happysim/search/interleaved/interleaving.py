@@ -3,6 +3,9 @@
 The search pauses whenever it has expanded a quarter more states. Every kernel pauses exactly there,
 with the same counts and findings. Each sampler then gets the work that is due at those counts, and
 so does the search over sets of local states.
+
+Under the default budget, a search that is known to be endless stops early. The others then get
+their turns as if it had gone on. Its own work is left to the prover, or else saved.
 """
 
 from __future__ import annotations
@@ -24,22 +27,25 @@ from happysim.search.interleaved.shares import Shares, Spent
 from happysim.search.interleaved.unknown import joined_verdicts
 from happysim.search.liveness.recovery_runs import RecoveryRuns
 from happysim.search.liveness.stuck_search import stuck_work
-from happysim.search.outlook import outlook_of
+from happysim.search.outlook import messages_pile_up, outlook_of
 from happysim.search.runs.mixed_runs import MixedRuns
 from happysim.search.runs.sampler import ReportingSampler
 from happysim.search.runs.work import RANDOM_CALL
 from happysim.search.strategies.bfs import report_of
 from happysim.search.strategies.guided import Guided
-from happysim.search.turn_loop import TurnLoop, Turns, turn_of, work_of
-from happysim.spec.budget import Decision, Outlook
+from happysim.search.turn_loop import SMALL_PART, TurnLoop, Turns, turn_of, work_of
+from happysim.spec.budget import BUDGETS_TO_END, Decision, Outlook
 from happysim.spec.liveness.recovery_search import RecoverySearch, recoveries_in
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.verdict import Verdict
 
-# Once the search has used this part of the default budget, it also pauses to ask for more each time
-# it has grown by the second part.
-_SMALL_PART, _GROWTH_PER_DECISION = 1 / 64, 1 / 32
+# Once the search has used a small part of the default budget, it also pauses to ask for more each
+# time it has grown by this part.
+_GROWTH_PER_DECISION = 1 / 32
+# The least that the default budget counts for a unit of `Spent.work`. So the runs lose no work if
+# a search that has stopped is charged this much for the turns that it leaves out.
+_SPARE_PRICE = 1 / 4
 # A state costs this many others if `recovers` searches from it. So the search for dead states gets
 # its first turn after only `_FEW` of them.
 _RECOVERY_STATE, _FEW = 4, 64
@@ -82,6 +88,8 @@ class Interleaving(TurnLoop):
         # Those of the search alone. Its checker also counts those of the runs.
         self.evaluations = 0
         self.search_work = 0
+        # What it would have done since it has stopped.
+        self.spare_work = 0
         self.is_decided = False
 
     @cached_property
@@ -132,14 +140,47 @@ class Interleaving(TurnLoop):
                 next_turn = next(pauses)
             elif self.passes.is_behind:
                 yield from self.turns_of_others()
+            is_grown = self.shares.has_begun(self.spent) and not self.shares.is_young(self.spent)
+            if is_grown and self.should_stop_states(self.search_work, self.is_endless):
+                yield from self.turns_without_search()
         if self.explored.stopped == "worlds":
             yield from self.proof_turn(self.proofs.take_last_turn(self.with_runs()))
+
+    def is_endless(self) -> bool:
+        """Return whether the search cannot end within the most work that it could get."""
+        search = self.search
+        frontier = self.passes.frontier
+        # A constraint that reads the messages may limit them.
+        if frontier.is_past_peak or (self.bounds.within and not search.checker.is_local):
+            return False
+        if search.reduced is not None and frontier.outlook is Outlook.ENDING:
+            return False
+        if messages_pile_up(search.scenario, self.bounds.within, self.passes.meter.states):
+            return True
+        if frontier.outlook is Outlook.ENDING:
+            return False
+        # A field that keeps growing needs further levels, and those do not get smaller.
+        levels = self.proofs.depth_of_growth - self.explored.depth
+        work = levels * self.search_work * self.explored.waiting / self.explored.worlds
+        return bool(work > BUDGETS_TO_END[Outlook.ENDING] * self.bounds.budget.limit)
+
+    def turns_without_search(self) -> Turns:
+        """Stop the search, and give the others the turns that they would have had beside it."""
+        self.passes.stop()
+        work_done = self.spent.work
+        while self.undecided():
+            grown = (math.ceil(count * (1 + _GROWTH_PER_DECISION)) for count in self.spent)
+            self.spent = Spent(*grown)
+            self.spare_work = math.ceil(_SPARE_PRICE * (self.spent.work - work_done))
+            yield
+            yield from self.turns_of_others()
+        self.is_decided = True
 
     def next_pause(self, expanded: int) -> int:
         """Return the expanded states at the next pause, on the way to so many `expanded`."""
         budget = self.bounds.budget
         # Only by its own work, because the pauses must not depend on a clock.
-        if budget is None or self.search_work < _SMALL_PART * budget.limit:
+        if budget is None or self.search_work < SMALL_PART * budget.limit:
             return expanded
         return min(expanded, math.floor(self.explored.expanded * (1 + _GROWTH_PER_DECISION)) + 1)
 
@@ -157,7 +198,7 @@ class Interleaving(TurnLoop):
             self.is_decided = not (self.undecided() or self.shares.is_young(self.spent))
 
     def due_proof(self) -> Iterator[None]:
-        return self.proofs.take_turn(self.spent, self.other_work, self.with_runs())
+        return self.proofs.take_turn(self.spent, self.other_work, self.spare_work, self.with_runs())
 
     def proof_turn(self, parts: Iterator[None]) -> Turns:
         yield from turn_of(parts, self.wants_proof)
@@ -216,15 +257,17 @@ class Interleaving(TurnLoop):
         work = self.other_work
         if self.bounds.budget is None:
             return work + self.proofs.budget_work
-        return work + self.proofs.counted_work(work, self.bounds.budget.limit)
+        return work + self.proofs.counted_work(work, self.bounds.budget.limit, self.spare_work)
 
     @property
     def other_work(self) -> int:
         """What the default budget counts for the search and the runs, but not for the prover."""
-        return self.search_work + work_of(self.samplers)
+        return self.search_work + self.spare_work + work_of(self.samplers)
 
     def outlook(self) -> Outlook:
         own = outlook_of(self.passes.frontier, self.search.scenario, self.bounds.within)
+        if self.spare_work and own is not Outlook.ENDLESS:
+            return Outlook.UNCLEAR
         return self.proofs.outlook(own, self.bounds.budget.used)
 
     # -- the samplers ----------------------------------------------------------------------------

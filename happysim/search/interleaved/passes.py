@@ -63,6 +63,7 @@ class Passes:
         self.frontier = Frontier()
         self._pass: Search | None = None
         self._explored = Exploration()
+        self._final: Exploration | None = None
         # The greatest depth of a pass that is known to have omitted no run.
         self._sure_depth = 0
         # The expanded states at which dead messages are next tried, or tested.
@@ -101,8 +102,18 @@ class Passes:
                 if not self._ends_pass(expanded):
                     return self._explored
 
+    def stop(self) -> None:
+        """End the search early, turn its findings into verdicts, and free its states."""
+        with interruptible(math.inf):
+            explored = self.finish()
+            self._pass = None
+            self._search.decide(explored, self._plan)
+        self._final = replace(explored, path=Exploration().path)
+
     def finish(self) -> Exploration:
         """See `Search`."""
+        if self._final is not None:
+            return self._final
         if self._pass is None:
             self._discard_pass()
             return replace(self._explored, stopped="interrupt", depth=self._sure_depth)

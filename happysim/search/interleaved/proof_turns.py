@@ -37,6 +37,8 @@ _WAIT_MIN, _WAIT_PART = SECOND // 5, 1 / 8
 _STATES_MIN, _WORK_PER_STATE, _LAST_WORK_MAX = 10_000, 10, 2 * SECOND
 # After so many budgets, a scenario whose fields still grow counts as endless.
 _BUDGETS_TO_STOP_GROWING = 6
+# A bound that lets each field grow by this much is wide enough, unless a wider one is cheap.
+_LEVEL_ENOUGH = 8
 
 
 class ProofTurns:
@@ -54,12 +56,16 @@ class ProofTurns:
         self._due, self._other_work = 0.0, 0
         # The total work of all searches when only checks for vacuity were left undecided.
         self._work_at_proof: int | None = None
+        # Whether its share is saved, because no wider bound is worth it. None until decided.
+        self._has_stopped: bool | None = None
         # See `counted_work`. It is None until that has been decided.
         self._is_counted: bool | None = None
         scenario = search.scenario
         is_sample_of_suite = is_of_suite(scenario) and scenario.bounds.unknown_passes
         # A checkpoint replays the tables' steps in order, so the prover must not add any.
         self._is_wanted = not (search.checkpointed or is_sample_of_suite)
+        if search.bounds.budget is not None and search.bounds.budget.earlier_work:
+            self._is_wanted = False  # It has had its turns before the memory was full.
 
     @property
     def found(self) -> Mapping[Property, Verdict]:
@@ -84,19 +90,41 @@ class ProofTurns:
         return self._is_wanted and waited >= max(_WAIT_MIN, _WAIT_PART * other_work)
 
     def take_turn(
-        self, spent: Spent, other_work: int, decided: Collection[Property]
+        self, spent: Spent, other_work: int, spare: int, decided: Collection[Property]
     ) -> Iterator[None]:
         """Do its share of the `other_work`, in small parts. `spent` is of the exhaustive search.
 
-        The other searches have a run for each of `decided`.
+        The other searches have a run for each of `decided`. If the exhaustive one has stopped,
+        the prover may also use the work that this has left `spare`.
         """
         if self._is_wanted:
             prover = self._started(decided)
             work_since_last_turn = other_work - self._other_work
             self._due += self._share(prover, spent, other_work) * work_since_last_turn
             self._other_work = other_work
-            yield from prover.advance(self._due)
+            if spare and self._has_stopped is None and not self._is_worth_widening(prover):
+                self._has_stopped = prover.seems_endless()
+            if self._has_stopped:
+                prover.stop_widening()
+                return
+            yield from prover.advance(self._due + spare)
             self._give_up_witnesses(prover, other_work + prover.work)
+
+    def _is_worth_widening(self, prover: Prover) -> bool:
+        """Return whether its next bound is needed, and is likely to be finished in the budget."""
+        limit = self._search.bounds.budget.limit
+        # Its first share is for bugs, which it also finds in an attempt that it cannot finish.
+        if prover.work < _FIRST_SHARE_FOR_BOUNDS * limit or len(prover.work_by_level) < 2:
+            return True
+        *_, before, last = prover.work_by_level.values()
+        expected = last * last / before
+        return max(prover.work_by_level) < _LEVEL_ENOUGH and expected <= _SHARE_FOR_BOUNDS * limit
+
+    @property
+    def depth_of_growth(self) -> int:
+        """The most steps in which a field was seen to grow, or 0 if it has cut none."""
+        prover = self._prover
+        return prover.longest_growth if prover and prover.has_cut else 0
 
     def take_last_turn(self, decided: Collection[Property]) -> Iterator[None]:
         """Go on after `max_worlds` has stopped the other searches, which reach that much sooner."""
@@ -139,15 +167,20 @@ class ProofTurns:
             return share
         return max(for_bounds, min(share, other_work / _WORK_PER_SHARE))
 
-    def counted_work(self, other_work: int, limit: int) -> int:
+    def counted_work(self, other_work: int, limit: int, spare: int = 0) -> int:
         """Return how much of its work counts for a budget of `limit`, beside the `other_work`.
 
         If they have used it up and the breadth-first search may end, none does. That search then
-        gets all the work that it would have had alone, so it loses no proof.
+        gets all the work that it would have had alone, so it loses no proof. The `spare` work
+        is a part of theirs.
         """
         prover = self._prover
         if prover is None:
             return 0
+        if self._has_stopped:
+            return int(self._due)
+        if spare:
+            return min(prover.work, max(int(self._due), prover.work - spare))
         if self._is_counted is None and other_work + prover.work >= limit:
             self._is_counted = prover.has_resend or (prover.has_cut and prover.seems_endless())
         return 0 if self._is_counted is False else prover.work

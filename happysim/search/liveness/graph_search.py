@@ -7,6 +7,7 @@ is a cycle in the whole graph; only `Holds` needs all of it.
 from __future__ import annotations
 
 import math
+import sys
 from contextlib import closing
 from dataclasses import replace
 from functools import cached_property
@@ -114,6 +115,8 @@ class GraphSearch(TemporalTurns):
                 next_probe = math.ceil(next_probe * _PROBE_GROWTH)
             if guided := guided_for(search, self.how):
                 yield from self._guided_turn(guided)
+            if self._samplers and self.should_stop_states(self._graph_work, self._is_endless):
+                yield from self._turns_without_graph()
         if search.found and self.graph.expanded < self.graph.worlds:
             done.stopped = "done"
         self.take_last_findings()
@@ -122,6 +125,21 @@ class GraphSearch(TemporalTurns):
         if self.space.is_synchronous and self.seeks_dead_states:
             yield from self._finish_timed_runs()
         yield from self._check_view()
+
+    def _is_endless(self) -> bool:
+        """Return whether the graph is of no more use. For liveness, it also finds the cycles."""
+        return self._guided is not None and self.outlook() is Outlook.ENDLESS
+
+    def _turns_without_graph(self) -> Turns:
+        """Give the rest of the budget to the best kind of run."""
+        runs = self._samplers[-1]
+        for _ in runs.advance(sys.maxsize):
+            self.search.found |= runs.found
+            self.search.note_size(runs.runs, Unit.RUNS)
+            yield
+            if not self.wants_runs():
+                break
+        self.stop("done" if self.search.found else "budget")
 
     def _expand(self) -> None:
         """Expand the next few states of the graph."""
@@ -245,12 +263,16 @@ class GraphSearch(TemporalTurns):
 
     @property
     def budget_work(self) -> int:
+        return self._graph_work + super().budget_work
+
+    @property
+    def _graph_work(self) -> int:
         tables = self.search.tables
         is_native = self.space.is_of_worlds and not tables.joint
         step = prices.BUDGET_GRAPH_STEP if is_native else prices.BUDGET_PLAIN_GRAPH_STEP
         meter = self.explorer.meter
         of_graph = int(step * self.graph.steps) + self._call_price * meter.calls + meter.surcharge
-        return of_graph + prices.budget_of_programs(tables) + super().budget_work
+        return of_graph + prices.budget_of_programs(tables)
 
     def outlook(self) -> Outlook:
         search = self.search

@@ -6,7 +6,7 @@ a new local state. The scenario seems infinite if that goes on for long.
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Iterable
 
 from happysim.kernel.state_sets.contract import NONE
@@ -35,6 +35,7 @@ class GreedyRun:
         self._inboxes = [deque[int](maxlen=_MESSAGES) for _ in self._states]
         # The largest size so far, by process and quantity.
         self._records: dict[tuple[int, Quantity], int] = {}
+        self._rises: Counter[tuple[int, Quantity]] = Counter()
         self._post(self._graph.messages_in(start))
 
     def seems_endless(self) -> bool:
@@ -50,6 +51,11 @@ class GreedyRun:
             if idle_rounds == _IDLE_ROUNDS:
                 return False
         return True
+
+    def longest_growth(self) -> int:
+        """Make the run, and return the most steps in which one field has grown."""
+        self.seems_endless()
+        return max(self._rises.values(), default=0)
 
     def _take_turn(self, slot: int) -> None:
         state, sideways = self._states[slot], []
@@ -74,7 +80,9 @@ class GreedyRun:
     def _take(self, slot: int, message: int, step: Transition) -> None:
         if message in self._inboxes[slot] and not self._repeat:
             self._inboxes[slot].remove(message)
-        self._records |= self._new_records(slot, step.after)
+        records = self._new_records(slot, step.after)
+        self._records |= records
+        self._rises.update(records.keys())
         self._states[slot] = step.after
         self._seen.add((slot, step.after))
         self._post(step.sends)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from typing import NamedTuple
 
 from happysim.content.plain_text import count_of
@@ -83,6 +84,7 @@ class Prover(CheckedSearch):
     Attributes:
         findings: The violations and witnesses.
         proved: The verdict on each property for which a finished search has found no run.
+        work_by_level: For each level of its own bound, all its work until that was finished.
     """
 
     def __init__(
@@ -96,6 +98,7 @@ class Prover(CheckedSearch):
         self.properties[-1] = no_raise or self.properties[-1]
         self.findings = Findings()
         self.proved: dict[Property, Verdict] = {}
+        self.work_by_level: dict[int, int] = {}
         self._bounded: dict[Property, _Bounded] = {}
         self._series: list[_Series] = []
         self._last = Counts()
@@ -184,6 +187,21 @@ class Prover(CheckedSearch):
         except Declined:
             return True
 
+    @cached_property
+    def longest_growth(self) -> int:
+        """The most steps in which one field has grown, in a run that heads for growth."""
+        region = Region(self._series[0].mode.graph, self._constraint, None)
+        try:
+            with _declining_hangs():
+                return GreedyRun(region, self.starts[self._names[0]], repeat=False).longest_growth()
+        except Declined:
+            return 0
+
+    def stop_widening(self) -> None:
+        """Free the states of its attempts. Do not call `advance` again."""
+        for series in self._series:
+            series.attempt = None
+
     def _wanted_by(self, series: _Series) -> list[Property]:
         return [
             each
@@ -253,6 +271,7 @@ class Prover(CheckedSearch):
         for prop in left:
             if prop not in self._bounded or self._bounded[prop].level < growth.level:
                 self._bounded[prop] = proof
+        self.work_by_level.setdefault(growth.level, self.work)
         wider = growth.raised(cuts, max(1, growth.level // _LEVELS_PER_STEP))
         for series in self._series:
             if series is own or self._is_overtaken(series, attempt):
