@@ -206,12 +206,9 @@ class Interleaving(TurnLoop):
             self.is_decided = not self.undecided()
 
     def runs_of(self, sampler: ReportingSampler, work: int) -> Iterator[None]:
-        guided = self.guided
-        if guided is None or sampler is not guided:
-            return sampler.advance(work)
-        guided.other_work = self.spent.work
-        guided.may_run_ahead = self.shares.is_far_from_end(self.spent)
-        return guided.advance(self.shares.for_new_states(self.spent), at_least=work)
+        if isinstance(sampler, GuidedSearch):
+            return self.shares.turn_of_guided(sampler, self.spent)
+        return sampler.advance(work)
 
     def take_last_findings(self) -> None:
         """Count the runs that workers had made in advance when the time ran out."""

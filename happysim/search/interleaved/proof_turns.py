@@ -206,7 +206,7 @@ class ProofTurns:
     def outlook(self, of_states: Outlook, budgets_used: float) -> Outlook:
         """Return the outlook of both searches, given that `of_states` of the exhaustive one."""
         prover = self._prover
-        if of_states is not Outlook.ENDLESS or prover is None:
+        if of_states is not Outlook.ENDLESS or prover is None or self._has_stopped:
             return of_states
         if not prover.checks_all([e for e in self._undecided(prover) if not is_companion(e)]):
             return of_states

@@ -12,10 +12,12 @@ from its end, and either one earns the guided runs their full share:
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import NamedTuple
 
 from happysim.kernel.contract import Exploration
 from happysim.search.checked_search import CheckedSearch
+from happysim.search.guided.guided_search import GuidedSearch
 from happysim.search.runs import work as prices
 from happysim.search.runs.meter import Meter
 from happysim.spec.liveness.recovery_search import recoveries_in
@@ -41,6 +43,8 @@ _ACTIONS = 8
 _STATES_PER_CALL = 8
 # The first random run makes about this many handler calls. It may exceed its share by this work.
 _CALLS_PER_RUN, _ADVANCE = 100, prices.SECOND // 50
+# Guided runs pause after this much work, because a short run costs little more than a pause.
+_WORK_PER_PAUSE = prices.SECOND // 200
 
 
 class Spent(NamedTuple):
@@ -107,6 +111,20 @@ class Shares:
         if may_end or self._is_by_field or self._has_depth or not self.has_begun(spent):
             return 0
         return _SHARE_MAX * max(spent.work, self._head_work)
+
+    def turn_of_guided(self, guided: GuidedSearch, spent: Spent) -> Iterator[None]:
+        """Make the `guided` runs that are due. Yield after each finding, and now and then."""
+        guided.other_work = spent.work
+        guided.may_run_ahead = self.is_far_from_end(spent)
+        tally = guided.tally
+        findings = len(guided.found)
+        next_pause = 0
+        for _ in guided.advance(self.for_new_states(spent), self.for_waiting_states(spent)):
+            work = tally.work + tally.surcharge
+            if work >= next_pause or len(guided.found) > findings:
+                findings = len(guided.found)
+                next_pause = work + _WORK_PER_PAUSE
+                yield
 
     def for_random_runs(self, spent: Spent) -> float:
         """Return the work that is due to random runs, in handler calls."""

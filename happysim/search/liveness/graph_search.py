@@ -204,16 +204,13 @@ class GraphSearch(TemporalTurns):
         tables = self.search.tables
         graph = self.graph
         spent = Spent(prices.MONITOR_STEP * graph.steps, graph.expanded, graph.worlds)
-        at_least = self._shares.for_waiting_states(spent)
-        if not (at_least and self.wants_runs()):
+        if not (self._shares.for_waiting_states(spent) and self.wants_runs()):
             return
         if (runs := self._guided) is None:
             tables.states_in_order = [range(len(each)) for each in tables.states]
             runs = self._guided = self.cleanup.enter_context(closing(policy.sampler(self.search)))
             self.participants.append(runs)
-        runs.other_work = spent.work
-        runs.may_run_ahead = self._shares.is_far_from_end(spent)
-        parts = runs.advance(self._shares.for_new_states(spent), at_least)
+        parts = self._shares.turn_of_guided(runs, spent)
         yield from turn_of(parts, lambda: self.wants_runs() and not runs.found)
         # A young search goes on, because it may find a shortest schedule.
         if not self._shares.is_young(spent):

@@ -44,8 +44,6 @@ TIMED_STEP, TIMED_OBSERVATION = 80, 120
 TIMED_PROBE, TIMED_PROBE_STEP = 800, 12
 # A step between zones, and each of its variables and messages. An entry of a matrix costs 1.
 ZONE_STEP, ZONE_ITEM = 40, 4
-# A state and a run of the untimed search under a timing, and a step of its search for dead states.
-UNTIMED_STATE, UNTIMED_RUN, UNTIMED_STUCK_STEP = 2, 1500, 5
 # A step of the search for dead states, where that is shared with jobs.
 STUCK_STEP = 20
 
