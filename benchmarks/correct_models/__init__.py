@@ -36,13 +36,15 @@ STYLES: dict[str, dict[str, Property]] = {
 
 # No price is fitted to these. A list has properties that share one search.
 HELD_OUT: dict[str, dict[str, Property | list[Property]]] = {
-    "nodes": {**_of_modules(deep_bugs.CORRECT, "zab mongo")},
+    "nodes": {
+        **_of_modules(deep_bugs.CORRECT, "zab mongo"),
+        **_of_modules(public_bugs.CORRECT, "ccf"),
+    },
     "growing": {
         **_of_modules(deep_bugs.CORRECT, "crdt"),
         **_of_modules(public_bugs.CORRECT, "riak"),
         "feeds": feeds.subscribers_have_a_prefix,
     },
-    "traitor": {**_of_modules(public_bugs.CORRECT, "istanbul")},
     "tcp": {**_of_modules(public_bugs.CORRECT, "bun_redis agent_portal")},
     "80 properties": {"feeds": feeds.POSTS_ARE_IN_PLACE},
     "liveness": {

@@ -31,7 +31,7 @@ _VALUES_PER_WORK = 3
 # A value inside an adopted object costs as much as this many in fields.
 _ADOPTED = 3
 # The same for a value of a traitor, which looks through all that it knows for what it can forge.
-_OF_TRAITOR = 6
+_OF_TRAITOR = 3
 # The size of a longer collection is estimated from about a quarter as many of its items.
 _COUNTED_ITEMS_MAX = 24
 _CONTAINERS = frozenset({tuple, frozenset, Snapshot})
