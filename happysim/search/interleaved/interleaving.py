@@ -153,12 +153,10 @@ class Interleaving(TurnLoop):
         # A constraint that reads the messages may limit them.
         if frontier.is_past_peak or (self.bounds.within and not search.checker.is_local):
             return False
-        if search.reduced is not None and frontier.outlook is Outlook.ENDING:
-            return False
-        if messages_pile_up(search.scenario, self.bounds.within, self.passes.meter.states):
+        may_drop_piles = search.reduced is not None and frontier.outlook is Outlook.ENDING
+        reached = self.passes.meter.states
+        if not may_drop_piles and messages_pile_up(search.scenario, self.bounds.within, reached):
             return True
-        if frontier.outlook is Outlook.ENDING:
-            return False
         # A field that keeps growing needs further levels, and those do not get smaller.
         levels = self.proofs.depth_of_growth - self.explored.depth
         work = levels * self.search_work * self.explored.waiting / self.explored.worlds
