@@ -184,7 +184,7 @@ class Bursts:
         return event in self._stepper.events(slot, self._stepper.at.states[slot])
 
     def _act(self, event: int, hop: int) -> Outcome | None:
-        slot, kind, _, _ = self._stepper.event(event)
+        slot, kind, *_ = self._stepper.event(event)
         return self._take(slot, self._stepper.outcomes(slot, EVENT, event), NOWHERE, kind, hop)
 
     def _count_down(self, event: int) -> None:
@@ -192,7 +192,7 @@ class Bursts:
 
         A kind of event is seldom repeated if that has not led to anything else before.
         """
-        stepper, (slot, kind, _, _) = self._stepper, self._stepper.event(event)
+        stepper, (slot, kind, *_) = self._stepper, self._stepper.event(event)
         good, bad = self._countdowns.get(kind, (0, 0))
         repeats = self._with_probability(_COUNT_DOWN * (good + 1) / (good + 1 + bad * bad))
         first: list[int] = []

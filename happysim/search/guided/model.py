@@ -6,9 +6,8 @@ cached here.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from functools import partial
-from typing import NamedTuple
+from collections.abc import Callable, Container, Sequence
+from typing import Any, NamedTuple
 
 from happysim.content.freeze import Frozen
 from happysim.model.actions import action_name
@@ -18,7 +17,10 @@ from happysim.search.guided.checker import GuidedChecker, State
 from happysim.search.guided.columns import Columns
 from happysim.search.guided.idle_ticks import IdleTicks
 from happysim.search.guided.values import Numbers, Values
-from happysim.spec.property import Property
+from happysim.search.property_checker import PropertyChecker
+from happysim.spec.liveness.fairness import Duty
+from happysim.spec.liveness.updates import StepsWithoutUpdates
+from happysim.spec.property import Property, Sort
 from happysim.step.local_step import UP
 from happysim.step.process import NodeProcess
 from happysim.worlds.tables.rows import DROP, IGNORED, Effect
@@ -93,13 +95,15 @@ class Outcome(NamedTuple):
 class Event(NamedTuple):
     """A timer, an action or a request of process `slot`.
 
-    `kind` numbers its name, and `name` that together with its arguments.
+    `kind` numbers its name, and `name` that together with its arguments. A run that heads for
+    quiescence does not take one that `is_update`.
     """
 
     slot: int
     kind: int
     name: int
     is_timer: bool
+    is_update: bool
 
 
 class Model:
@@ -148,6 +152,7 @@ class Model:
         for slot, (kind, *_) in kinds.items():
             groups.setdefault(self._columns.family(kind), []).append(slot)
         faults, property_checker = tables.faults, checker.property_checker
+        self._without_updates = _steps_without_updates(property_checker)
         self.setup = Setup(
             slots=len(tables.names),
             nodes=list(self._nodes),
@@ -199,21 +204,28 @@ class Model:
         if self._fills_rows:
             self.tables.own_effects(slot, state)
         events = self.tables.events(slot, state)
-        if self.setup.checks_ends:
+        others: Container[Any] = events
+        if self._without_updates is not None:
+            others = self._without_updates.events(slot, state)
+        numbers = []
+        for event in events:
+            is_update = event not in others
             # An action with nothing to choose from must not hide that a run has ended.
-            effects = partial(self.tables.event_effects, slot, state)
-            events = tuple(each for each in events if each.kind != "act" or effects(each))
-        return [self._events[slot, each] for each in events]
+            may_hide_end = self.setup.checks_ends and event.kind == "act" and not is_update
+            if not may_hide_end or self.tables.event_effects(slot, state, event):
+                numbers.append(self._events[slot, event, is_update])
+        return numbers
 
     def event(self, number: int) -> Event:
         """Describe the event with a `number` from `events`."""
-        slot, (kind, what, *_) = self._events.by_number[number]
+        slot, (kind, what, *_), is_update = self._events.by_number[number]
         text, names = str(what) if kind in ("act", "fire") else "", self._classes
-        return Event(slot, names[kind, action_name(text)], names[kind, text], kind == "fire")
+        is_timer = kind == "fire"
+        return Event(slot, names[kind, action_name(text)], names[kind, text], is_timer, is_update)
 
     def is_patient(self, event: int) -> bool:
         """Return whether `event` is a timer that must wait for messages."""
-        slot, (kind, what, *_) = self._events.by_number[event]
+        slot, (kind, what, *_), _ = self._events.by_number[event]
         if self._patience is None or kind != "fire":
             return False
         return self._patience(Choice(Kind.FIRE, self.tables.names[slot], "", str(what)))
@@ -322,3 +334,19 @@ class Model:
         source, target, content, _, text, _ = self.tables.envelopes.values[number]
         _, queue = self.tables.envelopes.queue_of(number)
         return source, target, self._classes[message_class(text)], content, queue
+
+
+def _steps_without_updates(checker: PropertyChecker) -> StepsWithoutUpdates | None:
+    """Return the steps other than the `updates=` that all properties of quiescent states declare.
+
+    Return None if one declares none, because it is checked only once the updates have run out.
+    """
+    if not checker.seeks_divergence:
+        return None
+    declared = []
+    for prop in checker.properties:
+        if prop.sort is Sort.QUIESCENT:
+            if not prop.divergence or prop.divergence.updates is None:
+                return None
+            declared.append(prop.divergence.updates.sources(checker.tables))
+    return StepsWithoutUpdates(checker.tables, lambda _: Duty(), frozenset.intersection(*declared))

@@ -247,7 +247,7 @@ class GuidedRuns(Bursts):
                 return
             if event not in events:
                 event = self._pick(events)
-        slot, kind, name, _ = stepper.event(event)
+        slot, kind, name, *_ = stepper.event(event)
         if slot not in setup.nodes:
             # The burst of a request begins at its server, which the script may choose.
             outcomes = stepper.outcomes(slot, EVENT, event)
@@ -296,7 +296,8 @@ class GuidedRuns(Bursts):
                 break
             if self._deliver_any():
                 continue
-            if events := self._events():
+            events = [event for event in self._events() if not stepper.event(event).is_update]
+            if events:
                 self._act(events[self._below(len(events))], 0)
                 continue
             stepper.check_end()

@@ -363,7 +363,8 @@ impl GuidedRuns {
             if self.deliver_any(py)? {
                 continue;
             }
-            let events = self.events(py)?;
+            let mut events = self.events(py)?;
+            events.retain(|&event| !self.stepper.events[event as usize].is_update);
             if !events.is_empty() {
                 let event = events[self.draws.below(events.len())];
                 self.act(py, event, 0)?;

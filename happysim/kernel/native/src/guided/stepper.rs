@@ -90,6 +90,7 @@ pub struct Event {
     pub kind: u32,
     pub name: u32,
     pub is_timer: bool,
+    pub is_update: bool,
 }
 
 #[derive(Clone)]
