@@ -14,6 +14,7 @@ from benchmarks.deep_bugs import (
     e3pc,
     fencing,
     kafka,
+    mirrors,
     mongo,
     raft,
     shards,
@@ -25,7 +26,7 @@ from happysim import Property
 BUGS: dict[str, Property] = {}
 CORRECT: dict[str, Property] = {}
 
-for _module in (raft, vr, zab, kafka, mongo, abd, chain, e3pc, shards, fencing, crdt):
+for _module in (raft, vr, zab, kafka, mongo, abd, chain, e3pc, shards, fencing, crdt, mirrors):
     for _bug, _property in _module.BUGS.items():
         _name = f"{_module.__name__.rpartition('.')[2]}.{_bug}"
         BUGS[_name], CORRECT[_name] = _property, _module.CORRECT

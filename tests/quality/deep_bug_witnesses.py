@@ -163,4 +163,9 @@ WITNESSES = {
         act c put choosing 'z'; act c put choosing 'z'; c>a; c>a; c>b Op; c>b Op; b>c Op; b>c Op
         a>b; c>b; a>c; b>c
     """,
+    "mirrors.trusts_old_snapshot": """
+        act p publish; act p publish; p>m1 Op(index=2; crash m1; restart m1; act m1; m1>p
+        act p take; p>m1 Op(index=1; p>m1 Op(index=3; p>m1 Snapshot
+        p>m2 Op(index=1; p>m2 Op(index=2; p>m2 Op(index=3
+    """,
 }

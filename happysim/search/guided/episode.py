@@ -12,6 +12,7 @@ from happysim.kernel.switch import kernel
 from happysim.model.choice import Choice
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.coverage import handlers_run
+from happysim.search.guided.caps import Cap
 from happysim.search.guided.checker import GuidedChecker, Novelty
 from happysim.search.guided.flooding import FloodingRuns
 from happysim.search.guided.model import PLAIN, STYLES, Model, Patience
@@ -37,6 +38,12 @@ _FLOODING_WORK = SECOND // 2
 _STEPS_PER_CALL = 8
 # One in this many episodes takes every tick, and tells clock readings apart.
 _EXACT_EVERY = 4
+# Runs are starved if their local states are on average this many times as large as the largest
+# initial one. Consensus protocols, whose writes take many steps, mostly stay below that.
+_STARVED_GROWTH = 3
+# They must also have read this many values, which takes about half a second. Most bugs need less,
+# and the first runs vary widely.
+_STARVED_VALUES = 100_000
 _NO_LIMIT = 1 << 62
 
 
@@ -62,7 +69,7 @@ class Hit(NamedTuple):
 class Run(NamedTuple):
     """What one guided run adds to a `Tally`, and its new `hits`, each with its property's index.
 
-    `quiet_runs` is None for a flooding run, which has no archive to say what is new.
+    `quiet_runs` is None for a flooding or a capped run, which cannot say that nothing is new.
     """
 
     steps: int
@@ -74,6 +81,8 @@ class Run(NamedTuple):
     seen: Seen | None = None
     # What the budget counts beside `work`; see `worlds/tables/surcharges.py`.
     surcharge: int = 0
+    # The total size of the local states on which it called handlers.
+    values_read: int = 0
 
 
 @dataclass
@@ -118,7 +127,7 @@ class Result:
 class Episode:
     """A series of guided runs for `search` that share one archive of states to restart from.
 
-    `property_checker` must not be in use elsewhere.
+    `property_checker` must not be in use elsewhere. The episode ends early after `work_max`.
     """
 
     def __init__(
@@ -136,7 +145,8 @@ class Episode:
         with search.setting_uses_up():
             starts = list(search.starts.values())
             checker = GuidedChecker(property_checker, plan.novelty, plan.monitors)
-            self.model = Model(starts, checker, search.needs_all_steps, plan.patience, style)
+            cap = None if plan.growth is None else Cap(starts, plan.growth)
+            self.model = Model(starts, checker, search.needs_all_steps, plan.patience, style, cap)
             if plan.may_guess and number % _EXACT_EVERY < _EXACT_EVERY - 1:
                 self.model.ignore_clocks()
             setup = self.model.setup
@@ -150,14 +160,27 @@ class Episode:
                 if native
                 else kind(self.model, plan.seed, stream)
             )
-        self._work_max = _FLOODING_WORK * number if setup.floods else _NO_LIMIT
+        self.work_max = _FLOODING_WORK * number if setup.floods else _NO_LIMIT
         self._counts, self._call_work = self.runs.counts(), int(GUIDED_CALL * call_work(search))
+        self._initial_size = max(
+            search.tables.surcharges.state_size(slot, world.state_number(slot))
+            for world in starts
+            for slot in range(setup.slots)
+        )
+
+    @property
+    def is_starved(self) -> bool:
+        """Whether the runs have spent most of their time on fields that have grown large."""
+        _, calls, _, _ = self._counts
+        ordinary = self._initial_size * calls
+        return self.model.values_read > max(_STARVED_GROWTH * ordinary, _STARVED_VALUES)
 
     def run(self) -> Run | None:
         """Make the next run, and return its counts, or None if there is none to make."""
         tally, tables = self.result.tally, self.search.tables
         charged = tables.surcharges.total
         evaluations = tables.surcharges.evaluations
+        values_read = self.model.values_read
         # `setting_uses_up`, inlined because most runs are only a few steps long.
         uses_up, tables.uses_up = tables.uses_up, self.search.uses_up
         try:
@@ -181,9 +204,10 @@ class Episode:
             self._new_hits() if len(self.model.found) > len(self.result.hits) else (),
             self._seen(),
             tables.surcharges.total - charged,
+            self.model.values_read - values_read,
         )
         tally.add(run)
-        is_full = calls + checks >= _FACTS_MAX or steps >= _STEPS_MAX or tally.work > self._work_max
+        is_full = calls + checks >= _FACTS_MAX or steps >= _STEPS_MAX or tally.work > self.work_max
         is_done = bool(self.result.hits) and self.model.is_done
         self.is_over = is_done or is_full or tally.has_reached(self.limits)
         return run
@@ -216,7 +240,7 @@ class Plan:
 
     Each episode (series of runs) has its own cache of states and steps, which is freed with it,
     unless `shares_tables`. `monitors` is as for `GuidedChecker`. With `may_guess`, the caller
-    replays each `Hit` before it trusts it.
+    replays each `Hit` before it trusts it. If `growth` is given, the runs have that `Cap`.
     """
 
     scenario: Scenario
@@ -228,6 +252,7 @@ class Plan:
     patience: Patience | None = None
     monitors: Mapping[Numbers, MonitorState] = field(default_factory=dict)
     may_guess: bool = False
+    growth: int | None = None
 
     def episode(self, number: int, limits: Limits) -> Episode:
         """Return the episode (series of guided runs) with this `number`, before its first run.

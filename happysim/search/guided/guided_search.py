@@ -6,6 +6,10 @@ After a few seconds they pause for the third, which floods and is short. From th
 can make the second, and a finding in either waits for no other episode to end. The later episodes
 follow one after the other, and any number of workers can make them in advance.
 
+If fields grow large in the first episode, two series of *small runs* take turns with those above:
+a few capped episodes (`caps.py`), and the flooding one, which then starts early. Small runs are
+made in this process, end after some seconds, and change no run of another episode.
+
 The order depends only on counts, so the results do not depend on the workers.
 """
 
@@ -14,7 +18,7 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Callable, Generator, Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from itertools import count, islice
@@ -30,6 +34,7 @@ from happysim.search.checked_search import CheckedSearch
 from happysim.search.guided.batches import Batch, Slices, whole_episode
 from happysim.search.guided.checker import Novelty
 from happysim.search.guided.episode import Episode, Hit, Limits, Plan, Run, Tally
+from happysim.search.guided.model import FLOODING, REDELIVERIES
 from happysim.search.property_checker import Finding, PropertyChecker
 from happysim.search.runs.work import BUDGET_GUIDED_SHARE, BUDGET_GUIDED_STEP, GUIDED_STEP, SECOND
 from happysim.search.schedule import follow
@@ -47,6 +52,11 @@ _RUNS_TO_SHARE = 10_000
 # A stale step counts as this many more towards the `work` and the `at_least` of `advance`. Such
 # steps are cheap, but they suggest that an exhaustive search will end, so it should get the time.
 _WEAR, _SLIGHT_WEAR = 64, 1
+# How far fields may grow in each capped episode, and the most work that one gets.
+_CAPS = (2, 3, 5)
+_CAPPED_WORK = 3 * SECOND // 2
+# A series of small runs gets this many times as much time as the starved runs, until it ends.
+_SMALL_SHARE = 2
 _ENDLESS = 1 << 30
 # If the last half of the runs, or this many, saw nothing new, the search counts as saturated.
 _QUIET_RUNS = 1000
@@ -102,7 +112,12 @@ class GuidedSearch:
             else Episode(search, property_checker, self._plan, 0, options.limits)
         )
         is_shared = len(first.model.setup.nodes) > 1 and options.limits.runs >= _RUNS_TO_SHARE
-        self._runs = self._in_order(self._made_here(first), is_shared)
+        self._small_work = 0
+        self._is_starved = False
+        self._flooding = self._flooding_episode()
+        self._runs = self._in_order(self._first_episode(first), is_shared)
+        if is_shared and not self._is_local:
+            self._runs = self._with_small_runs(self._runs)
 
     @property
     def runs(self) -> int:
@@ -164,18 +179,18 @@ class GuidedSearch:
         alone = min(_WORK_FIRST, _WORK_ALONE) if is_shared else _WORK_ALONE
         for run in first:
             yield run
-            if self.tally.work >= alone and not self._is_local:
+            if self._ordinary_work >= alone and not self._is_local:
                 break
         if not self.tally.runs or self._is_late():
             return
         episode = self._plan.episode(1, self._left())
         second = self._within_limits(self._made_here(episode))
-        while self.tally.work < _WORK_ALONE:
-            is_first_due = 2 * episode.result.tally.work > self.tally.work
+        while self._ordinary_work < _WORK_ALONE:
+            is_first_due = 2 * episode.result.tally.work > self._ordinary_work
             if (due := next(first if is_first_due else second, None)) is None:
                 break
             yield due
-        yield from self._within_limits(self._made_here(self._plan.episode(2, self._left())))
+        yield from self._flooding
         if self._is_late():
             return
         with ExitStack() as for_second, ExitStack() as for_later:
@@ -196,6 +211,32 @@ class GuidedSearch:
                 yield run
             for_second.close()
             yield from self._within_limits(later or self._later_episodes(for_later))
+
+    @property
+    def _ordinary_work(self) -> int:
+        return self.tally.work - self._small_work
+
+    def _with_small_runs(self, ordinary: Generator[Run, None, None]) -> Generator[Run, None, None]:
+        """Yield the `ordinary` runs, and small ones between them once the former are starved."""
+        with closing(ordinary):
+            for run in ordinary:
+                yield run
+                if self._is_starved:
+                    break
+            rest = self._within_limits(ordinary)
+            costs = dict.fromkeys([rest, self._capped_episodes(), self._flooding], 0)
+            while rest in costs:
+                series = min(costs, key=costs.__getitem__)
+                if (due := next(series, None)) is None:
+                    del costs[series]
+                    continue
+                cost = due.work + due.values_read  # A value takes about one unit of work.
+                if series is rest:
+                    costs[series] += _SMALL_SHARE * cost
+                else:
+                    costs[series] += cost
+                    self._small_work += due.work
+                yield due
 
     def _alternating(
         self, first: Iterator[Run], second: Iterator[Run]
@@ -231,6 +272,23 @@ class GuidedSearch:
     @cached_property
     def _workers(self) -> int:
         return 1 if self._is_local else self.options.workers or processors()
+
+    def _first_episode(self, episode: Episode) -> Iterator[Run]:
+        for run in self._made_here(episode):
+            self._is_starved = episode.is_starved
+            yield run
+
+    def _flooding_episode(self) -> Iterator[Run]:
+        yield from self._within_limits(self._made_here(self._plan.episode(FLOODING, self._left())))
+
+    def _capped_episodes(self) -> Iterator[Run]:
+        for growth in _CAPS:
+            limits = self._left()._replace(quiet_runs=_QUIET_RUNS)
+            episode = replace(self._plan, growth=growth).episode(REDELIVERIES, limits)
+            episode.work_max = _CAPPED_WORK
+            for run in self._within_limits(self._made_here(episode)):
+                # A lack of new states below a cap says nothing about the whole scenario.
+                yield run._replace(stale_steps=0, quiet_runs=None)
 
     def _second_episode(self, episode: Episode, stack: ExitStack) -> Iterator[Run]:
         if self._workers == 1:

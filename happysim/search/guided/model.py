@@ -7,12 +7,13 @@ cached here.
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from happysim.content.freeze import Frozen
 from happysim.model.actions import action_name
 from happysim.model.choice import Choice, Kind
 from happysim.model.message_class import message_class
+from happysim.search.guided.caps import Cap
 from happysim.search.guided.checker import GuidedChecker, State
 from happysim.search.guided.columns import Columns
 from happysim.search.guided.idle_ticks import IdleTicks
@@ -21,7 +22,7 @@ from happysim.search.property_checker import PropertyChecker
 from happysim.spec.liveness.fairness import Duty
 from happysim.spec.liveness.updates import StepsWithoutUpdates
 from happysim.spec.property import Property, Sort
-from happysim.step.local_step import UP
+from happysim.step import local_step
 from happysim.step.process import NodeProcess
 from happysim.worlds.tables.rows import DROP, IGNORED, Effect
 from happysim.worlds.world import World
@@ -112,7 +113,9 @@ class Model:
     `found` has the initial state and the schedule of each violated or reached property. With
     `fills_rows`, every step of a local state other than a delivery is computed even if no run takes
     it, because coverage needs them. `patience` is given if the property has `patient` rules.
-    `style` is one of `STYLES`.
+    `style` is one of `STYLES`, and `cap` hides some timers and actions.
+
+    `values_read` is the total size of the local states for which `outcomes` was called.
     """
 
     def __init__(
@@ -122,9 +125,12 @@ class Model:
         fills_rows: bool,
         patience: Patience | None = None,
         style: int = PLAIN,
+        cap: Cap | None = None,
     ) -> None:
         self.starts, self.checker, self._fills_rows = starts, checker, fills_rows
         self._patience = patience
+        self.cap = cap
+        self.values_read = 0
         self.tables = tables = checker.tables
         self.found: dict[Property, tuple[int, tuple[Choice, ...]]] = {}
         self.values = Values(tables.names)
@@ -153,6 +159,9 @@ class Model:
             groups.setdefault(self._columns.family(kind), []).append(slot)
         faults, property_checker = tables.faults, checker.property_checker
         self._without_updates = _steps_without_updates(property_checker)
+        # Declared updates stop at a cap, and each state is checked for whether it has settled. So
+        # such runs need not head for quiescence, which would take most of their steps.
+        settles_unaided = cap is not None and self._without_updates is not None
         self.setup = Setup(
             slots=len(tables.names),
             nodes=list(self._nodes),
@@ -168,7 +177,7 @@ class Model:
             uses_up=tables.uses_up,
             keeps_history=property_checker.keeps_history,
             checks_steps=property_checker.judges_steps,
-            checks_ends=property_checker.judges_quiescence,
+            checks_ends=property_checker.judges_quiescence and not settles_unaided,
             has_monitor=checker.monitor is not None,
             has_patience=patience is not None,
             redelivers=style == REDELIVERIES and len(self._nodes) > 1,
@@ -204,7 +213,7 @@ class Model:
         if self._fills_rows:
             self.tables.own_effects(slot, state)
         events = self.tables.events(slot, state)
-        others: Container[Any] = events
+        others: Container[local_step.Event] = events
         if self._without_updates is not None:
             others = self._without_updates.events(slot, state)
         numbers = []
@@ -212,9 +221,15 @@ class Model:
             is_update = event not in others
             # An action with nothing to choose from must not hide that a run has ended.
             may_hide_end = self.setup.checks_ends and event.kind == "act" and not is_update
-            if not may_hide_end or self.tables.event_effects(slot, state, event):
+            if not may_hide_end or self._event_effects(slot, state, event):
                 numbers.append(self._events[slot, event, is_update])
         return numbers
+
+    def _event_effects(self, slot: int, state: int, event: local_step.Event) -> list[Effect]:
+        effects = self.tables.event_effects(slot, state, event)
+        if self.cap is None:
+            return effects
+        return self.cap.allowed(slot, state, event, effects)
 
     def event(self, number: int) -> Event:
         """Describe the event with a `number` from `events`."""
@@ -237,12 +252,14 @@ class Model:
         `FAULT`, return the outcomes of all the process's faults.
         """
         tables = self.tables
+        self.values_read += tables.surcharges.state_size(slot, state)
         if what == DELIVERY:
             effects = tables.delivery_effects(slot, state, which)
             if tables.uses_up:
                 effects = effects + tables.ignored_effects(slot, state, which)
         elif what == EVENT:
-            effects = tables.event_effects(slot, state, event := self._events.by_number[which][1])
+            event = self._events.by_number[which][1]
+            effects = self._event_effects(slot, state, event)
             if self.idle_ticks and (skip := self.idle_ticks.skipped(slot, state, event)):
                 # A run draws one outcome. A single tick changes the order of later deadlines.
                 self.repeats |= {len(self.steps) + at: skip[0] for at in range(_SKIP_ODDS)}
@@ -327,7 +344,7 @@ class Model:
         value = self.tables.states[slot].values[state]
         kind = process.at(value).kind if process.upgrades else process.kind
         layout, content = self._columns.split(kind, value)
-        return layout, value.status == UP, content
+        return layout, value.status == local_step.UP, content
 
     def message(self, number: int) -> tuple[int, int, int, Frozen, int]:
         """Return a message's sender, receiver, number of its class, value, and key of its queue."""
