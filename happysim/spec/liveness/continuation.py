@@ -125,6 +125,7 @@ class Steps:
         # Each process with a class of message or a name for which its handler has read the clock.
         self.readers: set[tuple[int, str]] = set()
         self.outcomes, self.events = cache(self._outcomes), cache(self._events)
+        self._duties = cache(self._duty_of)
 
     def over(self, tables: Tables) -> Steps:
         """Return steps with the same rules, and no cache, for other `tables` of these processes."""
@@ -132,12 +133,12 @@ class Steps:
 
     def _events(self, slot: int, state: int) -> dict[Event, Duty]:
         """Return the enabled timers, actions and requests that have to happen."""
-        name = self.tables.names[slot]
-        duties = {
-            each: self.duty(Choice(Kind(each.kind), name, "", str(each.what or "")))
-            for each in self.tables.events(slot, state)
-        }
+        duties = {event: self._duties(slot, event) for event in self.tables.events(slot, state)}
         return {event: duty for event, duty in duties.items() if duty.is_owed}
+
+    def _duty_of(self, slot: int, event: Event) -> Duty:
+        name = self.tables.names[slot]
+        return self.duty(Choice(Kind(event.kind), name, "", str(event.what or "")))
 
     def _outcomes(
         self, slot: int, state: int, cause: int | Event, *readings: int
