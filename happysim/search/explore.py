@@ -14,12 +14,10 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from happysim.search.checked_search import Progress
+from happysim.search.stages.after_memory import continued_with_runs
 from happysim.search.stages.bounds import validated_bounds, with_history_variables
 from happysim.search.stages.exceptions import ExceptionStage
-from happysim.search.stages.follow_ups import (
-    continued_with_guided_runs,
-    sampled_beyond_bound,
-)
+from happysim.search.stages.follow_ups import sampled_beyond_bound
 from happysim.search.stages.notes import annotated_report, with_notes_on_options
 from happysim.search.stages.user_call import checking, warn_if_violation_dropped
 from happysim.search.stages.users_may_stop import with_endless_actions
@@ -133,7 +131,7 @@ def _complete_report(search: EndedSearch, beyond_bound: bool) -> Report:
     """Return the report of `search` with its notes, and with the results of any runs after it."""
     report = annotated_report(search)
     if report.stopped == "memory":  # Single runs need little memory, so they can use the time left.
-        report = continued_with_guided_runs(report, search, explore)
+        report = continued_with_runs(report, search, explore)
     if beyond_bound:
         report = sampled_beyond_bound(report, search)
         report = with_endless_actions(report, search.bounds)

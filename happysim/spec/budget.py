@@ -195,7 +195,8 @@ class Budget:
 
     def accepts_sample(self, undecided: Iterable[Property]) -> bool:
         """Return whether the `undecided` properties pass if no search finds anything."""
-        return not self.wants_proof and not any(map(_needs_run, undecided))
+        lacks_run = any(_needs_run(prop) or is_required(prop) for prop in undecided)
+        return not (self.wants_proof or lacks_run)
 
     def _after_budget(self, properties: list[Property], outlook: Callable[[], Outlook]) -> Decision:
         used = self.used
@@ -257,43 +258,6 @@ class FinalBudget(Budget):
 
     def _after_budget(self, properties: list[Property], outlook: Callable[[], Outlook]) -> Decision:
         return Decision.STOP
-
-
-class BudgetPart:
-    """Stands in for the `whole` budget in a search that is one part of another.
-
-    It keeps the arguments of that search's last `decide`, and leaves the decision to
-    `decide_for_whole`.
-    """
-
-    def __init__(self, whole: Budget, decide_for_whole: Callable[[], Decision]) -> None:
-        self._whole, self._decide_for_whole = whole, decide_for_whole
-        self.work, self.limit = 0, whole.limit
-        self.undecided: Callable[[], Iterable[Property]] | None = None
-        self.outlook: Callable[[], Outlook] = lambda: Outlook.UNCLEAR
-
-    __reduce__ = Budget.__reduce__
-
-    @property
-    def used(self) -> float:
-        """See `Budget`."""
-        return self._whole.used
-
-    @property
-    def work_left(self) -> int:
-        """See `Budget`."""
-        return self._whole.work_left
-
-    def is_out_of_time(self) -> bool:
-        """See `Budget`."""
-        return self._whole.is_out_of_time()
-
-    def decide(
-        self, work: int, undecided: Callable[[], Iterable[Property]], outlook: Callable[[], Outlook]
-    ) -> Decision:
-        """See `Budget`."""
-        self.work, self.undecided, self.outlook = work, undecided, outlook
-        return self._decide_for_whole()
 
 
 def _needs_run(prop: Property) -> bool:

@@ -12,7 +12,6 @@ from happysim.spec.budget import (
     SECOND,
     Awaited,
     Budget,
-    BudgetPart,
     Decision,
     FinalBudget,
     Outlook,
@@ -150,22 +149,3 @@ def test_other_work_gets_a_pause_after_every_two_nominal_milliseconds():
     for work in 0, 1_999, 2_000, 3_999, 5_000, 6_999, 7_000:
         budget.decide(work, list, lambda: Outlook.UNCLEAR)
     assert pauses == [0, 2_000, 5_000, 7_000]
-
-
-def test_a_part_of_a_search_keeps_its_own_account_and_leaves_the_decision_to_the_whole():
-    whole = Budget(1)
-    part = BudgetPart(whole, lambda: Decision.FINISH)
-    assert (part.work, part.limit, part.undecided, part.outlook()) == (
-        0,
-        SECOND,
-        None,
-        Outlook.UNCLEAR,
-    )
-    assert part.decide(7, lambda: [goal], lambda: Outlook.ENDING) is Decision.FINISH
-    whole.work = SECOND // 2
-    assert (part.work, part.undecided(), part.outlook(), part.used) == (
-        7,
-        [goal],
-        Outlook.ENDING,
-        0.5,
-    )

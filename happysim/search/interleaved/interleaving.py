@@ -150,8 +150,9 @@ class Interleaving(TurnLoop):
         """Return whether the search cannot end within the most work that it could get."""
         search = self.search
         frontier = self.passes.frontier
-        # A constraint that reads the messages may limit them.
-        if frontier.is_past_peak or (self.bounds.within and not search.checker.is_local):
+        if frontier.is_past_peak or search.checkpointed:
+            return False
+        if self.bounds.within and not search.checker.is_local:  # It may limit the messages.
             return False
         may_drop_piles = search.reduced is not None and frontier.outlook is Outlook.ENDING
         reached = self.passes.meter.states

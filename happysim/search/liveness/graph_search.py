@@ -139,7 +139,7 @@ class GraphSearch(TemporalTurns):
             yield
             if not self.wants_runs():
                 break
-        self.stop("done" if self.search.found else "budget")
+        self.exploration.stopped = "budget"
 
     def _expand(self) -> None:
         """Expand the next few states of the graph."""

@@ -13,7 +13,7 @@ from happysim.errors import HappysimError, ScenarioError
 from happysim.model.program_form import ON_LINKS
 from happysim.search.engines import ADVERSARY
 from happysim.search.runs.work import BUDGET_PROGRAM_START, BUDGET_TIMED_PROGRAM_STEP
-from happysim.spec.budget import BudgetPart, Decision
+from happysim.spec.budget import Budget, Decision
 from happysim.spec.property import Property
 from happysim.spec.scenario import Bounds, Scenario
 
@@ -48,6 +48,31 @@ def adversarial(bounds: Bounds) -> Bounds:
     return replace(bounds, by=policy)
 
 
+class _BudgetPart:
+    """The budget of runs that are one part of a search. `ask_budget` decides for the `whole`."""
+
+    __reduce__ = Budget.__reduce__
+
+    def __init__(self, whole: Budget, ask_budget: Callable[[], Decision]) -> None:
+        self._whole = whole
+        self._ask_budget = ask_budget
+        self.work = 0
+        self.undecided: Callable[[], list[Property]] | None = None
+
+    @property
+    def used(self) -> float:
+        """See `Budget`."""
+        return self._whole.used
+
+    def decide(
+        self, work: int, undecided: Callable[[], list[Property]], outlook: object
+    ) -> Decision:
+        """See `Budget`."""
+        self.work = work
+        self.undecided = undecided
+        return Decision.GO_ON if self._ask_budget() is Decision.GO_ON else Decision.STOP
+
+
 class AdversarialRuns:
     """Adversarial runs for a world without a timing, in which packets take their programs' latency.
 
@@ -65,10 +90,7 @@ class AdversarialRuns:
         bounds: Bounds,
         ask_budget: Callable[[], Decision],
     ) -> None:
-        def decide() -> Decision:
-            return Decision.GO_ON if ask_budget() is Decision.GO_ON else Decision.STOP
-
-        self._part = BudgetPart(bounds.budget, decide) if bounds.budget else None
+        self._part = _BudgetPart(bounds.budget, ask_budget) if bounds.budget else None
         bounds = replace(bounds, budget=self._part)
         scenario = replace(scenario, form=ON_LINKS, errors=None)
         policy: Any = adversarial(replace(bounds, budget=None)).by

@@ -1,6 +1,7 @@
 """The stages of `explore`, in their order.
 
-`bounds` settles the limits, `watched` makes the search, `notes` annotates its report, `follow_ups`
-has the searches that may come after it, and `exceptions` those after a handler has raised.
-`users_may_stop` has the one after a liveness pass. `user_call` is what surrounds them all.
+`bounds` settles the limits, `watched` makes the search, and `notes` annotates its report. Smaller
+searches may follow: `after_memory` if it has filled the memory, `follow_ups` after a pass within a
+bound, `users_may_stop` after a liveness pass, and `exceptions` after a handler has raised.
+`user_call` is what surrounds them all.
 """

@@ -12,9 +12,7 @@ from dataclasses import dataclass, field, fields, replace
 from typing import Any, ClassVar
 
 from happysim.cluster.executors import check_executor
-from happysim.content.prng import Random
 from happysim.errors import ScenarioError
-from happysim.model.note import NoteKind, info
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.interleaved.interleaving import Interleaving
 from happysim.search.liveness.dispatch import explore_in_jobs, has_liveness
@@ -25,11 +23,10 @@ from happysim.search.strategies.bfs import TOO_COARSE, Bfs, report_of
 from happysim.search.strategies.guided import Guided
 from happysim.search.strategies.uniform import uniform
 from happysim.search.turn_loop import TurnLoop
-from happysim.spec.policy import LivenessSearch, capabilities, register_policy
-from happysim.spec.property import Property, Sort
+from happysim.spec.policy import LivenessSearch, register_policy
+from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
-from happysim.spec.verdict import Unknown
 
 
 @dataclass(frozen=True)
@@ -112,32 +109,6 @@ class Portfolio(Bfs):
         if self.seconds is None:
             return bounds
         return replace(bounds, seconds=min(self.seconds, bounds.seconds or math.inf))
-
-
-def after_memory(report: Report, bounds: Bounds, explore: Callable[..., Report]) -> Report:
-    """Give the rest of the time to guided runs, if the default strategy has filled the memory.
-
-    `explore` is `happysim.explore` for the scenario of `report`. It frees the memory first.
-    """
-    by, first = bounds.by, report.verdicts
-    seed, workers, executor = (getattr(by, each, None) for each in ("seed", "workers", "executor"))
-    may_go_on = bounds.has_time_limit and capabilities(by).has_all_searches
-    while may_go_on and report.stopped == "memory" and (asked := report.undecided):
-        if (left := (bounds.seconds or 0) - report.seconds) <= 0:
-            break
-        seed = Random(seed or 0, "after memory").below(1 << 31)
-        more = explore(*asked, by=Guided(seed, workers=workers, executor=executor), seconds=left)
-        if not more.runs and more.stopped == "memory":
-            break
-        verdicts = {p: e for p, e in report.verdicts.items() if p.sort is not Sort.NO_RAISE}
-        for prop, verdict in more.verdicts.items():
-            notes = [each for each in verdict.notes if each.kind is not NoteKind.IGNORED]
-            if isinstance(before := first.get(prop), Unknown) and verdict.unknown:
-                notes.append(info(f"before these runs, {before.reason}"))
-            verdicts[prop] = replace(verdict, notes=(*notes,))
-        runs, took = report.runs + more.runs, report.seconds + more.seconds
-        report = replace(report, verdicts=verdicts, stopped=more.stopped, runs=runs, seconds=took)
-    return report
 
 
 @register_policy

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from happysim import Broken, Unknown, always, bfs, portfolio
-from happysim.search.strategies.portfolio import after_memory
+from happysim.search.stages.after_memory import after_memory
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds
 from tests.support.nodes import chain
