@@ -148,8 +148,7 @@ class TurnLoop(ABC):
         is_tick = seconds >= self._next_tick
         if is_tick:
             self._next_tick = seconds + _TICK_SECONDS
-            if self.progress is not None:
-                self.progress(replace(self.counts(), runs=self.runs))
+            self.report_progress()
         if not self.undecided():
             return
         if seconds > (self.bounds.seconds or math.inf):
@@ -158,6 +157,11 @@ class TurnLoop(ABC):
             self.stop("memory")
         if self.ask_budget() is Decision.STOP:
             self.stop("budget")
+
+    def report_progress(self) -> None:
+        """Pass the counts so far to `progress`."""
+        if self.progress is not None:
+            self.progress(replace(self.counts(), runs=self.runs))
 
     def stop(self, cause: str | None) -> NoReturn:
         """End the turns because of `cause`, a value of `Report.stopped`."""

@@ -245,6 +245,10 @@ class Interleaving(TurnLoop):
                 verdicts[prop] = self.search.early_verdict(prop, finding, self.plan)
         return verdicts
 
+    def report_progress(self) -> None:
+        if self.runs or self.proofs.budget_work:  # Until then, the kernel's own reports suffice.
+            super().report_progress()
+
     def counts(self) -> Exploration:
         return self.explored
 
