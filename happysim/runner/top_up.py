@@ -13,6 +13,7 @@ from happysim.runner.seeded_jobs import Job, JobResult, open_in, with_job
 from happysim.runner.series import Series
 from happysim.runner.worker_searches import Search
 from happysim.search.strategies.guided import Guided
+from happysim.spec.budget import FinalBudget
 from happysim.spec.policy import capabilities
 from happysim.spec.report import JobOutcome, Report
 from happysim.spec.verdict import Broken, Verdict
@@ -68,12 +69,14 @@ def with_whole_job(search: Search, report: Report, seed: int) -> Report:
 
 
 def _job(search: Search, seed: int, seconds: float) -> Job:
-    is_of_liveness = all(prop.is_of_liveness for prop in search.properties)
-    if is_of_liveness and capabilities(search.alone().policy).has_all_searches:
-        # Most of its runs look for dead states, and a job does not count those.
-        search = replace(search, policy=Guided(runs=_LIVENESS_RUNS, counts_timed_runs=True))
     # The full search has made the samples that follow a pass.
     options = {**search.options, "beyond_bound": False}
+    is_of_liveness = all(prop.is_of_liveness for prop in search.properties)
+    if is_of_liveness and capabilities(search.alone().policy).has_all_searches:
+        # Most of its runs look for dead states. A job does not count those, and only a budget
+        # cuts a long one short.
+        search = replace(search, policy=Guided(runs=_LIVENESS_RUNS, counts_timed_runs=True))
+        options["budget"] = FinalBudget(seconds)
     return Job(replace(search, options=options), seed, 1, seconds)
 
 

@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
+import os
 import sys
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -32,6 +37,34 @@ def has_coverage_by_test(config: pytest.Config) -> bool:
     # Other tools, such as pytest-cov, name the test by `switch_context`, which has no getter.
     context = getattr(getattr(coverage, "_data", None), "_current_context", None)
     return bool(context) and context != coverage.get_option("run:context")
+
+
+@contextmanager
+def python_for_test(config: pytest.Config) -> Iterator[list[str]]:
+    """Yield the command for a child Python. The code that it runs counts for the current test."""
+    coverage = _running_coverage()
+    if coverage is None or not has_coverage_by_test(config):
+        yield [sys.executable]
+        return
+    has_arcs = coverage.get_option("run:branch")
+    with tempfile.TemporaryDirectory() as folder, pytest.MonkeyPatch.context() as patch:
+        if config.pluginmanager.has_plugin("_cov"):  # In the child, it would pause our measuring.
+            patch.setenv("PYTEST_ADDOPTS", "--no-cov", prepend=" ")
+        file = Path(folder, "coverage")
+        options = [f"--rcfile={os.devnull}", f"--data-file={file}", f"--source={config.rootpath}"]
+        if has_arcs:
+            options.append("--branch")
+        yield [sys.executable, "-m", "coverage", "run", *options]
+        of_child = sys.modules["coverage"].CoverageData(file)
+        of_child.read()
+        for name in of_child.measured_files():
+            if not of_child.lines(name) or not coverage._should_trace(name, None).trace:
+                continue
+            if has_arcs:
+                coverage._data.add_arcs({name: of_child.arcs(name)})
+            else:
+                coverage._data.add_lines({name: of_child.lines(name)})
+        of_child.erase()  # This closes its database.
 
 
 def _running_coverage() -> Any:

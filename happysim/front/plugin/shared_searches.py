@@ -39,6 +39,7 @@ from happysim.front.unused_code_warnings import UnusedCodeWarnings
 from happysim.runner.observer import Observer
 from happysim.runner.runner import Runner
 from happysim.runner.worker_searches import Search
+from happysim.search.strategies.portfolio import Portfolio
 from happysim.search.vacuity.required import missing_in, peers_of, with_inconclusive
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property, Sort
@@ -455,6 +456,8 @@ class SharedSearches(Observer):
         policy = self.chosen.for_default(own)
         if policy is None or policy is own or is_of_suite(scenario):
             return ""
+        if has_coverage_by_test(self.session.config) and policy == (own or Portfolio()):
+            return ""  # Only its workers differ, which the user has not asked for.
         return f"{scenario}: by={policy_text(policy)}"
 
     def announce_all(self, properties: Sequence[Property], report: Report) -> None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 import subprocess
-import sys
 import warnings
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
@@ -21,7 +20,7 @@ from happysim.front.debugging.output_tap import OutputTap
 from happysim.front.debugging.step_notes import notes_on
 from happysim.front.plugin.cache.replays import replay_with_cache
 from happysim.front.plugin.cache.switch import entries_of, note_why_searched
-from happysim.front.plugin.coverage_tools import has_coverage_by_test
+from happysim.front.plugin.coverage_tools import has_coverage_by_test, python_for_test
 from happysim.front.plugin.every_order.traces import (
     home_of_test,
     id_of,
@@ -216,17 +215,18 @@ class TraceItem(pytest.Item):
         """Run `happysim WORDS` on the trace. Only with `--json` is its stderr kept apart."""
         origin = self._origin
         file = origin._replace(here=origin.folder).shown(self.file)
-        return subprocess.run(
-            [sys.executable, "-m", "happysim", *words, *origin.words, file],
-            cwd=origin.folder,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE if "--json" in words else subprocess.STDOUT,
-            encoding="utf-8",
-            errors="replace",
-            env=os.environ | {"PYTHONIOENCODING": "utf-8"},
-            check=False,
-        )
+        with python_for_test(self.config) as python:
+            return subprocess.run(
+                [*python, "-m", "happysim", *words, *origin.words, file],
+                cwd=origin.folder,
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.PIPE if "--json" in words else subprocess.STDOUT,
+                encoding="utf-8",
+                errors="replace",
+                env=os.environ | {"PYTHONIOENCODING": "utf-8"},
+                check=False,
+            )
 
     @property
     def _replay_line(self) -> str:

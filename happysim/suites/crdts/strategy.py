@@ -17,7 +17,7 @@ from typing import Any, ClassVar
 
 from happysim.content.plain_text import count_of
 from happysim.kernel.contract import Exploration
-from happysim.model.note import Note, NoteKind, SampledBeyondBound, hint, info, vacuous
+from happysim.model.note import CAPPED_RUNS, Note, NoteKind, SampledBeyondBound, hint, info, vacuous
 from happysim.sandbox.watchdog import interruptible
 from happysim.search.beyond_bound import warning_beyond_bound
 from happysim.search.checked_search import CheckedSearch
@@ -267,7 +267,8 @@ class _Search(TurnLoop):
                 sample.run(policy.runs, policy.workers, policy.executor, tick)
             except _TooSlow:
                 text = f"the random runs were ended after {_SAMPLE_SECONDS_MAX:g} CPU seconds"
-                self._warnings.append(info(f"{text}, so their number depends on the machine"))
+                text += ", so their number depends on the machine"
+                self._warnings.append(info(text, detail=CAPPED_RUNS))
         for prop, law in laws.items():
             if law in sample.violations:
                 searched = replace(prop, scenario=self._search.scenario)

@@ -17,6 +17,7 @@ from happysim.front.plugin.cache.guarded_key import guarded_key
 from happysim.front.plugin.cache.json_values import NotConvertible
 from happysim.front.plugin.cache.stored_reports import ReportValues
 from happysim.front.reporting.results import ResultStatus, result_of
+from happysim.model.note import CAPPED_RUNS
 from happysim.runner.top_up import takes_top_up, top_up_seconds, topped_up, with_whole_job
 from happysim.runner.worker_searches import ENDED_BY_ITSELF, Search
 from happysim.search.search_key import CannotKey, SearchKey
@@ -147,6 +148,8 @@ class CachedSearch:
             return True
         # A time limit also ends the runs beyond a bound, which the report does not show.
         if seconds >= (self._search.limit("seconds") or inf):
+            return True
+        if any(note.detail == CAPPED_RUNS for note in report.notes):
             return True
         samples = map(budget_sample_of, report.verdicts.values())
         return any(sample is not None and sample.is_capped for sample in samples)

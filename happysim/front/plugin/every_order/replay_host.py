@@ -51,6 +51,11 @@ class ReplayHost:
         """The test's arguments that Hypothesis had generated for the saved run; empty if none."""
         return dict(self._argument("example", dict) or {})
 
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_cmdline_main(self, config: pytest.Config) -> None:
+        """Turn pytest-testmon off. It would deselect the test, or record the replay as its run."""
+        vars(config.option)["no-testmon"] = True
+
     def run(self, options: str) -> Any:
         """Run pytest on the trace's test with extra `options`. Return the replay callback's result.
 
