@@ -126,7 +126,7 @@ LATE_POLLS = "late polls"
 FIRST_START = "first start"
 # The `detail` of a warning that a fault budget was never used.
 UNUSED_BUDGET = "unused budget"
-# The `detail` of a note that a cap on time has ended the runs beyond a bound.
+# The `detail` of a note that a cap on time or memory has ended the runs beyond a bound.
 CAPPED_RUNS = "capped runs"
 # The `detail` of the assumption that some actions keep coming, without which a goal is missed.
 ENDLESS_ACTIONS = "endless actions"

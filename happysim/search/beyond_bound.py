@@ -21,7 +21,7 @@ from typing import TypeVar
 from happysim.content.garbage_collection import rare_collection
 from happysim.content.plain_text import count_of
 from happysim.model.external_control import children_stopped
-from happysim.model.note import Note, NoteKind, RunBeyondBound, info
+from happysim.model.note import CAPPED_RUNS, Note, NoteKind, RunBeyondBound, info
 from happysim.sandbox.watchdog import Watchdog, interruptible, suspended_watchdog
 from happysim.search import outside_bound
 from happysim.search.engines import Subject, subject_of
@@ -250,7 +250,10 @@ def _work_for(report: Report, properties: Sequence[Property]) -> int:
 
 def _gap_note(error: BaseException) -> Note:
     why = str(error) if isinstance(error, _Stopped) else f"of {type(error).__name__}: {error}"
-    return info(f"the sample beyond the bound ended early, because {_first_line(why)}")
+    text = f"the sample beyond the bound ended early, because {_first_line(why)}"
+    if isinstance(error, _Stopped):
+        return info(text, detail=CAPPED_RUNS)
+    return info(text)
 
 
 def _first_line(text: str) -> str:

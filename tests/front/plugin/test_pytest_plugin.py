@@ -440,6 +440,7 @@ def small(world):
     return world['a'].n < 4
 
 def test_afterwards():
+    gc.collect()  # This frees the native kernel, whose references the collector cannot see.
     gc.collect()
     assert [each() for each in tables] == [None]
 """,

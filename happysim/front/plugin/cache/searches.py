@@ -146,10 +146,11 @@ class CachedSearch:
         """Return whether the size of a search that took `seconds` has depended on the machine."""
         if report.stopped not in (*ENDED_BY_ITSELF, "budget") or report.has_hung:
             return True
-        # A time limit also ends the runs beyond a bound, which the report does not show.
+        # A time limit may have ended a later stage, which the report does not show.
         if seconds >= (self._search.limit("seconds") or inf):
             return True
-        if any(note.detail == CAPPED_RUNS for note in report.notes):
+        notes = [note for verdict in report.verdicts.values() for note in verdict.notes]
+        if any(note.detail == CAPPED_RUNS for note in (*notes, *report.notes)):
             return True
         samples = map(budget_sample_of, report.verdicts.values())
         return any(sample is not None and sample.is_capped for sample in samples)

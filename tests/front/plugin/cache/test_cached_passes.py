@@ -212,6 +212,49 @@ def test_a_capped_sample_is_not_stored(project, session, monkeypatch):
     assert not stored()
 
 
+@pytest.mark.slow
+def test_a_crdt_suite_is_cached_and_gets_new_runs(project, session):
+    suite = """
+from happysim import suites
+
+class Flag:
+    def __init__(self, name):
+        self.value = False
+
+    def set(self):
+        self.value = True
+
+    def merge(self, other):
+        self.value |= other.value
+
+flag = suites.state_crdt(Flag, updates=[Flag.set], merge=Flag.merge, value="value")
+"""
+    project.write("test_a.py", suite)
+    session("-ohappysim_runs=20")
+    said = session("-ohappysim_runs=20")
+    assert "6 cached" in said
+    assert "new runs since its search" in said
+    assert "warning" not in said
+
+
+@pytest.mark.slow
+def test_a_call_that_hangs_in_a_top_up_fails_the_test(project, session, monkeypatch):
+    monkeypatch.setattr("happysim.runner.top_up._JOB_SECONDS", 4.0)
+    spin = """
+    @action(when=lambda self: self.side == BAD)
+    def spin(self, host):
+        while True:
+            pass
+"""
+    model = COIN.format(handler=spin, answer="world['a'].side >= 0")
+    for bad in "12":
+        project.write("test_a.py", model.replace("BAD", bad))
+        session("-ohappysim_seconds=3", code=None)
+        if stored():
+            break
+    assert any("did not end" in session("-ohappysim_seconds=3", code=None) for _ in range(30))
+
+
 def test_verify_is_cached(project, session):
     test = """
 from happysim.testing import verify
