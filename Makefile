@@ -124,6 +124,7 @@ small_server_locks := blind_release
 small_simulate := --quick
 small_smt := 1 fencing
 small_spawn := writes --writes 300
+small_stale_passes := --mutants 4 --changes 1
 small_startup := 3
 small_suites := phi_accrual
 small_tcp := --protocols 20 --repeats 1
