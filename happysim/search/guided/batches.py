@@ -66,8 +66,7 @@ class Slices:
         runs: list[Run] = []
         while self._made <= index:
             self._made += 1
-            work = episode.result.tally.work + _SLICE
-            runs = _runs_until(episode, work, _earliest(self._deadline))
+            runs = _runs_until(episode, _SLICE, _earliest(self._deadline))
         if episode.is_over:
             return Batch(runs, episode.audit())
         if not self._made & (self._made - 1):  # The search may end before this episode does.
@@ -82,9 +81,10 @@ def _earliest(deadline: float) -> float:
 
 def _runs_until(episode: Episode, work: float, deadline: float) -> list[Run]:
     runs = []
-    while not episode.is_over and episode.result.tally.work < work:
+    while not episode.is_over and work > 0:
         if time.perf_counter() >= deadline:
             break
         if (run := episode.run()) is not None:
             runs.append(run)
+            work -= run.work + run.surcharge
     return runs

@@ -227,6 +227,7 @@ class Model:
 
     def _event_effects(self, slot: int, state: int, event: local_step.Event) -> list[Effect]:
         effects = self.tables.event_effects(slot, state, event)
+        self.tables.surcharges.add_call(slot, state, None, effects)
         if self.cap is None:
             return effects
         return self.cap.allowed(slot, state, event, effects)
@@ -255,6 +256,7 @@ class Model:
         self.values_read += tables.surcharges.state_size(slot, state)
         if what == DELIVERY:
             effects = tables.delivery_effects(slot, state, which)
+            tables.surcharges.add_call(slot, state, which, effects)
             if tables.uses_up:
                 effects = effects + tables.ignored_effects(slot, state, which)
         elif what == EVENT:

@@ -92,6 +92,7 @@ class Shares:
         states += prices.BUDGET_TRANSITION * (explored.steps + meter.repeated_steps)
         if self._is_ordered:
             states += prices.BUDGET_WAITING_IF_ORDERED * explored.waiting
+            states += meter.longest_burst // prices.BUDGET_BURST * explored.worlds
         return int(states) + calls + check * evaluations + meter.surcharge
 
     def is_young(self, spent: Spent) -> bool:

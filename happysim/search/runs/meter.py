@@ -18,12 +18,14 @@ class Meter:
 
     For each of the `slots` processes, `states` has the local states in order of expansion.
     `repeated_states` and `repeated_steps` count those of passes that were abandoned. `surcharge`
-    is what the tables' `Surcharges` have gained in its turns.
+    is what the tables' `Surcharges` have gained in its turns. `longest_burst` is the most messages
+    that one step has sent to one process of an ordered network.
     """
 
     def __init__(self, slots: int = 0) -> None:
         self.calls = self.field_calls = 0
         self.surcharge = 0
+        self.longest_burst = 0
         self.states: list[list[int]] = [[] for _ in range(slots)]
         self.repeated_states = self.repeated_steps = 0
 
@@ -79,12 +81,21 @@ class _MeteredView(KernelView):
     def delivery(self, slot: int, state: int, envelope: int) -> list[Effect]:
         self._meter.calls += 1
         effects = KernelView.delivery(self, slot, state, envelope)
-        self.tables.surcharges.add_call(slot, state, envelope, effects)
+        self._charge(slot, state, envelope, effects)
         return effects
 
     def own(self, slot: int, state: int) -> Any:
         made = KernelView.own(self, slot, state)
         self._meter.calls += len(self.tables.events(slot, state)) + len(made[1])
-        self.tables.surcharges.add_call(slot, state, None, made[0])
+        self._charge(slot, state, None, made[0])
         self._meter.states[slot].append(state)
         return made
+
+    def _charge(self, slot: int, state: int, envelope: int | None, effects: list[Effect]) -> None:
+        self.tables.surcharges.add_call(slot, state, envelope, effects)
+        if self.tables.network.kind != "ordered":
+            return
+        batches = self.tables.batches.values
+        for effect in effects:
+            for _, batch in effect.sends:
+                self._meter.longest_burst = max(self._meter.longest_burst, len(batches[batch]))

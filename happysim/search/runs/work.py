@@ -64,6 +64,8 @@ BUDGET_STATE, BUDGET_TRANSITION, BUDGET_FIELD_CALL, BUDGET_EXTERNAL_CALL = 0.2, 
 # A state that is still waiting, on an ordered network. If messages pile up there, most states have
 # a queue that no other has, which the kernel must store and number.
 BUDGET_WAITING_IF_ORDERED = 1.2
+# Any state costs 1 more there for so many messages in the longest burst, because of longer queues.
+BUDGET_BURST = 12
 # A step of a guided run, and of a random or simulated one.
 BUDGET_GUIDED_STEP, BUDGET_RANDOM = 3, 25
 # The part of its price above that counts for a handler call or a check in a guided run.

@@ -4,7 +4,20 @@ from __future__ import annotations
 
 import pytest
 
-from happysim import always, eventually, explore, portfolio, recovers, weakly_fair
+from happysim import (
+    Node,
+    World,
+    action,
+    always,
+    eventually,
+    explore,
+    message,
+    on,
+    ordered,
+    portfolio,
+    recovers,
+    weakly_fair,
+)
 from happysim.content.freeze import freeze
 from happysim.kernel.switch import VARIABLE
 from happysim.search.checked_search import CheckedSearch
@@ -138,3 +151,40 @@ def test_runs_cost_the_same_on_both_kernels(work_of_step, monkeypatch):
     first = work_of_step(batch=200, properties=8)
     monkeypatch.setenv(VARIABLE, "reference")
     assert work_of_step(batch=200, properties=8) == first
+
+
+def test_guided_runs_pay_for_their_calls_if_no_property_reads_the_state():
+    prop = always(lambda: journal(LARGE))(lambda world: True)
+    search = CheckedSearch(prop.scenario, [prop], Bounds())
+    runs = GuidedSearch(search, Options(seed=1, workers=1), None)
+    list(runs.advance(5000))
+    runs.close()
+    assert runs.tally.surcharge > runs.tally.work
+
+
+@message
+class Line:
+    pass
+
+
+class Sender(Node):
+    burst: int = 1
+
+    @action
+    def send(self, host):
+        for _ in range(self.burst):
+            host.broadcast(Line())
+
+    @on(Line)
+    def read(self, host, sender, line):
+        pass
+
+
+def test_a_budget_covers_fewer_states_if_their_queues_are_long():
+    def states_with(burst):
+        def scenario():
+            return World.of(*(Sender(name, burst=burst) for name in "abc"), network=ordered())
+
+        return counts_of(always(scenario)(lambda world: True))[0]
+
+    assert states_with(100) < states_with(4) / 2
