@@ -22,7 +22,7 @@ from happysim.spec.verdict import Broken, Verdict
 _SECONDS = 0.2
 # A suite has dozens of short searches, so each gets at most this part of its own time.
 _SUITE_SHARE = 1 / 25
-# A top-up that has not completed a run starts again with twice the time, up to these seconds.
+# A top-up that has not completed a run starts again with this many seconds.
 _SECONDS_MAX = 0.5
 # Setting up a search takes about this long.
 _SECONDS_MIN = 0.02
@@ -48,13 +48,13 @@ def top_up_seconds(search: Search, report: Report) -> float:
 
 def topped_up(search: Search, report: Report, seed: int, seconds: float) -> Report:
     """Return the `report` of `search` with about `seconds` of new runs from `seed`."""
-    while True:
-        more = _run(_job(search, seed, seconds)).report
+    for limit in (seconds, _SECONDS_MAX):
+        more = _run(_job(search, seed, limit)).report
         if more.has_hung:
             return with_whole_job(search, report, seed)
-        if more.runs or more.has_failure or 2 * seconds > _SECONDS_MAX:
-            return _joined(search, report, more, seed)
-        seconds *= 2
+        if more.runs or more.has_failure:
+            break
+    return _joined(search, report, more, seed)
 
 
 def with_whole_job(search: Search, report: Report, seed: int) -> Report:

@@ -85,6 +85,13 @@ def _fields(value: Any, *omitted: str) -> tuple[Any, ...]:
     return tuple(getattr(value, name) for name in names if name not in omitted)
 
 
+def _context_manager(manager: Any) -> tuple[Any, ...]:
+    """Return the state of a `contextmanager`. Until it is entered, its call says all about it."""
+    if hasattr(manager, "func"):
+        return _attributes(manager, "gen")
+    return _attributes(manager)
+
+
 def _data_in_c(value: Any) -> Any:
     base: Any = base_in_c(type(value))
     if base is object:
@@ -283,6 +290,7 @@ _RULES: dict[type | str, Callable[[Any], Any]] = {
     Call: _without("_content"),
     "happysim.spec.liveness.divergence.Divergence": _without("_futures", "_of_any_values"),
     "happysim.spec.liveness.recovery_search.RecoverySearch": _without("_results", "_timed"),
+    "happysim.suites.implementations.founders.Founders": _without("_by_size"),
     Property: _property,
     Scenario: lambda scenario: (scenario.function, scenario_settings(scenario)),
     Snapshot: _snapshot,
@@ -331,4 +339,5 @@ _RULES: dict[type | str, Callable[[Any], Any]] = {
     "pydantic._internal._decorators.Decorator": _without("cls_ref"),
     "loguru._logger.Logger": _stateless,
     "structlog._config.BoundLoggerLazyProxy": _stateless,
+    "contextlib._GeneratorContextManagerBase": _context_manager,
 }

@@ -150,3 +150,14 @@ def test_a_saved_key_has_no_values_and_its_damage_is_noticed():
     for damaged in (None, [], {}, {"parts": 1}, json.loads(text.replace("Python", "Jython"))):
         with pytest.raises(ValueError, match="damaged"):
             SearchKey.from_json(damaged)
+
+
+def test_a_context_manager_that_decorates_a_function_is_keyed_by_its_arguments():
+    design = (
+        "import contextlib\n"
+        "@contextlib.contextmanager\n"
+        "def limited(most): yield\n"
+        "@limited(7)\n"
+        "def step(): return 1\n"
+    )
+    assert key_of_design(design, 1) != key_of_design(design.replace("7", "8"), 1)
