@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 import dataclasses
+import enum
 import gc
 import reprlib
 import sys
@@ -235,6 +236,8 @@ def _fields(value: Any, kind: type) -> list[Any]:
     """Return the names and values of the attributes of `value`, without cached properties."""
     fields = attributes_of(value)
     lazy = {name for name in fields if type(getattr(kind, name, None)) is cached_property}
+    if issubclass(kind, enum.Flag):
+        lazy.add("_inverted_")
     return [part for pair in fields.items() if pair[0] not in lazy for part in pair]
 
 

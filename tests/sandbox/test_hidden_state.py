@@ -5,6 +5,7 @@ from __future__ import annotations
 import collections
 import contextvars
 import decimal
+import enum
 import functools
 import importlib
 import itertools
@@ -351,3 +352,18 @@ def test_a_world_without_nodes_has_no_hidden_state() -> None:
 
     prop = always(lambda: World.of(Script("c", chooses)))(lambda world: True)
     assert check(prop).holds
+
+
+def test_inverting_a_flag_changes_no_hidden_state() -> None:
+    class Access(enum.Flag):
+        READ = 1
+        WRITE = 2
+
+    class Guard(Node):
+        may_write: bool = False
+
+        @action
+        def flip(self, host: Host) -> None:
+            self.may_write = Access.WRITE in ~Access.READ
+
+    assert check(always(lambda: World.of(Guard("a")))(lambda world: True)).holds
