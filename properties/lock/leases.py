@@ -58,7 +58,8 @@ def a_replicated_lock_is_kept(table: type[LockTable] = LockTable) -> World:
     holder += [RenewLock("L", 1, 2), RenewLock("L", 1, 1), ReleaseLock("L", 1, 1)]
     holder += [AcquireLock("L", 13), ReleaseLock("L", 1, 1), RenewLock("L", 3, 1)]
     return World.of(
-        RaftNode("n1", table(("n1",), 1.0), heartbeat_seconds=None),
+        # Two renewals of the first acquisition may be two pauses apart.
+        RaftNode("n1", table(("n1",), 1.25), heartbeat_seconds=None),
         Script("a", paced, "n1", 0.6, *map(ClientRequest, holder)),
         Script("b", paced, "n1", 0.7, *map(ClientRequest, (AcquireLock("M"), WithdrawLock("L")))),
     )
