@@ -13,6 +13,7 @@ such schedules without knowing the protocol:
 An *episode* is a series of runs with one archive. It is a function of the seed and its number, so
 episodes can run anywhere, and memory is bounded by that of one (`episode.py`, `guided_search.py`).
 Some episodes look for bugs of late messages (`redeliveries.py`, `splices.py`, `flooding.py`).
+If writes make the states large, some cap the growth of fields (`caps.py`).
 On `tcp()`, some runs let a new connection overtake a message (`runs.py`).
 
 `model.py`, `columns.py` and `checker.py` describe the scenario in small integers. The loop on top

@@ -31,6 +31,8 @@ from happysim.spec.scenario import Bounds, Scenario
 # An episode ends after this many handler calls and evaluations, each of which takes about 1.5 KiB,
 # or after this many steps. Starting a new archive also escapes from one that began badly.
 _FACTS_MAX, _STEPS_MAX = 140_000, 4_000_000
+# Grown states take more memory, so a starved episode also ends once it has read this many values.
+_VALUES_MAX = 4_000_000
 # A flooding episode ends after its number times this much work. Its runs are independent, and
 # find a bug soon or not at all.
 _FLOODING_WORK = SECOND // 2
@@ -209,7 +211,8 @@ class Episode:
         tally.add(run)
         is_full = calls + checks >= _FACTS_MAX or steps >= _STEPS_MAX or tally.work > self.work_max
         is_done = bool(self.result.hits) and self.model.is_done
-        self.is_over = is_done or is_full or tally.has_reached(self.limits)
+        is_large = self.model.values_read >= _VALUES_MAX and self.is_starved
+        self.is_over = is_done or is_full or is_large or tally.has_reached(self.limits)
         return run
 
     def _seen(self) -> Seen | None:

@@ -15,6 +15,7 @@ The order depends only on counts, so the results do not depend on the workers.
 
 from __future__ import annotations
 
+import gc
 import math
 import time
 from collections.abc import Callable, Generator, Iterator
@@ -172,6 +173,7 @@ class GuidedSearch:
     def close(self) -> None:
         """End the series of runs, and stop the workers."""
         self._runs.close()
+        self._flooding.close()
 
     # -- the order of the runs -------------------------------------------------------------------
 
@@ -278,7 +280,7 @@ class GuidedSearch:
             self._is_starved = episode.is_starved
             yield run
 
-    def _flooding_episode(self) -> Iterator[Run]:
+    def _flooding_episode(self) -> Generator[Run, None, None]:
         yield from self._within_limits(self._made_here(self._plan.episode(FLOODING, self._left())))
 
     def _capped_episodes(self) -> Iterator[Run]:
@@ -289,6 +291,8 @@ class GuidedSearch:
             for run in self._within_limits(self._made_here(episode)):
                 # A lack of new states below a cap says nothing about the whole scenario.
                 yield run._replace(stale_steps=0, quiet_runs=None)
+            del episode
+            gc.collect()  # Its tables are cyclic, and collections are rare.
 
     def _second_episode(self, episode: Episode, stack: ExitStack) -> Iterator[Run]:
         if self._workers == 1:
