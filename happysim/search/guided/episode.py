@@ -43,6 +43,8 @@ _EXACT_EVERY = 4
 # Runs are starved if their local states are on average this many times as large as the largest
 # initial one. Consensus protocols, whose writes take many steps, mostly stay below that.
 _STARVED_GROWTH = 3
+# An initial state counts as at least this many values, because a call's overhead outweighs fewer.
+_INITIAL_SIZE_MIN = 16
 # They must also have read this many values, which takes about half a second. Most bugs need less,
 # and the first runs vary widely.
 _STARVED_VALUES = 100_000
@@ -174,7 +176,7 @@ class Episode:
     def is_starved(self) -> bool:
         """Whether the runs have spent most of their time on fields that have grown large."""
         _, calls, _, _ = self._counts
-        ordinary = self._initial_size * calls
+        ordinary = max(self._initial_size, _INITIAL_SIZE_MIN) * calls
         return self.model.values_read > max(_STARVED_GROWTH * ordinary, _STARVED_VALUES)
 
     def run(self) -> Run | None:

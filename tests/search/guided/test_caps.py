@@ -181,6 +181,7 @@ def test_both_kernels_make_the_same_runs(monkeypatch, growth):
 def test_an_episode_of_large_states_ends_early(monkeypatch):
     monkeypatch.setattr(episode, "_VALUES_MAX", 500)
     monkeypatch.setattr(episode, "_STARVED_VALUES", 100)
+    monkeypatch.setattr(episode, "_INITIAL_SIZE_MIN", 0)
     made = episode_of(anything())
     schedules_of(made, 100)
     assert made.is_over
@@ -191,6 +192,7 @@ def runs_of(monkeypatch):
     """Return a function that lists the runs of a short search, in which all phases are short."""
     monkeypatch.setattr("happysim.cluster.forked_workers.can_fork", lambda: hasattr(os, "fork"))
     monkeypatch.setattr(episode, "_STARVED_VALUES", 100)
+    monkeypatch.setattr(episode, "_INITIAL_SIZE_MIN", 0)
     monkeypatch.setattr(episode, "_FLOODING_WORK", 2000)
     monkeypatch.setattr(guided_search, "_WORK_ALONE", 20_000)
     monkeypatch.setattr(guided_search, "_CAPPED_WORK", 5000)
