@@ -37,7 +37,7 @@ STYLES: dict[str, dict[str, Property]] = {
 # No price is fitted to these. A list has properties that share one search.
 HELD_OUT: dict[str, dict[str, Property | list[Property]]] = {
     "nodes": {
-        **_of_modules(deep_bugs.CORRECT, "zab mongo"),
+        **_of_modules(deep_bugs.CORRECT, "zab mongo chain"),
         **_of_modules(public_bugs.CORRECT, "ccf"),
     },
     "growing": {
@@ -45,7 +45,7 @@ HELD_OUT: dict[str, dict[str, Property | list[Property]]] = {
         **_of_modules(public_bugs.CORRECT, "riak"),
         "feeds": feeds.subscribers_have_a_prefix,
     },
-    "tcp": {**_of_modules(public_bugs.CORRECT, "bun_redis agent_portal")},
+    "tcp": {**_of_modules(public_bugs.CORRECT, "wallaroo")},
     "80 properties": {"feeds": feeds.POSTS_ARE_IN_PLACE},
     "liveness": {
         **_of_modules(stuck_bugs.CORRECT, "vr quic kafka"),

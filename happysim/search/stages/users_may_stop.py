@@ -65,6 +65,8 @@ def _applies(report: Report, bounds: Bounds) -> bool:
 
 def _guarded_notes(prop: Property, report: Report, bounds: Bounds) -> list[Note]:
     """Return the notes on `prop`. An error or a limit gives one that says what is unknown."""
+    if bounds.budget is not None and bounds.budget.is_capped:
+        return [_not_checked("the time ran out")]
     seconds = None
     if bounds.seconds is not None and bounds.has_time_limit:
         seconds = max(_SECONDS_MIN, _SHARE * bounds.seconds, bounds.seconds - report.seconds)
@@ -79,7 +81,11 @@ def _guarded_notes(prop: Property, report: Report, bounds: Bounds) -> list[Note]
         why = "the time or the memory ran out"
     except HappysimError as error:  # Its runs may leave the bounds of the main search.
         why = str(error).partition("\n")[0]
-    return [info(f"whether it needs an endless action was not checked: {why}")]
+    return [_not_checked(why)]
+
+
+def _not_checked(why: str) -> Note:
+    return info(f"whether it needs an endless action was not checked: {why}")
 
 
 def _needed_actions(prop: Property, report: Report, bounds: Bounds) -> list[str]:

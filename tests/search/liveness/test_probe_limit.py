@@ -8,6 +8,7 @@ from happysim import eventual_synchrony, explore, leads_to, portfolio
 from happysim.search.liveness import probe_limit
 from happysim.search.liveness.probe_limit import CutShort, ProbeLimit
 from happysim.search.liveness.stuck_search import StuckSearch
+from happysim.spec import budget as budgets
 from happysim.spec.budget import SECOND, Budget
 from happysim.spec.scenario import Bounds
 from tests.models.growing_journal import journal
@@ -74,3 +75,13 @@ def test_the_limit_of_a_job_does_not_depend_on_when_it_runs():
     limit.spend(steps=0, calls=0, surcharge=4 * SECOND)
     with pytest.raises(CutShort):
         limit.spend(steps=0, calls=0, surcharge=4 * SECOND)
+
+
+def test_no_further_sample_follows_a_search_that_the_cap_has_cut(monkeypatch):
+    monkeypatch.setattr(budgets, "CAP_FACTOR", 0)
+    monkeypatch.setattr(Budget, "_seconds", lambda self: (self.work / 100, 0.0))
+    prop = is_backed_up()
+    budget = Budget(must_yield=True)
+    report = explore(prop.scenario, prop, by=portfolio(workers=1), budget=budget)
+    assert budget.is_capped
+    assert any("endless action was not checked" in note for note in report[prop].notes)
