@@ -81,8 +81,8 @@ _SEARCHES = {
     ),
     "budget_shards": lambda: searched(deep_bugs.CORRECT["shards.late_discard"], work=250_000),
     "budget_window": lambda: searched(window.acked_has_arrived, work=400_000),
-    "capped_etcd": lambda: searched(
-        public_bugs.CORRECT["etcd_restore.reuses_revisions"], guided(), max_worlds=10_000
+    "capped_cockroach": lambda: searched(
+        public_bugs.CORRECT["cockroach.trusts_failed_replay"], guided(), max_worlds=3000
     ),
     "delays_kafka": lambda: searched(
         deep_bugs.CORRECT["kafka.ignores_proposed_isr"], delays(runs=8, steps=60)
