@@ -82,7 +82,7 @@ class Shares:
         states = explored.worlds + meter.repeated_states + prices.WAITING_STATES * explored.waiting
         check = prices.FIELD_CHECK if meter.field_calls else prices.CHECK
         work = self._call * calls + check * evaluations + states // prices.CACHED_STATES
-        return Spent(work, explored.expanded, explored.worlds)
+        return Spent(work + meter.surcharge, explored.expanded, explored.worlds)
 
     def budget_work(self, explored: Exploration, meter: Meter, evaluations: int) -> int:
         """Return what the default budget counts for the same search as in `spent`."""
