@@ -114,11 +114,11 @@ class ProofTurns:
         """Return whether its next bound is needed, and is likely to be finished in the budget."""
         limit = self._search.bounds.budget.limit
         # Its first share is for bugs, which it also finds in an attempt that it cannot finish.
-        if prover.work < _FIRST_SHARE_FOR_BOUNDS * limit or len(prover.work_by_level) < 2:
+        if prover.work < _FIRST_SHARE_FOR_BOUNDS * limit or not prover.work_by_level:
             return True
-        *_, before, last = prover.work_by_level.values()
-        expected = last * last / before
-        return max(prover.work_by_level) < _LEVEL_ENOUGH and expected <= _SHARE_FOR_BOUNDS * limit
+        if max(prover.work_by_level) >= _LEVEL_ENOUGH:
+            return False
+        return bool(prover.work_for_next_bound() <= _SHARE_FOR_BOUNDS * limit)
 
     @property
     def depth_of_growth(self) -> int:

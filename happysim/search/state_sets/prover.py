@@ -197,6 +197,19 @@ class Prover(CheckedSearch):
         except Declined:
             return 0
 
+    def work_for_next_bound(self) -> float:
+        """Estimate all its work until it has finished a wider bound than those that it has."""
+        *earlier, last = self.work_by_level.values()
+        if earlier:
+            return last * last / earlier[-1]
+        # The waiting sets must be expanded, and so must their successors.
+        estimates = (
+            attempt.work * (attempt.counts.stored / max(1, attempt.counts.expanded)) ** 2
+            for series in self._series
+            if (attempt := series.attempt) and attempt.work > last
+        )
+        return min(estimates, default=last)
+
     def stop_widening(self) -> None:
         """Free the states of its attempts. Do not call `advance` again."""
         for series in self._series:

@@ -26,6 +26,7 @@ from happysim.step.local_step import DOWN, UP, NodeState
 from happysim.step.process import NodeProcess
 from happysim.worlds.tables.renumber import with_faults
 from happysim.worlds.tables.rows import Cell, Envelope
+from happysim.worlds.tables.surcharges import CHECK, SMALL_CALL
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
@@ -64,9 +65,15 @@ class Futures:
         # By the replicas' values: how many more states to skip, to pay for earlier timed runs.
         self._debts = Counter[Hashable]()
         self._dead: DeadStates | None = None
+        self._charged_calls = 0
 
     def pass_on_surcharges(self) -> None:
-        """Move the surcharges of its own tables to `source`, where a search pays for them."""
+        """Charge its calls, and their surcharges, to `source`, where a search pays for them."""
+        assert self._dead is not None
+        calls = self._dead.steps.calls
+        # The replica's value is read after each call. New tables begin their count again.
+        self.source.surcharges.total += (SMALL_CALL + CHECK) * max(0, calls - self._charged_calls)
+        self._charged_calls = calls
         self.source.surcharges.total += self._tables.surcharges.total
         self._tables.surcharges.total = 0
 

@@ -27,7 +27,7 @@ SMALL_CALL = 64
 # The ordinary price of a check of a state covers this many evaluations.
 ORDINARY_EVALUATIONS = 4
 # A call or a check gets through this many values in a microsecond.
-_VALUES_PER_WORK = 3
+_VALUES_PER_WORK = 2
 # A value inside an adopted object costs as much as this many in fields.
 _ADOPTED = 3
 # The same for a value of a traitor, which looks through all that it knows for what it can forge.
