@@ -23,7 +23,7 @@ from itertools import count
 from typing import NamedTuple
 
 from happysim.content.freeze import Frozen
-from happysim.model.tcp.notices import CLOSE_NOTICE, HALF_OPEN_NOTICE, RESET_NOTICE
+from happysim.model.tcp.notices import CLOSE_NOTICE, HALF_OPEN_NOTICE, RESET_NOTICE, is_notice
 
 FIRST = 1
 
@@ -190,9 +190,11 @@ class Endpoint:
         connection = self.pair(peer).numbered(number)
         if connection is None:
             return
+        if connection.status is Status.OPEN and is_notice(message):
+            return  # A guided run tries old messages, and this number has been reused since.
         if message == HALF_OPEN_NOTICE and connection.here in _USED:
             self._store(peer, connection._replace(status=Status.HALF_OPEN))
-        elif message in (HALF_OPEN_NOTICE, RESET_NOTICE, CLOSE_NOTICE):
+        elif is_notice(message):
             self._store(peer, connection._replace(here=End.GONE))
         elif connection.here not in _USED:
             self._use(peer, connection)
