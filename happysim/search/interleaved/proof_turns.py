@@ -120,12 +120,6 @@ class ProofTurns:
             return False
         return bool(prover.work_for_next_bound() <= _SHARE_FOR_BOUNDS * limit)
 
-    @property
-    def depth_of_growth(self) -> int:
-        """The most steps in which a field was seen to grow, or 0 if it has cut none."""
-        prover = self._prover
-        return prover.longest_growth if prover and prover.has_cut else 0
-
     def take_last_turn(self, decided: Collection[Property]) -> Iterator[None]:
         """Go on after `max_worlds` has stopped the other searches, which reach that much sooner."""
         states = self._search.bounds.max_worlds or 0

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
-from functools import cached_property
 from typing import NamedTuple
 
 from happysim.content.plain_text import count_of
@@ -186,16 +185,6 @@ class Prover(CheckedSearch):
                 return run.seems_endless()
         except Declined:
             return True
-
-    @cached_property
-    def longest_growth(self) -> int:
-        """The most steps in which one field has grown, in a run that heads for growth."""
-        region = Region(self._series[0].mode.graph, self._constraint, None)
-        try:
-            with _declining_hangs():
-                return GreedyRun(region, self.starts[self._names[0]], repeat=False).longest_growth()
-        except Declined:
-            return 0
 
     def work_for_next_bound(self) -> float:
         """Estimate all its work until it has finished a wider bound than those that it has."""
@@ -387,6 +376,27 @@ class Prover(CheckedSearch):
         report = super().report(exploration, verdicts, (*warnings, *cut_off))
         evaluations = sum(part.evaluations for parts in self._functions.values() for part in parts)
         return replace(report, evaluations=evaluations)
+
+
+def longest_growth(search: CheckedSearch) -> int:
+    """Return the most steps in which one field grows, in a run of `search` that heads for growth.
+
+    It is a guess, for which any network is taken to be unordered.
+    """
+    tables = search.tables
+    if tables.has_programs or tables.externals or search.bounds.coverage:
+        return 0
+    # Its steps may be impossible, so they must not count as coverage.
+    search = CheckedSearch(search.scenario.with_new_tables(), [], search.bounds)
+    start = next(iter(search.starts.values()))
+    within = search.bounds.within
+    constraint = within and MemoizedProperty("within", bound(within))
+    try:
+        with _declining_hangs():
+            region = Region(LocalGraph(search, [start]), constraint, None)
+            return GreedyRun(region, start, repeat=False).longest_growth()
+    except Declined:
+        return 0
 
 
 @contextmanager

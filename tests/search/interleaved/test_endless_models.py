@@ -21,6 +21,7 @@ from happysim import (
     portfolio,
     reachable,
 )
+from happysim.networks import causal, tcp, unordered
 from happysim.proofs import bounded_proof_of
 from happysim.runner.samples import as_sample
 from happysim.search import turn_loop
@@ -73,8 +74,9 @@ class Pinger(Counter):
         pass
 
 
-def counting(kind, names, most):
-    return always(lambda: World.of(*(kind(name, most=most) for name in names)))(lambda world: True)
+def counting(kind, names, most, **options):
+    nodes = [kind(name, most=most) for name in names]
+    return always(lambda: World.of(*nodes, **options))(lambda world: True)
 
 
 @pytest.fixture
@@ -105,8 +107,9 @@ def test_the_graph_of_a_monitor_stops_too():
     assert searched(prop, seconds=0.2).worlds == searched(prop, seconds=0.3).worlds
 
 
-def test_fields_that_keep_growing_stop_the_search_without_any_message(stops):
-    prop = counting(Counter, "abcdef", None)
+@pytest.mark.parametrize("network", [unordered, tcp, causal])
+def test_fields_that_keep_growing_stop_the_search_without_any_message(network, stops):
+    prop = counting(Counter, "abcdef", None, network=network())
     assert budget_sample_of(searched(prop)[prop]).may_be_finite
     assert stops
 
