@@ -166,6 +166,18 @@ def step(): return settings("a")["size"]
 def step(): return keyed_helpers.STEP
 --- computed module attribute
 def step(which="one"): return getattr(keyed_helpers, "step_" + which)()
+--- ConfigParser
+import configparser
+SETTINGS = configparser.ConfigParser()
+SETTINGS.read_string("[DEFAULT]\\nsize = $N\\n[counter]\\nstep = %(size)s")
+def step(): return SETTINGS.getint("counter", "step")
+--- path as a scenario's argument, which a handler gets
+def step(): return FILE.name
+def pair(file):
+    global FILE
+    FILE = file
+    return World.of(Counter("a"))
+checked = always(pair, file=pathlib.Path("/$N"))(lambda world: True)
 --- module as an argument
 def size(module): return module.STEP
 def step(): return size(keyed_helpers)

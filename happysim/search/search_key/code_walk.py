@@ -90,9 +90,18 @@ class CodeWalk:
             self._add_module_attributes()
             self._add_rarely_read()
             self._add_patches()
-        reads = self._names & outside_data.PATH_READS
-        if reads and "pathlib" in map(package_name, self.modules):
-            raise CannotKey(f"its code may use Path.{min(reads)}")
+        self._reject_reading_methods()
+
+    def _reject_reading_methods(self) -> None:
+        """Raise `CannotKey` if any code names a method by which a reached class reads the disk."""
+        packages = set(map(package_name, self.modules))
+        has_reflection = "operator" in packages or not self._names.isdisjoint(_REFLECTION)
+        for package, (kind, methods) in outside_data.READING_METHODS.items():
+            reads = methods & self._names
+            if has_reflection:
+                reads |= methods & self.values.strings
+            if reads and package in packages:
+                raise CannotKey(f"its code may use {kind}.{min(reads)}")
 
     def _add_value(self, name: str, value: object) -> None:
         self.values.add_part(name, name, lambda: value)
@@ -256,14 +265,17 @@ class CodeWalk:
         The names in all code would reach too much by accident, such as `os.read` or `sys.path`.
         """
         found: list[Any] = []
+        module = str(namespace.get("__name__"))
         for name in sorted((namespace.keys() & wanted) - _MODULE_RECORDS):
             value = namespace[name]
             if issubclass(type(value), ModuleType):
                 found.append((name, self._module(value, attributes)))
             else:
-                title = f"{namespace.get('__name__')}.{name}"
                 read = partial(namespace.get, name)
-                found.append((name, self.values.add_part((id(namespace), name), title, read)))
+                part = self.values.add_part((id(namespace), name), f"{module}.{name}", read)
+                if is_trusted(module) or outside_data.reads_outside_data(module, name):
+                    self.values.report_at_use(part)
+                found.append((name, part))
         return tuple(found)
 
     def _module(self, module: ModuleType, attributes: frozenset[str]) -> Any:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import os
 import sys
 import time
 import warnings
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from pathlib import PurePath
 from typing import Any
 
 from happysim.content.describe import digest
@@ -23,6 +25,7 @@ from happysim.search.search_key.outside_data import CannotKey
 from happysim.search.search_key.value_walk import shown_name
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
+from happysim.spec.suite import is_of_suite
 
 
 @dataclass(frozen=True)
@@ -99,6 +102,12 @@ def _walked(scenario: Scenario, properties: object, options: object) -> SearchKe
         walk.add(name, patch)
     walk.has_real_clocks = True
     walk.add("an option", (options, scenario_settings(scenario)))
+    for name, value in scenario.arguments:
+        # A temporary folder has a new name in each session. What was read there is in the states.
+        if _is_path(value) and not is_of_suite(scenario):
+            walk.add(f"the argument {name}", "a path")
+        else:
+            walk.add(f"the argument {name}", value)
     walk.add("a property", properties)
     walk.add("the scenario's function", _scenario_code(scenario, walk))
     _add_settings(walk)
@@ -106,12 +115,18 @@ def _walked(scenario: Scenario, properties: object, options: object) -> SearchKe
     return SearchKey(walk.values.digests)
 
 
+def _is_path(value: object) -> bool:
+    if isinstance(value, str):
+        return PurePath(value).is_absolute()
+    return isinstance(value, os.PathLike)
+
+
 def _scenario_code(scenario: Scenario, walk: CodeWalk) -> object:
     """Return the code that creates the initial states. The data that it reads is in those."""
     if any(module.startswith("happysim.sim.") for module in walk.modules):
-        return scenario.function  # A swarm calls it with other arguments.
+        return scenario  # A swarm calls its function with other arguments.
     if not walk.modules.isdisjoint(("pickle", "_pickle")):
-        return scenario.function  # Bytes in a state may name classes that only it reaches.
+        return scenario  # Bytes in a state may name classes that only its function reaches.
     functions = ReachableCode([scenario.function]).functions
     written = [function for function in functions if function.__code__.co_filename[:1] != "<"]
     return scenario.name, Unordered([function.__code__ for function in written])

@@ -112,6 +112,8 @@ def _data_in_c(value: Any) -> Any:
         raise CannotKey(f"holds a {type(value).__name__}, whose state cannot be read") from error
     if isinstance(reduced, str):  # the name of a global, such as a function from Cython
         module = str(getattr(value, "__module__", "builtins"))
+        if module not in sys.modules:  # Cython makes up a module for its wrapper of a C function.
+            module = getattr(value, "__globals__", {}).get("__name__", module)
         if reads_outside_data(module, reduced):
             raise CannotKey(f"uses {module}.{reduced}")
         if is_trusted(module):
@@ -166,8 +168,8 @@ def _property(stated: Property) -> Any:
 
 
 def scenario_settings(scenario: Scenario) -> Any:
-    """Return all that `scenario` holds except for its function and the results of searches."""
-    return _fields(scenario, "function", "errors", "kept_apart"), scenario.bounds
+    """Return all that `scenario` holds except for its function, its arguments and any results."""
+    return _fields(scenario, "function", "arguments", "errors", "kept_apart"), scenario.bounds
 
 
 def _snapshot(snapshot: Snapshot) -> Any:
@@ -292,7 +294,7 @@ _RULES: dict[type | str, Callable[[Any], Any]] = {
     "happysim.spec.liveness.recovery_search.RecoverySearch": _without("_results", "_timed"),
     "happysim.suites.implementations.founders.Founders": _without("_by_size"),
     Property: _property,
-    Scenario: lambda scenario: (scenario.function, scenario_settings(scenario)),
+    Scenario: lambda scenario: (scenario.function, scenario.arguments, scenario_settings(scenario)),
     Snapshot: _snapshot,
     staticmethod: lambda method: method.__func__,
     classmethod: lambda method: method.__func__,

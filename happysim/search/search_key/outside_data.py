@@ -16,10 +16,15 @@ def _words(text: str) -> frozenset[str]:
 # The kinds in `World.of(allows=...)` through which handlers can get outside data.
 KINDS_OF_IO = _words("files network processes threads")
 # The methods of a `pathlib.Path` that read the disk.
-PATH_READS = _words(
+_PATH_READS = _words(
     "open read_text read_bytes exists stat lstat is_file is_dir is_symlink iterdir glob rglob walk "
     "readlink resolve samefile owner info cwd home absolute expanduser"
 )
+# By package: a class whose objects are plain data, and those of its methods that read the disk.
+READING_METHODS = {
+    "pathlib": ("Path", _PATH_READS),
+    "configparser": ("ConfigParser", _words("read")),
+}
 # With these attributes, code gets at variables that it does not name.
 FRAME_READS = _words("__globals__ f_globals f_locals")
 # Functions that read any environment variable.
@@ -33,7 +38,7 @@ CLOCK_READS = _words(
 # Modules, with their submodules, of which any function or class may read outside data, or run code
 # that is chosen by its name. Those in C are listed without their leading underscore.
 _MODULES = DRIVERS | _words(
-    "configparser ctypes dbm filecmp fileinput ftplib genericpath glob http.client imaplib "
+    "ctypes dbm filecmp fileinput ftplib genericpath glob http.client imaplib "
     "importlib frozen_importlib frozen_importlib_external linecache mailbox mmap multiprocessing "
     "netrc nt pkgutil poplib posix pydoc runpy shelve shutil smtplib socket sqlite3 ssl subprocess "
     "tarfile tempfile urllib.request winreg xml xmlrpc zipfile zipimport "
@@ -69,6 +74,7 @@ def reads_outside_data(module: str, name: str) -> bool:
     package = module.partition(".")[0]
     if module in _MODULES or package in _MODULES:
         return name not in _HARMLESS
-    if package == "pathlib":
-        return name.rpartition(".")[2] in PATH_READS
+    if package in READING_METHODS:
+        _, methods = READING_METHODS[package]
+        return name.rpartition(".")[2] in methods
     return name in _NAMES.get(package, ())

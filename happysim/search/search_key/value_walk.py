@@ -48,6 +48,8 @@ class ValueWalk:
         # By address: the place of an object, and the object, so that its address is not reused.
         self._places: MutableMapping[int, tuple[str, object]] = {}
         self._part = ""
+        # For `report_at_use`: by part, the first one that has used it.
+        self._users: dict[str, str] = {}
         self._lines: list[str] = []
         self._count = 0
 
@@ -61,6 +63,10 @@ class ValueWalk:
             self._waiting.append((name, read))
         return self._names[identity]
 
+    def report_at_use(self, part: str) -> None:
+        """If `part`, such as `os.listdir`, has no key, give the current part as the place."""
+        self._users.setdefault(part, shown_name(self._part) or "its code")
+
     @property
     def is_finished(self) -> bool:
         return not self._waiting
@@ -70,13 +76,19 @@ class ValueWalk:
         while self._waiting:
             self._part, read = self._waiting.popleft()
             self._lines = []
+            name = shown_name(self._part)
             try:
                 self._write(read())
             except CannotKey as error:
-                raise CannotKey(f"{shown_name(self._part)} {error}") from error
+                if self._part in self._users:
+                    raise CannotKey(f"{self._users[self._part]} may use {name}") from error
+                raise CannotKey(f"{name} {error}") from error
             except RecursionError:
-                raise CannotKey(f"{shown_name(self._part)} is nested too deeply") from None
+                raise CannotKey(f"{name} is nested too deeply") from None
+            except Exception as error:  # from a hook of an unknown class, such as a lazy proxy
+                raise CannotKey(f"reading {name} raised {type(error).__name__}") from error
             self.digests[self._part] = digest("\n".join(self._lines))
+        self._part = ""
 
     def _write(self, value: Any) -> None:
         self._count += 1

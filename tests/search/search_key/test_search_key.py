@@ -13,11 +13,13 @@ import pytest
 
 from happysim import bfs, check
 from happysim.search.search_key import CannotKey, SearchKey, installed, key_of
+from happysim.search.search_key.object_state import state_of
 from tests.support.keyed_designs import DESIGNS, key_of_design, loaded
 
 # These take long to import or to search.
 _COSTLY = {"numpy", "pydantic", "protobuf", "suite of a CRDT", "suite of a connected object"}
 _NAMES = [pytest.param(name, marks=[pytest.mark.slow] * (name in _COSTLY)) for name in DESIGNS]
+_PARSER = "import configparser\nPARSER = configparser.ConfigParser()\n"
 
 
 @pytest.fixture
@@ -115,11 +117,15 @@ def test_happysim_has_no_key_if_its_files_are_newer_than_its_import(monkeypatch)
         ("FILE = pathlib.Path('step')\ndef step(): return FILE.read_text()", "Path.read_text"),
         ("step = pathlib.Path('step').read_text", "Path.read_text"),
         ("def step(): return os.path.exists('step')", "exists"),
-        ("def step(): return len(os.listdir())", "listdir"),
+        ("def step(): return len(os.listdir())", "^keyed_design.step may use os.listdir$"),
+        (f"{_PARSER}def step(): return PARSER.read('step')", "ConfigParser.read"),
+        (f"{_PARSER}def step(how='read'): return getattr(PARSER, how)('a')", "ConfigParser.read"),
+        (f"{_PARSER}step = functools.partial(PARSER.read, 'step')", "ConfigParser.read"),
+        ("def step(how='read_text'): return getattr(pathlib.Path('a'), how)()", "Path.read_text"),
         ("def step():\n    import sqlite3\n    sqlite3.connect('steps')", "sqlite3.connect"),
         ("def step(): return eval('STEP')", "eval"),
         ("def step(): return __import__('keyed_late').STEP", "__import__"),
-        ("def step(): return sys.modules['keyed_helpers'].STEP", "sys.modules"),
+        ("def step(): return sys.modules['keyed_helpers'].STEP", "step may use sys.modules"),
         ("def step(): return sys._getframe().f_globals['STEP']", "f_globals"),
         ("SIZES = (size for size in [1])\ndef step(): return next(SIZES)", "holds a generator"),
         ("checked = always(pair)(lambda world: time.time() > 0)", "real clock"),
@@ -140,6 +146,47 @@ def test_a_scenario_may_read_a_file_because_its_states_are_keyed(tmp_path):
     key = key_of_design(design)
     file.write_text("2")
     assert key_of_design(design).change_since(key) == "the scenario has changed"
+
+
+@pytest.mark.parametrize("kind", ["pathlib.Path", "str"])
+def test_a_path_that_only_the_scenario_reads_is_not_in_the_key(tmp_path, kind):
+    design = (
+        "def pair(file):\n"
+        "    return World.of(Counter('a', count=len(pathlib.Path(file).read_text())))\n"
+        f"checked = always(pair, file={kind}({str(tmp_path / '$N')!r}))(lambda world: True)"
+    )
+    (tmp_path / "1").write_text("a")
+    (tmp_path / "2").write_text("a")
+    (tmp_path / "3").write_text("aa")
+    key = key_of_design(design, 1)
+    assert key_of_design(design, 2).change_since(key) == ""
+    assert key_of_design(design, 3).change_since(key) == "the scenario has changed"
+
+
+def test_a_changed_argument_is_named():
+    design = "checked = always(lambda size: pair(), size=$N)(lambda world: True)"
+    change = key_of_design(design, 2).change_since(key_of_design(design, 1))
+    assert change == "the argument size has changed"
+
+
+def test_an_error_of_the_walk_names_its_place():
+    design = (
+        "class Lazy(pathlib.PurePosixPath):\n"
+        "    def __str__(self): raise KeyError\n"
+        "LAZY = Lazy()\n"
+        "def step(): return LAZY is None"
+    )
+    with pytest.raises(CannotKey, match=r"reading keyed_design\.LAZY raised KeyError"):
+        key_of_design(design)
+
+
+def test_a_function_from_cython_need_not_name_its_module():
+    compiled = pytest.importorskip("yaml._yaml")
+    functions = [value for value in vars(compiled).values() if "cython" in type(value).__name__]
+    assert functions
+    for function in functions:
+        _, (module, _) = state_of(function)
+        assert module is compiled
 
 
 def test_a_saved_key_has_no_values_and_its_damage_is_noticed():
