@@ -44,7 +44,7 @@ _ANNOTATION_READS = ("__annotations__", "get_annotations", "get_type_hints", "an
 _DERIVED_MEMBERS = frozenset(
     {"__dict__", "__weakref__", "__doc__", "__firstlineno__", "__slotnames__", "__signature__"}
     | {"__annotations__", "__annotate__", "__annotate_func__", "__annotations_cache__"}
-    | {"_abc_impl", "_value2member_map_", "happysim_cached"}
+    | {"__classdictcell__", "_abc_impl", "_value2member_map_", "happysim_cached"}
     | {"__pydantic_core_schema__", "__pydantic_validator__", "__pydantic_serializer__"}
     | {"__pydantic_parent_namespace__", "__pydantic_setattr_handlers__"}
 )

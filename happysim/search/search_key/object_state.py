@@ -273,6 +273,12 @@ def _descriptor_in_c(descriptor: Any) -> Any:
     return descriptor.__objclass__, descriptor.__name__
 
 
+def _type_variable(variable: Any) -> Any:
+    """Return the fields of `variable`. Pickling gives its name, which reaches its whole module."""
+    names = ("__name__", "__bound__", "__constraints__", "__default__")
+    return tuple(getattr(variable, name, None) for name in names)
+
+
 def _stateless(_: object) -> None:
     return None
 
@@ -327,6 +333,9 @@ _RULES: dict[type | str, Callable[[Any], Any]] = {
     "pathlib._local.PurePath": str,
     "typing.ForwardRef": lambda reference: reference.__forward_arg__,
     "annotationlib.ForwardRef": lambda reference: reference.__forward_arg__,
+    "typing.TypeVar": _type_variable,
+    "typing.TypeVarTuple": _type_variable,
+    "typing.ParamSpec": _type_variable,
     "typing.TypeAliasType": lambda alias: alias.__value__,
     "_pytest.config.Config": _of_session,
     "_pytest.fixtures.FixtureRequest": _of_session,
