@@ -147,6 +147,8 @@ class Report:
         jobs: What the jobs of a long check have added, or None.
         levels: The length up to which a breadth-first search has tried all runs, or 0.
         counts_sets: True if `worlds` counts sets of states. Then `depth` is not a number of steps.
+        runs_beside_graph: For an undecided monitor or liveness property, the runs that took turns
+            with the search of its graph. They are not in `runs`.
     """
 
     scenario: Scenario
@@ -175,6 +177,7 @@ class Report:
     jobs: JobTotals | None = None
     levels: int = field(default=0, compare=False, repr=False)
     counts_sets: bool = field(default=False, compare=False, repr=False)
+    runs_beside_graph: int = field(default=0, compare=False, repr=False)
 
     def __post_init__(self) -> None:
         notes = as_notes(self.warnings, NoteKind.WARNING)

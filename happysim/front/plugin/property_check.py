@@ -15,13 +15,14 @@ from happysim.front.plugin.searched_tests import PropertyTest
 from happysim.front.plugin.shared_searches import SharedSearches
 from happysim.front.plugin.terminal import reporter_of
 from happysim.front.plugin.tests_search import TestsSearch
+from happysim.front.plugin.verify_host import calling_test
 from happysim.front.reporting.property_locations import place_of
 from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.results import (
     ResultStatus,
     result_of,
 )
-from happysim.front.reporting.rows import Row, row_of
+from happysim.front.reporting.rows import Row, all_runs, row_of
 from happysim.front.reporting.verdict_lines import note_lines
 from happysim.spec.report import Report
 from happysim.spec.suite import invariant_of, left_out_of
@@ -92,8 +93,8 @@ def check_test(item: CheckedTest, searches: SharedSearches) -> Report:
 def _junit_properties(row: Row, report: Report) -> list[tuple[str, object]]:
     """Return the user properties that say what kind of result `row` is."""
     properties: list[tuple[str, object]] = [("outcome", row.outcome.name.lower())]
-    if report.runs:
-        properties.append(("runs", report.runs))
+    if runs := all_runs(report):
+        properties.append(("runs", runs))
     if row.proved_while:
         properties.append(("proved_while", row.proved_while))
     if row.is_cached:
@@ -103,10 +104,13 @@ def _junit_properties(row: Row, report: Report) -> list[tuple[str, object]]:
 
 def _search_name(item: CheckedTest, queued: TestsSearch) -> str:
     """Return the name of the search `queued` of `item`. Those of a suite share one."""
+    place = item.path.name
+    if test := calling_test(item.name):
+        place += f"::{test}"
     suite = invariant_of(item.prop.name).rpartition(".")[0]
     if item.prop.is_in_suite and suite:
-        return f"{item.path.name}: {suite}"
-    return queued.title
+        return f"{place}: {suite}"
+    return f"{place}: {queued.subject}"
 
 
 def _described(row: Row, report: Report, reporter: Reporter, growth: str) -> str:

@@ -24,7 +24,12 @@ class TestsSearch(QueuedSearch):
     @property
     def title(self) -> str:
         """Its name in a progress line, with the file of its first test."""
-        return f"{self.items[0].path.name}: {super().title}"
+        return f"{self.items[0].path.name}: {self.subject}"
+
+    @property
+    def subject(self) -> str:
+        """Its name without the file."""
+        return super().title
 
     @property
     def may_never_end(self) -> bool:

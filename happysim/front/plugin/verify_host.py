@@ -33,6 +33,12 @@ class Call(NamedTuple):
         return f"{test}::verify({self.name})" + (f"#{self.number}" if self.number > 1 else "")
 
 
+def calling_test(name: str) -> str:
+    """Return the test in `name` if that is the id of a `Call`, else ""."""
+    named = _ID.fullmatch(name)
+    return named[1] if named else ""
+
+
 def is_of_call(trace: Trace) -> bool:
     """Return whether a call of `verify` has saved `trace`."""
     return _ID.fullmatch(trace.test) is not None

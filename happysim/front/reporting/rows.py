@@ -147,9 +147,15 @@ def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -
     return replace(row, details=tuple(details), own=own, shared=tuple(dict.fromkeys(shared)))
 
 
+def all_runs(report: Report) -> int:
+    """Return the number of runs that is shown for `report`."""
+    return report.runs + report.runs_beside_graph
+
+
 def _short_reason(report: Report, sample: BudgetSample) -> str:
     """Say in one line what the `sample` of `report` has exercised."""
-    parts = [count_of(report.runs, "run")] if report.runs else []
+    runs = all_runs(report)
+    parts = [count_of(runs, "run")] if runs else []
     if sample.faults:
         parts.append(f"faults injected: {', '.join(sample.faults)}")
     else:
@@ -230,7 +236,8 @@ def _qualifications(verdict: Verdict) -> list[Note]:
 
 
 def _counts(report: Report) -> tuple[str, ...]:
-    seconds, runs = f"{report.seconds:.1f} s", count_of(report.runs, "run")
+    seconds = f"{report.seconds:.1f} s"
+    runs = count_of(all_runs(report), "run")
     if report.is_simulated or (report.runs and report.stopped == "runs"):
         return f"{runs}, {count_of(report.steps, 'step')}, {seconds}", f"{runs}, {seconds}", runs
     if not report.worlds:
@@ -239,6 +246,6 @@ def _counts(report: Report) -> tuple[str, ...]:
     full = f"{states}, {count_of(report.steps, 'transition')}"
     if not report.counts_sets:
         full += f", depth {report.depth}"
-    if report.runs:
+    if all_runs(report):
         full += f", {runs}"
     return f"{full}, {seconds}", f"{states}, {seconds}", states

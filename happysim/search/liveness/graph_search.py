@@ -350,7 +350,10 @@ class GraphSearch(TemporalTurns):
         warnings = [*self.vacuous(), *self.timed_warnings(), *self.limitations]
         verdict = self.verdict()
         notes = symmetry_notes(search.scenario, self.bounds, "by the graph search")
-        return search.conclude(replace(verdict, notes=(*verdict.notes, *notes)), *warnings)
+        report = search.conclude(replace(verdict, notes=(*verdict.notes, *notes)), *warnings)
+        if not report[search.prop].unknown:
+            return report
+        return replace(report, runs_beside_graph=self.reported_runs)
 
     def verdict(self) -> Verdict:
         """Return the verdict for the case that no counterexample was found."""

@@ -115,6 +115,17 @@ class TemporalTurns(TurnLoop):
         self.participants.append(runs)
         return runs
 
+    @property
+    def reported_runs(self) -> int:
+        """The runs that a verdict lists. Of the search for dead states, it lists the timed ones."""
+        runs = 0
+        for participant in self.participants:
+            if isinstance(participant, DeadStateRuns):
+                runs += participant.stuck.probes
+            else:
+                runs += participant.runs
+        return runs
+
     @contextmanager
     def searching(self) -> Iterator[None]:
         with self.search.setting_uses_up(), super().searching():

@@ -65,6 +65,11 @@ def stored():
     return sorted(Path(".pytest_cache/d/happysim").glob("*"))
 
 
+def _runs_in_header(said):
+    found = re.search(r"([\d,]+) runs?, [\d.]+ s", said)
+    return int(found[1].replace(",", "")) if found else 0
+
+
 def test_only_the_changed_design_is_searched_again(project, session):
     project.write("test_a.py", COUNTER + SMALL + POSITIVE)
     project.write("test_b.py", COUNTER + SMALL)
@@ -158,13 +163,17 @@ caught = must_break(always(counting)(lambda world: world["a"].n < 2))
     assert verdicts.search(first)[0] == verdicts.search(second)[0]
 
 
-@pytest.mark.slow_except("one node")
+@pytest.mark.slow_except("liveness")
 @pytest.mark.parametrize("style", ["one node", "nodes", "monitor", "liveness", "timed"])
 def test_the_runs_of_top_ups_add_up(project, session, style):
     project.write("test_a.py", f"{MODELS}prop = {STYLES[style]}")
     first, *later = (session("--happysim-budget=0.05") for _ in range(3))
     runs = [int(re.search(r"([\d,]+) new run", said)[1].replace(",", "")) for said in later]
     assert 0 < runs[0] < runs[1]
+    before = _runs_in_header(first)
+    listed = re.findall(r"([\d,]+) (?:random|guided|timed) run", first)
+    assert before == sum(int(count.replace(",", "")) for count in listed)
+    assert _runs_in_header(later[1]) == before + runs[1]
     assert "happysim: 1 sampled, no violation; 1 cached" in later[1]
     for text in ("proved while", "warning"):
         assert later[1].count(text) == first.count(text)
@@ -267,7 +276,7 @@ def test_it():
     assert "1 cached" in session("--junitxml=out.xml")
     assert '<property name="small.cached" value="true"' in Path("out.xml").read_text()
     project.write("test_a.py", COUNTER + SMALL + test.replace("< 2", "< 3"))
-    assert "<lambda> has changed" in session()
+    assert re.search(r"searched test_a.py::test_it: \S+ \S*<lambda> has changed", session())
 
 
 def test_only_the_search_near_a_trace_is_cached(project, session):
