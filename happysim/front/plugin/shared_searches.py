@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from types import TracebackType
@@ -12,6 +12,7 @@ import pytest
 
 from happysim.content.plain_text import plain
 from happysim.front.long_checks import repeat_line, shrinking_seconds, summary_lines
+from happysim.front.plugin.announcements import Announcements
 from happysim.front.plugin.cache.switch import entries_of
 from happysim.front.plugin.coverage_tools import has_coverage_by_test
 from happysim.front.plugin.failure_reports import FailureReports, Searched, key_of
@@ -42,7 +43,7 @@ from happysim.runner.worker_searches import Search
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.search.vacuity.required import missing_in, peers_of, with_inconclusive
 from happysim.spec.policy import Policy
-from happysim.spec.property import Property, Sort
+from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
 from happysim.spec.suite import is_of_suite
@@ -63,8 +64,8 @@ class _Turn:
     scenario_copy: Scenario
 
     def violated(self, prop: Property, verdict: Broken) -> None:
-        self.shared.announce(self.queued.properties, prop, verdict)
-        if self.shared.fatal:
+        self.shared.announcements.announce(self.queued.properties, prop, verdict)
+        if self.shared.announcements.fatal:
             raise KeyboardInterrupt
 
     def growth(self) -> str:
@@ -105,11 +106,6 @@ class SharedSearches(Observer):
         self._saved = SavedViolations(config.rootpath, folder, calls, self._entries)
         self._is_unshared = has_coverage_by_test(config) and not (of_call or self._is_long)
         self._tracebacks: dict[TestsSearch, TracebackType | None] = {}
-        self._announced_suites: set[Hashable] = set()
-        self.announced: set[Property] = set()
-        # The violations whose tests will end the session, because of -x or --maxfail.
-        self.fatal: dict[Property, Broken] = {}
-        self._pending: dict[Property, Broken] = {}
         # What keeps growing in the scenario of a search, once that is known.
         self.grown: dict[TestsSearch, str] = {}
         self._tests = [*of_call] or [each for each in session.items if is_property_test(each)]
@@ -119,8 +115,7 @@ class SharedSearches(Observer):
         self._by_property: dict[int, TestsSearch] = {}
         # The searches of the current suite, which workers may make in advance.
         self._for_workers: list[TestsSearch] = []
-        # The search whose test is running, and will show its violations.
-        self._awaited: TestsSearch | None = None
+        self.announcements = Announcements(session, self._tests, self.failures, self._maxfail)
         self.runner = Runner(self, *map(self.chosen.given.get, ("workers", "executor")))
         # Under `--happysim-for`: the commands that repeat the failures.
         self.repeat_lines: dict[Property, str] = {}
@@ -130,7 +125,7 @@ class SharedSearches(Observer):
 
     def report(self, item: PropertyTest) -> Report:
         """Return the report on the property of `item`. Re-raises an error of the search."""
-        self._pending.pop(item.prop, None)
+        self.announcements.begin_test(item.prop)
         if self._is_unshared:
             self._searches_sharing_fixtures(item)  # If it came later, it would replace this one.
             self._queue_alone(item)
@@ -209,7 +204,7 @@ class SharedSearches(Observer):
         """Run and return the search for `item`, unless it has run or the session is ending."""
         config, alike = self.session.config, self._searches_sharing_fixtures(item)
         own = self._by_property[id(item.prop)]
-        if not own.is_pending or self.fatal:
+        if not own.is_pending or self.announcements.fatal:
             return own
         # The search of `item` goes first, and the others get a turn if it takes long. Without a
         # terminal, their results would not be shown, and another worker of xdist may run them.
@@ -227,9 +222,9 @@ class SharedSearches(Observer):
         if self._is_long:
             self._search_for_long(queue)
         else:
-            self._awaited = own
+            self.announcements.awaited = own
             self.runner.run(queue, own)
-        if self.runner.is_interrupted and not self.fatal:
+        if self.runner.is_interrupted and not self.announcements.fatal:
             _exit_with_verdicts(queue)
         return own
 
@@ -245,7 +240,7 @@ class SharedSearches(Observer):
         left = {numbers[each.nodeid] for each in tests if id(each.prop) not in ended}
         counts = len(queue), len(left), len({*numbers.values()})
         long = runner.long = share_of(config, self.chosen.given, *counts)
-        self._awaited = None
+        self.announcements.awaited = None
         # A trace of a test with fixtures is replayed only by that test.
         needs_fixtures = any(origin_of(each.items[0]).test for each in queue)
         knows_saved = long.goes_on and not (long.job or needs_fixtures)
@@ -269,7 +264,7 @@ class SharedSearches(Observer):
     @property
     def is_interrupted(self) -> bool:
         """See `Observer`."""
-        return bool(self.fatal) or reporter_of(self.session.config).is_interrupted
+        return bool(self.announcements.fatal) or reporter_of(self.session.config).is_interrupted
 
     def display(self, title: str) -> ProgressLog:
         """See `Observer`."""
@@ -303,7 +298,7 @@ class SharedSearches(Observer):
     def on_turn(self, queued: TestsSearch, report: Report, scenario: Scenario) -> None:
         """See `Observer`."""
         if report.stopped == "turn":
-            self.announce_all(queued.properties, report)
+            self.announcements.announce_all(queued.properties, report)
         if needs_bound(report):  # The failure of each test will show how to bound it.
             if proved := proved_bound_in(report):
                 self.grown[queued] = plain(proved)
@@ -323,8 +318,8 @@ class SharedSearches(Observer):
         unused = self.chosen.unused(self._by or search.scenario.bounds.by)
         unused += unused_limits(self.limits, search.options)
         queued.report = self._unused_code.applied(self.chosen.noted(report, search, unused))
-        if queued is not self._awaited:
-            self.announce_all(queued.properties, report)
+        if queued is not self.announcements.awaited:
+            self.announcements.announce_all(queued.properties, report)
 
     def on_error(self, queued: TestsSearch, error: Exception) -> None:
         """Keep `error` for the tests of `queued`."""
@@ -377,8 +372,8 @@ class SharedSearches(Observer):
 
         Skips `item` unless the violation of its property is one of those that end the session.
         """
-        if (verdict := self.fatal.get(item.prop)) is None:
-            first = next(iter(self.fatal)).name
+        if (verdict := self.announcements.fatal.get(item.prop)) is None:
+            first = next(iter(self.announcements.fatal)).name
             reason = f"not checked: the session stops at the counterexample of {first}"
             raise pytest.skip.Exception(reason, _use_item_location=True)
         verdicts = {item.prop: verdict}
@@ -459,41 +454,6 @@ class SharedSearches(Observer):
         if has_coverage_by_test(self.session.config) and policy == (own or Portfolio()):
             return ""  # Only its workers differ, which the user has not asked for.
         return f"{scenario}: by={policy_text(policy)}"
-
-    def announce_all(self, properties: Sequence[Property], report: Report) -> None:
-        """Announce each violation in `report`, the report of a search for `properties`."""
-        for prop, verdict in report.verdicts.items():
-            if isinstance(verdict, Broken) and verdict.schedule is not None:
-                self.announce(properties, prop, verdict)
-
-    def announce(self, properties: Sequence[Property], prop: Property, verdict: Broken) -> None:
-        """Print the violation `verdict` of `prop` early, while its test waits for a search.
-
-        Only the first of a suite gets a line. Its test shows the diagram, so only the first in a
-        session is drawn now, and only if the wait may never end.
-        An exception in a handler fails all `properties` of its scenario.
-        """
-        concerned = properties if prop.sort is Sort.NO_RAISE else [prop]
-        tests = (item for item in self._tests if item.prop in concerned)
-        failing = [item for item in tests if not (may_fail(item) or item.has_borrowed_values)]
-        config, is_first = self.session.config, not self.announced
-        if not failing or self.announced.issuperset(item.prop for item in failing):
-            return
-        self.announced.update(item.prop for item in failing)
-        self._pending.update((item.prop, verdict) for item in failing)
-        if 0 < self._maxfail <= self.session.testsfailed + len(self._pending):
-            self.fatal = dict(self._pending)
-        reporter = reporter_of(config)
-        item = failing[0]
-        if has_terminal(config) and key_of(item) not in self._announced_suites:
-            if item.prop.is_in_suite:
-                self._announced_suites.add(key_of(item))
-            draws = is_first and not (self.fatal or item.prop.is_in_suite)
-            draws = draws and (self._awaited is None or self._awaited.may_never_end)
-            then = "shrinking the counterexample" if draws else "its test will show the steps"
-            reporter.announce(verdict, then, origin_of(item))
-            if draws:
-                reporter.write([self.failures.shown(verdict, (item, None), [(item, None)]).text])
 
 
 def _exit_with_verdicts(queue: Sequence[TestsSearch]) -> NoReturn:
