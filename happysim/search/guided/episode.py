@@ -32,7 +32,7 @@ from happysim.spec.scenario import Bounds, Scenario
 # or after this many steps. Starting a new archive also escapes from one that began badly.
 _FACTS_MAX, _STEPS_MAX = 140_000, 4_000_000
 # Grown states take more memory, so a starved episode also ends once it has read this many values.
-_VALUES_MAX = 4_000_000
+_VALUES_MAX = 2_000_000
 # A flooding episode ends after its number times this much work. Its runs are independent, and
 # find a bug soon or not at all.
 _FLOODING_WORK = SECOND // 2

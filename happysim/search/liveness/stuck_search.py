@@ -57,7 +57,7 @@ _RECENT_RUNS, _STEPS_PER_CALL, _WEAR_MAX = 32, 16, 20_000
 # The search ends once so many runs in a row have reached nothing new.
 _QUIET_RUNS = 1000
 # An episode ends after this many handler calls of its probes, to free their memory.
-_CALLS_MAX = 100_000
+_CALLS_MAX = 60_000
 # It also ends once a delay has grown to this many seconds, before a back-off overflows.
 _DELAY_MAX = 1e100
 

@@ -6,6 +6,7 @@ are taken one by one, in the order of the jobs, so no result depends on the numb
 
 from __future__ import annotations
 
+import gc
 import math
 import time
 from collections.abc import Callable, Generator, Iterator
@@ -104,6 +105,8 @@ class SideJobs:
 def _runs_of_job(
     series: Series, bounds: Bounds, seed: int, first: int, offset: int
 ) -> Iterator[SideRun]:
+    # The tables of the last job are cyclic. They are still young, because collections are rare.
+    gc.collect(1)
     number, seen = first + offset, list[Seen]()
     left = min(_WORK_MAX, _WORK_MIN * (number + 1))
     counter: Any = SimpleNamespace(add=seen.append)
