@@ -6,7 +6,9 @@ Exit codes: 0 passed, 1 failed, 2 bad usage or bad input, 3 inconclusive.
 from __future__ import annotations
 
 import argparse
+import atexit
 import faulthandler
+import gc
 import io
 import os
 import sys
@@ -63,6 +65,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
         return BAD_INPUT
     if arguments is None and sys.__stderr__ is not None:
         faulthandler.enable(sys.__stderr__, all_threads=False)  # Checked code may crash Python.
+    if arguments is None:
+        atexit.register(gc.freeze)  # Python's last collection would take a tenth of a short check.
     document = options.document = Document(getattr(options, "documented", ""))
     is_json = getattr(options, "json", False)
     if not (is_json or getattr(options, "exports", False)):
