@@ -8,6 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from happysim import Broken, always, eventually, uniform
+from happysim.search.liveness.probe_limit import ProbeLimit
 from happysim.search.liveness.walk import Lasso
 from happysim.search.runs.side_jobs import SideRun
 from happysim.search.timing import side_runs
@@ -28,7 +29,9 @@ def test_a_liveness_property_has_runs_of_its_own_kind():
 
 def test_a_job_names_the_violated_property_by_its_index():
     few_ticks = always(FINE.scenario)(below(1))
-    (run,) = islice(side_runs._series(FINE.scenario, [FINE, few_ticks], Bounds(), 1), 1)
+    (run,) = islice(
+        side_runs._series(FINE.scenario, [FINE, few_ticks], ProbeLimit(), Bounds(), 1), 1
+    )
     ((index, start, schedule),) = run.found
     assert (index, start, [*map(str, schedule)]) == (1, "", ["fire n tick"])
     assert run.counts[0] == 1
