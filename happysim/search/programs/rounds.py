@@ -23,7 +23,7 @@ from happysim.kernel.contract import Exploration, Search
 from happysim.model.note import NoteKind, info, kind_of
 from happysim.model.program_node import is_searched_program, members_of
 from happysim.model.program_runs import PickKind
-from happysim.sandbox.watchdog import interruptible
+from happysim.sandbox.watchdog import interruptible, limit_reached
 from happysim.search.checked_search import CheckedSearch, Progress
 from happysim.search.exhaustive import Exhaustive
 from happysim.search.interleaved.unknown import has_run, joined_verdicts
@@ -205,6 +205,8 @@ class ProgramRounds(TurnLoop):
 
     def conclude(self) -> Report:
         report = self.searched
+        if self.stopped == "interrupt" and not (report.worlds or limit_reached()):
+            raise KeyboardInterrupt  # There is no result to keep.
         if self.stopped is not None and self.stopped != report.stopped:
             report = report.stopped_by(self.stopped)
         if report.stopped == "worlds" and not self.undecided():
