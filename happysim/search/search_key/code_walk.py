@@ -250,7 +250,7 @@ class CodeWalk:
             used = used | namespace.keys()
         if self.has_real_clocks and not is_shipped:  # A suite only measures its own time.
             _reject_clocks(function, used)
-        builtins = function.__builtins__  # type: ignore[attr-defined]
+        builtins = function.__builtins__
         # A search redirects calls of `type` to a builtin of ours; see `type_calls.py`.
         others = sorted(filter(str.isidentifier, used - namespace.keys() - {"type"}))
         found = tuple((name, builtins[name]) for name in others if name in builtins)

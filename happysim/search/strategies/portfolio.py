@@ -149,6 +149,8 @@ def portfolio(
     an `Unknown` verdict then names, it gets little at first and over a quarter later. After
     `max_worlds` of 10,000 or more has stopped the other searches, it has one more turn.
 
+    Under the default budget, the breadth-first search of an endless model stops early.
+
     `Holds` always comes from an exhaustive search, with its counts. A counterexample from a run
     has a note that says so. It respects `within`, but need not be shortest and may be deeper
     than `max_depth`; use `bfs()` if it must be shortest.
