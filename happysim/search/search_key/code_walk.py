@@ -20,7 +20,7 @@ from importlib.machinery import EXTENSION_SUFFIXES
 from importlib.util import resolve_name
 from operator import attrgetter
 from types import BuiltinFunctionType, FunctionType, ModuleType
-from typing import Any
+from typing import Any, cast
 
 from happysim.model.node import Node
 from happysim.sandbox.annotations import annotations_of
@@ -250,7 +250,7 @@ class CodeWalk:
             used = used | namespace.keys()
         if self.has_real_clocks and not is_shipped:  # A suite only measures its own time.
             _reject_clocks(function, used)
-        builtins = function.__builtins__
+        builtins = cast("Any", function).__builtins__
         # A search redirects calls of `type` to a builtin of ours; see `type_calls.py`.
         others = sorted(filter(str.isidentifier, used - namespace.keys() - {"type"}))
         found = tuple((name, builtins[name]) for name in others if name in builtins)
