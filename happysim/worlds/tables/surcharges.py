@@ -10,6 +10,7 @@ amounts depend on neither the kernel nor earlier searches. Their unit is a nomin
 
 from __future__ import annotations
 
+import weakref
 from collections.abc import Iterable, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
@@ -73,11 +74,23 @@ class Surcharges:
     def __init__(self, tables: Tables) -> None:
         self.total = 0
         self.evaluations = 0
-        self._tables = tables
+        # A cycle would keep the tables of a finished search for one more collection.
+        self._tables: Tables = weakref.proxy(tables)
+        self._reference = weakref.ref(tables)
         self._state_sizes: list[dict[int, int]] = [{} for _ in tables.processes]
         self._message_sizes: dict[int, int] = {}
         traitors = (node for node in tables.nodes if node.kind.happysim_is_traitor)
         self._traitors = {tables.slot_of[node.name] for node in traitors}
+
+    def __getstate__(self) -> dict[str, Any]:
+        """Support pickling, which takes no weak reference."""
+        return {**vars(self), "_tables": self._reference(), "_reference": None}
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        vars(self).update(state)
+        tables: Tables = state["_tables"]
+        self._tables = weakref.proxy(tables)
+        self._reference = weakref.ref(tables)
 
     def state_size(self, slot: int, state: int) -> int:
         """Return the number of values in the fields of process `slot` in the local `state`."""
