@@ -18,13 +18,13 @@ from happysim.runner.samples import as_sample
 from happysim.runner.worker_searches import Search
 from happysim.search.checked_search import Progress
 from happysim.search.explore import explore
+from happysim.search.interleaved.unknown import has_run
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.spec.budget import Budget, Overrun
 from happysim.spec.partial_samples import with_partial_samples
 from happysim.spec.policy import Policy, announcer_of, capabilities
 from happysim.spec.report import Report
 from happysim.spec.scenario import Turn
-from happysim.spec.verdict import Verdict
 
 # A search with a time limit is started twice only if that limit is this many times its turn.
 _RESTART_FACTOR = 4
@@ -102,11 +102,11 @@ def take_turn(
     report = _explore(search, limits, progress)
     if search.then is None or report.stopped in ("turn", "interrupt"):
         return report
-    rest = [p for p in search.properties if p.liveness.can_simulate and not _has_run(report[p])]
+    rest = [p for p in search.properties if p.liveness.can_simulate and not has_run(report[p])]
     if not rest:
         return report
     more = _explore(replace(search, properties=rest, policy=search.then), limits, progress)
-    found = {prop: each for prop, each in more.verdicts.items() if _has_run(each)}
+    found = {prop: each for prop, each in more.verdicts.items() if has_run(each)}
     stopped = more.stopped if more.stopped in ("turn", "interrupt") else report.stopped
     return replace(report, verdicts={**report.verdicts, **found}, stopped=stopped)
 
@@ -155,8 +155,3 @@ def _is_as_long(given: Policy, declared: Policy | None) -> bool:
         return given is declared
     names = {each.name for each in fields(given)} - {"seed", "workers", "executor", "is_sample"}
     return all(getattr(given, name) == getattr(declared, name) for name in names)
-
-
-def _has_run(verdict: Verdict) -> bool:
-    """Return whether a verdict comes with a run: a counterexample, or a witness."""
-    return getattr(verdict, "schedule", None) is not None
