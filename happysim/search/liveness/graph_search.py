@@ -39,7 +39,9 @@ from happysim.spec.suite import advice
 from happysim.spec.verdict import Holds, Unknown, Verdict
 
 # The states expanded between two checks of the limits.
-_WORLDS_PER_TICK, _PROGRAM_WORLDS_PER_TICK = 256, 16
+_WORLDS_PER_TICK = 256
+# The same for programs, whose steps are slower.
+_PROGRAM_WORLDS_PER_TICK = 16
 # The graph is checked at this many states, and then each time it has grown by this factor.
 _FIRST_CHECK, _GROWTH = 1024, 4
 # The search for dead states gets a turn each time the graph has grown by this factor.

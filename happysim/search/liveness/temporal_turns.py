@@ -34,13 +34,15 @@ _WORK_PER_STEP = 200
 class RandomLassos:
     """A `Sampler` of random runs that look for a fair cycle. Its unit of work is a step.
 
-    The runs are counted in `search`, and all such samplers continue its one series.
+    The runs are counted in `search` too.
     """
 
     summary, outlook, notes = "", "", tuple[str, ...]()
 
     def __init__(self, search: TemporalSearch, policy: RandomStrategy) -> None:
-        self.search, self.policy, self.found = search, policy, search.found
+        self.search = search
+        self.policy = policy
+        self.found = search.found
         self.runs = self.work = self.budget_work = 0
 
     def advance(self, work: int) -> Iterator[None]:
@@ -49,7 +51,8 @@ class RandomLassos:
         while self.work < work:
             charged = surcharges.total
             steps = self.search.random_run(self.policy, needs_proof=True)
-            self.runs, self.work = self.runs + 1, min(work, self.work + steps + 1)
+            self.runs += 1
+            self.work = min(work, self.work + steps + 1)
             self.budget_work += prices.BUDGET_LASSO_STEP * (steps + 1) + surcharges.total - charged
             yield
 
@@ -60,7 +63,8 @@ class DeadStateRuns:
     outlook, notes = "", tuple[str, ...]()
 
     def __init__(self, search: TemporalSearch, policy: Any) -> None:
-        self.search, self.found = search, search.found
+        self.search = search
+        self.found = search.found
         # From now on, local states are not numbered in the order of the graph.
         search.tables.states_in_order = [range(len(each)) for each in search.tables.states]
         bounds = replace(search.bounds, history=search.history)

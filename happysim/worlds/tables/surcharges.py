@@ -49,7 +49,9 @@ def size_of(frozen: object) -> int:
         if len(container) > _COUNTED_ITEMS_MAX and _is_collection(container):
             # An odd stride takes both keys and values if they alternate.
             sample = container[1 :: 4 * len(container) // _COUNTED_ITEMS_MAX | 1]
-            size += 1 + (size_of(sample) - 1) * (len(container) - 1) // len(sample)
+            items = len(container) - 1  # The first element is the type.
+            sampled_values = size_of(sample) - 1
+            size += 1 + sampled_values * items // len(sample)
             continue
         size += len(container)
         for value in container:
