@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from happysim.content.freeze import Frozen, freeze
 from happysim.errors import ScenarioError
 from happysim.invariants.accessors import Accessor, make_property, same, shown
 from happysim.invariants.subjects import Subjects
 from happysim.model.node import Node
 from happysim.spec.property import Property
 from happysim.spec.scenario import ScenarioLike
-from happysim.spec.witness import Witness
+from happysim.spec.witness import CONTEST, Contest, Witness
 from happysim.worlds.past import Past
 from happysim.worlds.world import World
 
@@ -59,6 +60,10 @@ def agreement(
                 return _conflict("decided", made[0], (name, value))
         return True
 
+    def decided_values(world: World) -> list[tuple[None, Frozen]]:
+        return [(None, freeze(value)) for _, value in decisions(world)]
+
+    CONTEST.put(agreement, Contest(decided_values, "no competing value was ever decided"))
     witness = Witness(
         lambda world: bool(decisions(world)), "no node ever decided", name="decisions"
     )
@@ -116,6 +121,11 @@ def logs_agree(
     def has_entry(world: World) -> bool:
         return any(e is not None for node in read.nodes(world) for _, e in past.of(world, node))
 
+    def entries(world: World) -> list[tuple[Frozen, Frozen]]:
+        pairs = (pair for node in read.nodes(world) for pair in past.of(world, node))
+        return [(freeze(index), freeze(entry)) for index, entry in pairs]
+
+    CONTEST.put(logs_agree, Contest(entries, "no competing entry was ever committed"))
     witness = Witness(has_entry, "nothing was ever committed", name="commits")
     return make_property(logs_agree, scenario, arguments, witness, past)
 

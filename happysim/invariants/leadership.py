@@ -9,7 +9,7 @@ from happysim.invariants.subjects import Subjects
 from happysim.model.node import Node
 from happysim.spec.property import Property
 from happysim.spec.scenario import ScenarioLike
-from happysim.spec.witness import Witness
+from happysim.spec.witness import CONTEST, Contest, Witness
 from happysim.worlds.past import Past
 from happysim.worlds.world import World
 
@@ -58,6 +58,11 @@ def single_leader_per_term(
     def has_leader(world: World) -> bool:
         return any(led.of(world, node) for node in read.nodes(world))
 
+    def leaders(world: World) -> list[tuple[None, str]]:
+        return [(None, node.name) for node in read.nodes(world) if led.of(world, node)]
+
+    contest = Contest(leaders, "no second leader was ever elected", is_in_one_run=True)
+    CONTEST.put(single_leader_per_term, contest)
     witness = Witness(has_leader, "no leader was ever elected", name="elections")
     return make_property(single_leader_per_term, scenario, arguments, witness, led)
 
@@ -98,5 +103,9 @@ def mutual_exclusion(
                 return f"{holders[lock]} and {name} both hold {lock}"
         return True
 
+    def holders_by_lock(world: World) -> list[tuple[str, str]]:
+        return [(lock, name) for name, lock in held(world)]
+
+    CONTEST.put(mutual_exclusion, Contest(holders_by_lock, "no second node ever held the lock"))
     witness = Witness(lambda world: bool(held(world)), "no node ever held the lock")
     return make_property(mutual_exclusion, scenario, arguments, witness)

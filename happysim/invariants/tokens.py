@@ -22,10 +22,12 @@ from happysim.model.node import Node
 from happysim.sandbox.annotations import signature
 from happysim.spec.property import Property
 from happysim.spec.scenario import ScenarioLike
-from happysim.spec.witness import Witness
+from happysim.spec.witness import CONTEST, Contest, Witness
 from happysim.worlds.client_history.history import History, Span
 from happysim.worlds.past import Past
 from happysim.worlds.world import World
+
+_ONE_HOLDER = "no second holder ever got a token"
 
 
 class Grant(NamedTuple):
@@ -127,6 +129,10 @@ def fencing_monotonic(
         """A later grant of a lock has a higher fencing token."""
         return next(filter(None, (token_violation(*each) for each in pairs(world))), True)
 
+    def holders(world: World) -> list[tuple[str, str]]:
+        return [(shown(grant.lock), grant.client) for grant in grants(world.history)]
+
+    CONTEST.put(fencing_monotonic, Contest(holders, _ONE_HOLDER, is_in_one_run=True))
     lack = "no lock was granted twice"
     if token is None:
         lack += "; pass token= for a lock of your own"
@@ -172,6 +178,10 @@ def _of_nodes(
         """A later grant of a lock has a higher fencing token."""
         return next(filter(None, (_held_violation(*each) for each in pairs(world))), True)
 
+    def holders(world: World) -> list[tuple[str, str]]:
+        return [(shown(held.lock), held.node) for pair in pairs(world) for held in pair]
+
+    CONTEST.put(fencing_monotonic, Contest(holders, _ONE_HOLDER, is_in_one_run=True))
     witness = Witness(lambda world: any(pairs(world)), "no lock was granted twice")
     return make_property(fencing_monotonic, scenario, arguments, witness, past)
 

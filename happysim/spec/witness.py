@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from happysim.content.plain_text import count_of
@@ -36,6 +36,23 @@ class Witness(NamedTuple):
     is_optional: bool = False
 
 
+class Contest(NamedTuple):
+    """A further witness of an invariant: that some prize, such as a lock, has a second winner.
+
+    A correct design may never have one, so no search looks for it. But if runs show one, a bound
+    without it says little about the invariant.
+
+    Attributes:
+        winners: Returns the pairs of a prize and its winner in a state.
+        lack: What never happened if no prize has a second winner.
+        is_in_one_run: Whether one state must show both. Otherwise they may be of different runs.
+    """
+
+    winners: Callable[[World], Sequence[tuple[Hashable, Hashable]]]
+    lack: str
+    is_in_one_run: bool = False
+
+
 class Missing(NamedTuple):
     """The `Note.detail` of a warning that the required evidence `name` is missing."""
 
@@ -48,8 +65,10 @@ class DefaultWork(int):
 
 # On the function of a property: the witnesses that it declares.
 WITNESSES: FunctionMark[tuple[Witness, ...]] = FunctionMark("happysim_witnesses", default=())
+CONTEST: FunctionMark[Contest | None] = FunctionMark("happysim_contest", default=None)
 # On the function of a hidden property that looks for a witness; see the functions below.
 IS_COMPANION: FunctionMark[bool] = FunctionMark("happysim_is_companion", default=False)
+SOUGHT: FunctionMark[Witness | None] = FunctionMark("happysim_sought", default=None)
 IS_REQUIRED: FunctionMark[bool] = FunctionMark("happysim_is_required", default=False)
 # On the function of a suite's scenario: the names of the scenarios of each invariant.
 PEERS: FunctionMark[Mapping[str, set[str]]] = FunctionMark("happysim_peers", default={})
@@ -68,6 +87,13 @@ def witnesses_of(function: object) -> tuple[Witness, ...]:
 def is_companion(prop: Any) -> bool:
     """Return whether `prop` is the hidden `reachable` property that looks for a witness."""
     return IS_COMPANION.of(prop.function)
+
+
+def witness_of(companion: Any) -> Witness:
+    """Return the witness that the `reachable` property `companion` looks for."""
+    witness = SOUGHT.of(companion.function)
+    assert witness is not None
+    return witness
 
 
 def is_required(prop: Any) -> bool:

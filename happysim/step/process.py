@@ -96,13 +96,13 @@ class NodeProcess(NodeFaults):
             return self.at(state).run(state, event, chosen)
         kind = event.kind
         if kind == "fire" and is_searched_program(self.kind):
-            return step_programs(self, state, self._handler_of(event, state) or "")
+            return step_programs(self, state, self.handler_for(event, state) or "")
         if kind in {"crash", "reset", "fill", "free"}:  # The last two fill and free the disk.
             return [self._after_fault(state, event)]
 
         if kind == "restart":
             state = self._before_restart(state, event)
-        name = self._handler_of(event, state)
+        name = self.handler_for(event, state)
         if name is None:
             return [self._without_handler(state, event)]
 
@@ -115,7 +115,7 @@ class NodeProcess(NodeFaults):
             chosen.update((run.outcome.choosing, run.chosen_values()) for run in runs)
         return [run.outcome for run in runs if run.outcome is not DISABLED]
 
-    def _handler_of(self, event: Event, state: NodeState) -> str | None:
+    def handler_for(self, event: Event, state: NodeState) -> str | None:
         """Return the name of the node's method that handles `event`, or None if it has none."""
         if event.kind == "deliver":
             if state.network is not None and is_unseen_notice(state, event):

@@ -38,7 +38,7 @@ def repeat_handler(
     process = process.at(state)
     if isinstance(event.what, DiskFault):
         state = process.disk.restarted(state, event.what)
-    name = process._handler_of(event, state)
+    name = process.handler_for(event, state)
     if name is not None and (picks := _picks(process, state, event, name, choosing)) is not None:
         with observed():
             process._run_once(state, event, name, picks)

@@ -173,7 +173,7 @@ def _lazy_moves(tables: Tables, slot: int, state: int, inbox: Inbox) -> Iterator
             envelope = tables.envelopes.values[number]
             choice = Choice(Kind.DELIVER, name, tables.names[envelope.source], envelope.text)
             made = _LazyMove(-1, (), 0, FREE, envelope.source, choice)
-            made.compute = partial(_deliveries, tables, slot, state, inbox, number)
+            made.compute = partial(delivery_moves, tables, slot, state, inbox, number)
             yield made
     yield from tables.faults_of(slot, state, inbox, [])
     if isinstance(tables, JointTables) and slot in tables.joint:
@@ -192,7 +192,8 @@ def _lazy_moves(tables: Tables, slot: int, state: int, inbox: Inbox) -> Iterator
         yield uncached(*way)
 
 
-def _deliveries(tables: Tables, slot: int, state: int, inbox: Inbox, number: int) -> list[Move]:
+def delivery_moves(tables: Tables, slot: int, state: int, inbox: Inbox, number: int) -> list[Move]:
+    """Return the outcomes of delivering the message `number` of `inbox`, even if ignored."""
     source, network = tables.envelopes.values[number].source, tables.network
     effects = tables.delivery_effects(slot, state, number)
     found = [tables.move(slot, network.take(inbox, number, source), e, source) for e in effects]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -23,7 +23,15 @@ from happysim.spec.property_marks import PARTS
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.suite import is_of_suite
-from happysim.spec.witness import IS_COMPANION, IS_REQUIRED, Missing, Witness, in_runs, witnesses_of
+from happysim.spec.witness import (
+    IS_COMPANION,
+    IS_REQUIRED,
+    SOUGHT,
+    Missing,
+    Witness,
+    in_runs,
+    witnesses_of,
+)
 from happysim.worlds.past import PASTS, pasts_of
 from happysim.worlds.world import World
 
@@ -42,7 +50,7 @@ class Witnesses:
         needs_companions = (can.uses_tables or can.is_simulated) and not can.checks_vacuity
         owners = properties if needs_companions else ()
         self._checks = [
-            (prop, witness, [_companion(prop, e) for e in (witness.holds, witness.only_if) if e])
+            (prop, witness, _companions(prop, witness))
             for prop in owners
             if not prop.must_break
             for witness in (*_declared(prop, bounds), *_inferred(prop, scenario, by))
@@ -221,7 +229,15 @@ def _has_response(world: World) -> bool:
     return bool(world.history.completed)
 
 
-def _companion(prop: Property, holds: Callable[[World], bool]) -> Property:
+def _companions(prop: Property, witness: Witness) -> list[Property]:
+    """Return the companion for `witness`, and then one for its `only_if`, if it has that."""
+    conditions = filter(None, (witness.holds, witness.only_if))
+    return [companion_of(prop, witness._replace(holds=holds)) for holds in conditions]
+
+
+def companion_of(prop: Property, witness: Witness) -> Property:
+    """Return the hidden `reachable` property that looks for the `witness` of `prop`."""
+    holds = witness.holds
     is_conjunction = PARTS.is_on(prop.function)
 
     def is_reached(world: World) -> bool:
@@ -231,4 +247,5 @@ def _companion(prop: Property, holds: Callable[[World], bool]) -> Property:
     # A simulation may go on with the companion after `prop` was violated.
     PASTS.put(is_reached, pasts_of(prop.function))
     IS_COMPANION.put(is_reached, True)
+    SOUGHT.put(is_reached, witness)
     return Property(Sort.REACHABLE, prop.scenario, is_reached, prop.name)

@@ -1,0 +1,83 @@
+"""What a check has exercised, and what a bound leaves out of that."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from happysim.model.choice import Choice, Kind
+from happysim.spec.coverage.goals import home_of_handler
+from happysim.spec.property import Property
+from happysim.spec.witness import witness_of
+from happysim.step.local_step import Event
+from happysim.step.process import NodeProcess
+from happysim.worlds.tables.rows import NOWHERE
+from happysim.worlds.tables.tables import Tables
+
+
+class Handler(NamedTuple):
+    """A handler of messages, timers or actions. Its `title` is as in `Report.handlers`."""
+
+    title: str
+    is_of_message: bool
+
+
+@dataclass(frozen=True)
+class Facts:
+    """What has happened in some runs, or inside a bound.
+
+    Attributes:
+        handlers: The handlers that ran.
+        faults: The names of the fault budgets that were used.
+        witnesses: The companions that were reached. Each has the name of its property.
+    """
+
+    handlers: frozenset[Handler] = frozenset()
+    faults: frozenset[str] = frozenset()
+    witnesses: frozenset[Property] = frozenset()
+
+
+class Lack(NamedTuple):
+    """A `fact` that a bound leaves out, and a clause that says so, as "Node.vote never ran"."""
+
+    fact: Handler | Property
+    text: str
+
+
+def lacks_of(prop: Property, inside: Facts, outside: Facts) -> list[Lack]:
+    """Return the evidence for `prop` that runs have reached `outside` a bound, but not `inside`.
+
+    The witnesses come first, then the handlers of messages, and then the other handlers.
+    """
+    companions = [each for each in outside.witnesses - inside.witnesses if each.name == prop.name]
+    lacks = [Lack(companion, witness_of(companion).lack) for companion in companions]
+    lacks.sort(key=lambda lack: lack.text)
+    handlers = outside.handlers - inside.handlers
+    for handler in sorted(handlers, key=lambda each: (not each.is_of_message, each.title)):
+        lacks.append(Lack(handler, f"{handler.title} never ran"))
+    return lacks
+
+
+def handler_of(
+    tables: Tables, slot: int, state: int, envelope: int, choice: Choice
+) -> Handler | None:
+    """Return the handler that process `slot` runs in the step `choice`, or None if it has none.
+
+    `state` and `envelope` are numbers of `tables`; the latter is `NOWHERE` unless it is delivered.
+    """
+    process = tables.processes[slot]
+    if not isinstance(process, NodeProcess):
+        return None
+    if envelope != NOWHERE:
+        event, _ = tables.arrival(envelope)
+    elif choice.kind in (Kind.FIRE, Kind.ACT):
+        event = Event(choice.kind.value, choice.what)
+    else:
+        return None
+    value = tables.states[slot].values[state]
+    version = process.at(value)
+    name = version.handler_for(event, value)
+    if name is None:
+        return None
+    title, _, _ = home_of_handler(version.kind, name)
+    return Handler(title, envelope != NOWHERE)
