@@ -224,8 +224,17 @@ def test_a_dead_state_outlasts_a_declared_duration(duration, is_stuck):
 
     checks = {"ends": lambda scenario: eventually(scenario)(m.is_done)}
     found = check(*Case("case", world, checks, guided(runs=1, workers=1), duration=duration))
-    assert (found.stall is not None) == is_stuck
+    assert found.broken == is_stuck
     assert not is_stuck or found.stall.seconds >= 3 * duration
+
+
+@pytest.mark.slow
+def test_a_random_run_that_ends_before_a_declared_duration_accuses_nothing():
+    def world():
+        return World.of(WaitsUnseen("waiter", never=False))
+
+    checks = {"ends": lambda scenario: eventually(scenario)(m.is_done)}
+    assert check(*Case("case", world, checks, uniform(runs=1, workers=1), duration=5000)).unknown
 
 
 class Unbans:

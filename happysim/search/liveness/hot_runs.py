@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 
+from happysim.model.choice import Kind
 from happysim.search.liveness.prefix import Prefix
 from happysim.search.liveness.product_space import ProductSpace
 from happysim.search.liveness.walk import Lasso, Walk
 from happysim.spec.liveness.branch_distances import Distances
+from happysim.spec.liveness.durations import OUTLASTS, longest_declared
 from happysim.spec.liveness.stall import COUNTS, Suspicion
 from happysim.worlds.tables.renumber import renumber, with_faults
+from happysim.worlds.tables.rows import Move
 
 _OF_PROGRAMS = "a program may only be counting towards a limit; check it by=swarm() to decide"
 _NAME = re.compile(r"\w*")
@@ -43,3 +47,25 @@ def only_suspected(walk: Walk, lasso: Lasso | None, is_new: bool = False) -> Sus
     if distances.is_quiet(len(later)):
         return None
     return Suspicion(COUNTS.format(distances.place), unmet, len(later), (), lasso.schedule)
+
+
+def is_too_brief(walk: Walk, lasso: Lasso) -> bool:
+    """Return whether `walk` has stayed hot after `lasso` without outlasting a declared duration.
+
+    The walk is untimed, but it lasts at least as long as the successive delays of any one timer.
+    """
+    space = walk.space
+    if not lasso.hot or space.tables.has_programs:
+        return False
+    delays: dict[tuple[int, str], float] = {}
+    waited: defaultdict[tuple[int, str], float] = defaultdict(float)
+    for step, offer in enumerate(walk.taken):
+        if step >= len(lasso.schedule) and offer.choice.kind is Kind.FIRE:
+            timer = (offer.slot, offer.choice.what)
+            waited[timer] += delays.get(timer, 0.0)
+        if isinstance(offer.move, Move):
+            for name, low, _ in offer.move.delays:
+                delays[offer.slot, name] = low
+    if not waited:
+        return False
+    return max(waited.values()) < OUTLASTS * longest_declared(space.tables, space.prop.scenario)

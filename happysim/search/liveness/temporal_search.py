@@ -15,7 +15,7 @@ from happysim.sandbox.watchdog import cause_of
 from happysim.search.checked_search import CheckedSearch, Progress
 from happysim.search.liveness.explorer import new_graph
 from happysim.search.liveness.graph import ASKED, HOT
-from happysim.search.liveness.hot_runs import only_suspected
+from happysim.search.liveness.hot_runs import is_too_brief, only_suspected
 from happysim.search.liveness.monitor_state import shared_by
 from happysim.search.liveness.prefix import Prefix
 from happysim.search.liveness.product_space import Offer, ProductSpace
@@ -173,6 +173,9 @@ class TemporalSearch(CheckedSearch):
             )
             if not needs_proof and (suspicion := only_suspected(walk, lasso, is_new=True)):
                 self.suspect(suspicion)
+                lasso = None
+            elif not needs_proof and lasso is not None and is_too_brief(walk, lasso):
+                self.probe(start, lasso.schedule)
                 lasso = None
         self._note_marks(walk)
         if walk.states[-1].wrong is not None:
