@@ -101,7 +101,7 @@ ORDERS = {
         "intercept internal_errors",
         "debugger finalizers sqlite_guard",
         "log_files open_files",
-        "real_files",
+        "real_files saved_values",
         "current_handler early_bindings hidden_state output reachable_code stacks",
         "logged_imports rejecting_sandbox virtual_system",
         "type_calls watchdog signals",

@@ -28,14 +28,17 @@ from types import (
     ModuleType,
     SimpleNamespace,
 )
-from typing import Any
+from typing import Any, TypeVar
 
+from happysim.errors import DeterminismError
 from happysim.sandbox.annotations import is_annotation_code
 from happysim.sandbox.class_cache import cache_by_node_class
 from happysim.sandbox.cpython import ATOMS, attributes_of, names_in
 from happysim.sandbox.function_marks import HANDLES
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
+from happysim.sandbox.saved_values import Attribute, Global, Undo, saved_contents
 
+_T = TypeVar("_T")
 # Only the first part of a larger value is inspected, so that the check stays fast.
 _PARTS_MAX = 2000
 _DEPTH_MAX = 6
@@ -60,6 +63,9 @@ class HiddenState:
     """A snapshot of the globals and other non-field state that the node classes `kinds` reach.
 
     Only the user's code is followed, as `ownership` defines it: libraries keep caches of their own.
+
+    Attributes:
+        guards_steps: Whether each new step is made by `guarded`, which is slow.
     """
 
     def __init__(self, kinds: Collection[type], ownership: Ownership) -> None:
@@ -68,6 +74,8 @@ class HiddenState:
         self._before = {
             kind: _summaries(places, ownership) for kind, places in self._places.items()
         }
+        self.guards_steps = False
+        self._undo: list[Undo] | None = None
 
     def values(self) -> Iterator[tuple[str, Any]]:
         """Yield the description and the present value of each global or other place."""
@@ -84,6 +92,55 @@ class HiddenState:
                 place = next(each for each in places if after.get(each) != before.get(each))
                 return f"{kind.__name__} changes {place}"
         return ""
+
+    def save(self) -> None:
+        """Prepare for `restore`, because handlers will run in states that may be unreachable."""
+        if self._undo is not None:
+            return
+        looks = [look for places in self._places.values() for look in places.values()]
+        self._undo = [look.saved() for look in looks if isinstance(look, Global | Attribute)]
+        pending = deque(look() for look in looks)
+        seen: dict[int, Any] = {}
+        while pending and len(seen) < _PARTS_MAX:
+            value = pending.popleft()
+            if type(value) in ATOMS or type(value) in _CODE or isinstance(value, type):
+                continue
+            if id(value) not in seen and (parts := _parts(value, self._ownership)) is not None:
+                seen[id(value)] = value
+                self._undo.append(saved_contents(value))
+                pending += parts[:_PARTS_MAX]
+
+    def restore(self) -> bool:
+        """Undo the changes since `save`. Return False if one is left, as that of an iterator is."""
+        if self._undo is None:
+            return False
+        try:
+            for undo in self._undo:
+                undo()
+        except (AttributeError, TypeError):  # An object rejects the assignment.
+            return False
+        return not self.changed()
+
+    def guarded(self, step: Callable[..., _T], *args: Any) -> _T:
+        """Return `step(*args)`. If that changes hidden state, undo it and raise an error."""
+        if self.changed():  # This step is not to blame. The end of the search reports the change.
+            return step(*args)
+        try:
+            return step(*args)
+        finally:
+            if change := self.changed():
+                self.restore()
+                raise hidden_state_error(change)
+
+
+def hidden_state_error(change: str) -> DeterminismError:
+    """Return the error for a `change` that `HiddenState.changed` has described."""
+    return DeterminismError(
+        f"{change}: state outside a node's fields is not saved or restored by the search, so "
+        "verdicts could be wrong. Declare a field, or for an adopted object set an attribute "
+        "in its constructor; or, if no behaviour depends on it, as with a cache, write "
+        'World.of(..., allows=["state"])'
+    )
 
 
 def _summaries(places: _Places, ownership: Ownership) -> dict[str, Any]:
@@ -154,7 +211,7 @@ def _in_class(kind: type, found: _Places) -> list[Any]:
     """
     attributes = _attributes(kind)
     for name in attributes:
-        found[f"{kind.__name__}.{name}"] = partial(getattr, kind, name, None)
+        found[f"{kind.__name__}.{name}"] = Attribute(kind, name)
     # This also detects attributes that are added later.
     found[f"the attributes of {kind.__name__}"] = lambda: list(_attributes(kind))
     values = [each for each in vars(kind).values() if type(each) in _CODE]
@@ -181,16 +238,16 @@ def _named(function: FunctionType, found: _Places, ownership: Ownership) -> list
     assigns = opmap["STORE_GLOBAL"] in function.__code__.co_code[::2]
     for name in sorted(names if assigns else names & known.keys()):
         values.append(known.get(name))
-        found[f"the global `{name}` of {known.get('__name__')}"] = partial(known.get, name)
+        found[f"the global `{name}` of {known.get('__name__')}"] = Global(known, name)
         if isinstance(values[-1], ModuleType) and _is_followed(values[-1].__name__, ownership):
             inside = vars(known[name])
             for each in names & inside.keys():
                 values.append(inside[each])
-                found[f"the global `{each}` of {known[name].__name__}"] = partial(inside.get, each)
+                found[f"the global `{each}` of {known[name].__name__}"] = Global(inside, each)
     if "decimal" in sys.modules and not names.isdisjoint(("getcontext", "setcontext")):
         found["the context of `decimal`"] = _decimal_context
     for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
-        look = partial(getattr, cell, "cell_contents", None)
+        look = Attribute(cell, "cell_contents")
         values.append(look())
         found[f"`{name}` in the closure of {where}"] = look
     if vars(function).keys() - _OUR_ATTRIBUTES:

@@ -45,7 +45,9 @@ from collections.abc import Iterable, Sequence
 from happysim.errors import HappysimError, ScenarioError
 from happysim.kernel.contract import Numbers
 from happysim.model.network import Inbox
+from happysim.sandbox.watchdog import AbandonedCall, abandoning_calls
 from happysim.search.message_liveness import MessageLiveness
+from happysim.search.unreachable_states import CALL_SECONDS_MAX, raise_unless_of_user_code
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.scenario import Scenario
 from happysim.worlds.tables.kernel_view import KernelView
@@ -86,6 +88,8 @@ class ReducedModel:
 
     def __init__(self, tables: Tables) -> None:
         self.tables = tables
+        if tables.hidden_state is not None:
+            tables.hidden_state.save()
         self.searches = 0
         self._dead = [_DeadMessages(tables, slot) for slot in range(len(tables.processes))]
         # The methods of `Model` that the reduction does not change.
@@ -224,8 +228,12 @@ class _DeadMessages:
     def _has_effect(self, state: int, envelope: int) -> bool:
         tables, slot = self.tables, self.slot
         try:
-            is_up = tables.receives(slot, state)
-            return is_up and bool(tables.delivery_effects(slot, state, envelope))
-        except HappysimError:
+            with abandoning_calls(CALL_SECONDS_MAX):
+                is_up = tables.receives(slot, state)
+                return is_up and bool(tables.delivery_effects(slot, state, envelope))
+        except AbandonedCall:
+            return True
+        except BaseException as error:
+            raise_unless_of_user_code(error)
             # This pair may be unreachable. If it is reachable, the search reports the error.
             return True

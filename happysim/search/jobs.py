@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from happysim.content.garbage_collection import rare_collection
-from happysim.errors import ScenarioError
+from happysim.errors import DeterminismError, ScenarioError
 from happysim.model.note import FIRST_START, UNUSED_BUDGET, NoteKind, as_notes, assumption, info
 from happysim.model.program_control import WrongMerge
 from happysim.model.uncaught import Uncaught
@@ -30,6 +30,7 @@ from happysim.search.vacuity.required import with_more_work, with_work_required
 from happysim.search.vacuity.witnesses import Witnesses
 from happysim.search.validation import validate
 from happysim.spec.budget import SLOW_MODELS, Budget
+from happysim.spec.determinism.hidden_state import guard_each_step
 from happysim.spec.evidence import RunsSeen, counted_by, sometimes_of
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.memoization.memoized_property import MemoizedProperty
@@ -152,12 +153,12 @@ def run_job(scenario: Scenario, job: Job, progress: Progress | None) -> Report:
             _validate_all(scenario, report, bounds.by)
             return within_horizon(report)
         except WrongMerge as error:
-            name, how = error.args
-            if name in scenario.kept_apart:
+            _keep_apart(scenario, properties, error)
+            left = bounds.seconds and max(1e-9, deadline - time.perf_counter())
+            bounds = replace(bounds, seconds=left)
+        except DeterminismError:
+            if bounds.coverage or not guard_each_step(scenario, properties):
                 raise
-            for each in (scenario, *(prop.scenario for prop in properties)):
-                each.kept_apart[name] = how
-                each.renew()
             left = bounds.seconds and max(1e-9, deadline - time.perf_counter())
             bounds = replace(bounds, seconds=left)
         except ConstraintReadsMore as error:
@@ -170,6 +171,16 @@ def run_job(scenario: Scenario, job: Job, progress: Progress | None) -> Report:
                     "history=False, but a property or `within` reads the history; leave it out"
                 ) from None
             bounds = replace(bounds, history=True)
+
+
+def _keep_apart(scenario: Scenario, properties: Sequence[Property], error: WrongMerge) -> None:
+    """Stop merging the states of the program that `error` names. Raise it if that was done."""
+    name, how = error.args
+    if name in scenario.kept_apart:
+        raise error
+    for each in (scenario, *(prop.scenario for prop in properties)):
+        each.kept_apart[name] = how
+        each.renew()
 
 
 @contextmanager

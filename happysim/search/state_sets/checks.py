@@ -15,13 +15,14 @@ from happysim.search.property_checker import OUTSIDE_BOUND, RULED_OUT
 from happysim.search.runs import work as prices
 from happysim.search.state_sets.region import NOT_PER_NODE, Exit, Region
 from happysim.search.state_sets.sizes import Quantity
+from happysim.search.unreachable_states import raise_unless_of_user_code
 from happysim.spec.memoization.memoized_property import (
     OF_STATES,
     Evaluation,
     MemoizedProperty,
     are_local,
 )
-from happysim.spec.property import Property, PropertyError, Sort
+from happysim.spec.property import Property, Sort
 from happysim.worlds.tables.rows import Numbering
 
 # A local state before a step, or `NONE` if there is no step, and the local state after it.
@@ -95,7 +96,7 @@ class Check:
     def _evaluation(self, classes: Sequence[int]) -> Evaluation | None:
         """Evaluate the function on the examples of `classes`. Return None if they were too coarse.
 
-        A `PropertyError` counts as a failure. If the state is reachable, its replay raises again.
+        An error counts as a failure. If the state is reachable, its replay raises again.
         """
         assert self._function is not None
         columns = zip(*[self._arguments(self._examples[each]) for each in classes], strict=True)
@@ -104,7 +105,8 @@ class Check:
         charged = surcharges.total
         try:
             result = self._function(*map(self._graph.world, columns))
-        except PropertyError as error:
+        except BaseException as error:
+            raise_unless_of_user_code(error)
             result = Evaluation(str(error), local=True, reads=self._all_reads())
         calls = self._function.evaluations - evaluations
         self._graph.work += prices.SET_COMBINATION + prices.CHECK * calls

@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from happysim.errors import ProtocolError
 from happysim.kernel.state_sets.contract import NONE
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.runs import work as prices
 from happysim.search.state_sets.shared_state import SharedStates
+from happysim.search.unreachable_states import raise_unless_of_user_code
 from happysim.step.process import NodeProcess
 from happysim.worlds.tables.rows import NOWHERE, PAID, Cell, Effect, Numbering
 from happysim.worlds.world import World
@@ -21,7 +21,7 @@ from happysim.worlds.world import World
 class Transition(NamedTuple):
     """A step of one process; see `kernel.state_sets.contract.Step`.
 
-    `effect` is None if the step cannot be computed, because it raises a `ProtocolError`.
+    `effect` is None if the step cannot be computed, because of an error in user code.
     """
 
     after: int
@@ -48,6 +48,8 @@ class LocalGraph:
 
     def __init__(self, search: CheckedSearch, starts: Sequence[World]) -> None:
         self.tables = tables = search.tables
+        if tables.hidden_state is not None:
+            tables.hidden_state.save()
         self.count = len(tables.processes)
         self.shared = SharedStates(tables, starts, search.history)
         self.work = self.steps = 0
@@ -98,7 +100,8 @@ class LocalGraph:
         if known is None:
             try:
                 known = [self._transition(slot, each) for each in self._effects(*key)]
-            except ProtocolError:
+            except BaseException as error:
+                raise_unless_of_user_code(error)
                 # The step may be unreachable. If it is not, the replay of a run to it raises again.
                 known = [Transition(NONE)]
             self._transitions[key] = known
@@ -118,7 +121,11 @@ class LocalGraph:
         if disk.is_plain and field in disk.names and not process.upgrades:
             return []  # It is as large after the crash.
         envelope = NOWHERE if message == NONE else self._messages.values[message]
-        effects = tables.hidden_crashes(slot, number, envelope, field)
+        try:
+            effects = tables.hidden_crashes(slot, number, envelope, field)
+        except BaseException as error:
+            raise_unless_of_user_code(error)
+            return [Transition(NONE)]
         return [self._transition(slot, effect) for effect in effects]
 
     def _effects(self, slot: int, state: int, message: int) -> Sequence[Effect]:

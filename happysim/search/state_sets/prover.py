@@ -26,7 +26,9 @@ from happysim.search.state_sets.model import Mode, repeats_all
 from happysim.search.state_sets.obstacles import obstacle_in, obstacle_of
 from happysim.search.state_sets.region import NOT_PER_NODE, Declined, Region
 from happysim.search.state_sets.sizes import Sizes
+from happysim.search.unreachable_states import CALL_SECONDS_MAX
 from happysim.spec.bounded_proof import BoundedProof
+from happysim.spec.determinism.hidden_state import check_hidden_state
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
@@ -39,8 +41,6 @@ from happysim.spec.witness import is_companion
 _SLICE = prices.SECOND // 100
 # The loose mode gets this many times the work of the exact one, because it usually ends first.
 _LOOSE_SHARE = 3
-# A call of the user's code may hang in a state that no run reaches. It gets so many seconds.
-_CALL_SECONDS_MAX = 3.0
 # The level of the search's own bound rises by one, or by one for each so many that it has.
 _LEVELS_PER_STEP = 3
 _UNBOUNDED = (
@@ -236,6 +236,7 @@ class Prover(CheckedSearch):
                 series.attempt = None
             self.mark_decided(self.findings.verdicts)
             yield
+        check_hidden_state(self.scenario, self.tables)  # Before another search is misled.
 
     def _take_slice(self, series: _Series) -> None:
         attempt = series.attempt = series.attempt or self._next_attempt(series)
@@ -402,7 +403,7 @@ def longest_growth(search: CheckedSearch) -> int:
 @contextmanager
 def _declining_hangs() -> Iterator[None]:
     try:
-        with abandoning_calls(_CALL_SECONDS_MAX):
+        with abandoning_calls(CALL_SECONDS_MAX):
             yield
     except AbandonedCall as call:
         raise Declined(f"{call} did not return, in a state that may be unreachable") from call

@@ -9,8 +9,8 @@ from happysim.search.runs import work as prices
 from happysim.search.state_sets.growth import Growth
 from happysim.search.state_sets.local_graph import LocalGraph
 from happysim.search.state_sets.sizes import Quantity
+from happysim.search.unreachable_states import raise_unless_of_user_code
 from happysim.spec.memoization.memoized_property import MemoizedProperty
-from happysim.spec.property import PropertyError
 
 NOT_PER_NODE = "the state constraint is not a condition on each node alone"
 
@@ -55,7 +55,8 @@ class Region:
             self.graph.work += prices.CHECK
             try:
                 reason, is_local, _ = self.constraint(self.graph.world_with(slot, state))
-            except PropertyError as error:
+            except BaseException as error:
+                raise_unless_of_user_code(error)
                 raise Declined(f"in a state that may be unreachable, {error}") from error
             if not is_local:
                 raise Declined(

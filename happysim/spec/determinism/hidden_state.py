@@ -6,7 +6,7 @@ and in several processes.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from types import FunctionType
 from typing import Any
 from weakref import WeakKeyDictionary
@@ -14,7 +14,7 @@ from weakref import WeakKeyDictionary
 from happysim.content.snapshots.snapshot import classes_in
 from happysim.errors import DeterminismError
 from happysim.model.node import Node
-from happysim.sandbox.hidden_state import HiddenState
+from happysim.sandbox.hidden_state import HiddenState, hidden_state_error
 from happysim.sandbox.older_threads import describe_sharing, footprint_of, older_threads
 from happysim.sandbox.open_files import guard_in_memory_databases, reject_unguarded
 from happysim.sandbox.ownership import Ownership
@@ -90,9 +90,25 @@ def check_hidden_state(scenario: Scenario, tables: Tables) -> None:
         _CHANGES[scenario.function] = hidden.kinds, changed
     kinds, changed = _CHANGES.get(scenario.function, ((), ""))
     if changed and kinds == hidden.kinds:
-        raise DeterminismError(
-            f"{changed}: state outside a node's fields is not saved or restored by the search, so "
-            "verdicts could be wrong. Declare a field, or for an adopted object set an attribute "
-            "in its constructor; or, if no behaviour depends on it, as with a cache, write "
-            'World.of(..., allows=["state"])'
-        )
+        raise hidden_state_error(changed)
+
+
+def guard_each_step(scenario: Scenario, properties: Sequence[Property]) -> bool:
+    """Prepare `scenario` for a search that finds out which step has changed hidden state.
+
+    Return False if there is no use in that: nothing has changed, all steps so far were reachable,
+    or the change cannot be undone.
+    """
+    hidden = scenario.tables.hidden_state if "worlds" in vars(scenario) else None
+    if hidden is None or hidden.guards_steps or not hidden.changed() or not hidden.restore():
+        return False
+    _CHANGES.pop(scenario.function, None)
+    scenario.renew()
+    for prop in properties:
+        prop.scenario.renew()
+    record_hidden_state(scenario, scenario.tables, properties)
+    hidden = scenario.tables.hidden_state
+    assert hidden is not None
+    hidden.save()
+    hidden.guards_steps = True
+    return True

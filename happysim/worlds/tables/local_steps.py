@@ -34,6 +34,7 @@ from happysim.model.program_control import RunsDiffer
 from happysim.model.program_node import ProgramNode
 from happysim.model.raised import AfterRaise, Misused
 from happysim.model.script import Operation
+from happysim.sandbox.hidden_state import HiddenState
 from happysim.sandbox.internal_errors import raise_if_internal
 from happysim.sandbox.watchdog import end_if_out_of_memory
 from happysim.step.announcements import Announced, Moment, announced
@@ -97,6 +98,9 @@ class LocalSteps:
         self.misses = 0
         # If this is False, each new step runs the handler as it was written.
         self.caches_by_field = True
+        # A snapshot of the state that handlers can reach outside their fields, taken when a search
+        # began.
+        self.hidden_state: HiddenState | None = None
         # The calls of `World.take`, by which a property may explore the futures of a state.
         self.taken = 0
         self.pasts: PastUpdater | None = None
@@ -458,7 +462,10 @@ class LocalSteps:
         # search that lists all steps of many states does far better.
         is_direct = event.kind == "deliver" and len(self._own[slot]) < MANY_STATES
         try:
-            outcomes = (self.processes if is_direct else self._runners)[slot].run(before, event)
+            if self.hidden_state is not None and self.hidden_state.guards_steps:
+                outcomes = self.hidden_state.guarded(self.processes[slot].run, before, event)
+            else:
+                outcomes = (self.processes if is_direct else self._runners)[slot].run(before, event)
         except ProtocolError as error:
             outcomes = [self._misused(error)]
         for outcome in outcomes:

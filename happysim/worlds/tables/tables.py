@@ -23,7 +23,6 @@ from happysim.model.network import Delivery, Inbox
 from happysim.model.node import Node
 from happysim.model.program_node import ProgramNode
 from happysim.model.topology import Network
-from happysim.sandbox.hidden_state import HiddenState
 from happysim.step.process import NodeProcess, Process
 from happysim.worlds.client_history.history_table import HistoryTable
 from happysim.worlds.state_texts import state_texts
@@ -88,9 +87,6 @@ class Tables(LocalSteps):
         self.histories = HistoryTable(self.record_batches)
         # Whether a scenario has returned worlds that use these tables.
         self.in_use = False
-        # A snapshot of the state that handlers can reach outside their fields, taken when a search
-        # began.
-        self.hidden_state: HiddenState | None = None
         # The numbers of the initial state that `World.of` returned.
         self.first: tuple[int, ...] = ()
         # By the numbers of an initial state that came from other tables: its `ScheduleStart`.

@@ -257,7 +257,7 @@ def test_a_handler_that_hangs_only_in_an_unreachable_state_is_abandoned(monkeypa
             while self.ticks == 2:
                 pass
 
-    monkeypatch.setattr(prover, "_CALL_SECONDS_MAX", 0.1)
+    monkeypatch.setattr(prover, "CALL_SECONDS_MAX", 0.1)
     prop = always(lambda: World.of(Ticker("a"), Spinner("b")))(lambda world: world["b"].ticks < 2)
     assert check(prop, by=BY, seconds=8).holds
 
