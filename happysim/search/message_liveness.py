@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import copy
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
@@ -40,6 +41,13 @@ class MessageLiveness:
     def states(self) -> int:
         """The number of local states that the search has continued from."""
         return len(self._successors)
+
+    def fork(self) -> MessageLiveness:
+        """Return a copy for another search. They share only the results of `has_effect`."""
+        other = copy.copy(self)
+        other._successors = {state: set(after) for state, after in self._successors.items()}
+        other._dropped = defaultdict(int)
+        return other
 
     def begin(self) -> None:
         """Start a pass of the search, which has dropped nothing yet."""

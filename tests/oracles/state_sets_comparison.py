@@ -32,6 +32,7 @@ from happysim.search import outside_bound
 from happysim.search.interleaved.proof_turns import ProofTurns
 from happysim.search.runs.work import SECOND
 from happysim.search.state_sets import attempt, prover
+from happysim.search.state_sets import modes as modes_module
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.spec.property import Sort
 from tests.oracles.models.phased import FIELDS, Condition, condition, random_protocol
@@ -63,20 +64,25 @@ def limited(
     messages are tested in the middle of a pass.
     """
     started: list[prover.Prover] = []
-    start_series, is_full = prover.Prover._start_series, prover.Prover.is_full.fget
+    start = prover.Prover._start
+    is_full = prover.Prover.is_full.fget
+    modes_of = modes_module._modes_of
 
-    def start_some(self: prover.Prover) -> None:
+    def recording_start(self: prover.Prover) -> None:
         started.append(self)
-        start_series(self)
-        if modes != BOTH:
-            wanted = [each for each in self._series if each.mode.is_loose == (modes == LOOSE)]
-            self._series = wanted or self._series
+        start(self)
+
+    def some_modes(graph: Any) -> list[Any]:
+        usual = modes_of(graph)
+        return [mode for mode in usual if mode.is_loose == (modes == LOOSE)] or usual
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(prover.Prover, "_start_series", start_some)
+        patch.setattr(prover.Prover, "_start", recording_start)
+        if modes != BOTH:
+            patch.setattr(modes_module, "_modes_of", some_modes)
         patch.setattr(prover.Prover, "is_full", property(lambda e: e.work > work_max or is_full(e)))
         if slice_work is not None:
-            patch.setattr(prover, "_SLICE", slice_work)
+            patch.setattr(modes_module, "_SLICE", slice_work)
             patch.setattr(attempt, "_FIRST_TEST", 2)
         yield started
 

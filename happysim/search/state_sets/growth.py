@@ -22,14 +22,14 @@ class Growth:
     allowed: dict[Quantity, int] = field(default_factory=dict)
 
     @classmethod
-    def first(cls, sizes: Sizes, starts: Iterable[tuple[int, ...]]) -> Growth:
-        """Return the tightest bound for a search whose `starts` have these local states."""
+    def uniform(cls, sizes: Sizes, starts: Iterable[tuple[int, ...]], level: int = 0) -> Growth:
+        """Return a bound that lets each quantity grow by `level` from the local states `starts`."""
         initial: dict[Quantity, int] = {}
         for states in starts:
             for slot, state in enumerate(states):
                 for quantity, size in sizes.of(slot, state):
                     initial[quantity] = max(size, initial.get(quantity, 0))
-        return cls(sizes, initial)
+        return cls(sizes, initial, level)
 
     def limit(self, quantity: Quantity) -> int:
         """Return the largest size of `quantity` that is inside the bound."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import math
 from collections.abc import Iterator, Sequence
 from functools import partial
@@ -39,6 +40,12 @@ class Mode:
         ]
         slots = range(graph.count)
         self.liveness = [MessageLiveness(partial(self._has_effect, slot)) for slot in slots]
+
+    def fork(self) -> Mode:
+        """Return a copy for one attempt, which needs its own record of the messages it drops."""
+        other = copy.copy(self)
+        other.liveness = [liveness.fork() for liveness in self.liveness]
+        return other
 
     def _has_effect(self, slot: int, state: int, message: int) -> bool:
         self.graph.work += prices.SET_MESSAGE

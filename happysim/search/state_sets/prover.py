@@ -1,32 +1,29 @@
-"""Runs the attempts of both modes in turns, under growing bounds, and gives their verdicts."""
+"""Runs the search under the user's bound or under growing ones, and gives verdicts and notes."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from contextlib import contextmanager
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from typing import NamedTuple
 
 from happysim.content.plain_text import count_of
 from happysim.kernel.contract import Exploration
 from happysim.kernel.state_sets.contract import Counts
 from happysim.model.note import Note, info
-from happysim.sandbox.watchdog import AbandonedCall, abandoning_calls
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.option_notes import symmetry_notes
 from happysim.search.property_checker import bound
-from happysim.search.runs import work as prices
 from happysim.search.state_sets.attempt import Attempt, Findings
 from happysim.search.state_sets.chosen_bound import bounded_proof
 from happysim.search.state_sets.covered import coverage_note, covered_faults
 from happysim.search.state_sets.endless_growth import GreedyRun
 from happysim.search.state_sets.growth import Growth
 from happysim.search.state_sets.local_graph import LocalGraph
-from happysim.search.state_sets.model import Mode, repeats_all
+from happysim.search.state_sets.modes import Modes, RegionSearch, declining_hangs
 from happysim.search.state_sets.obstacles import obstacle_in, obstacle_of
 from happysim.search.state_sets.region import NOT_PER_NODE, Declined, Region
 from happysim.search.state_sets.sizes import Sizes
-from happysim.search.unreachable_states import CALL_SECONDS_MAX
+from happysim.search.state_sets.widening import next_bound
 from happysim.spec.bounded_proof import BoundedProof
 from happysim.spec.determinism.hidden_state import check_hidden_state
 from happysim.spec.memoization.memoized_property import MemoizedProperty
@@ -37,34 +34,12 @@ from happysim.spec.stop_reason import HANDLER_RAISED
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 from happysim.spec.witness import is_companion
 
-# The work between two looks at the limits, and at which mode is next.
-_SLICE = prices.SECOND // 100
-# The loose mode gets this many times the work of the exact one, because it usually ends first.
-_LOOSE_SHARE = 3
-# The level of the search's own bound rises by one, or by one for each so many that it has.
-_LEVELS_PER_STEP = 3
+# The search of the widest bound gets this many turns for each of a narrower one.
+_TURNS_OF_WIDEST = 3
 _UNBOUNDED = (
     "it needs more time, unless something grows that it cannot bound: a string, a float, a timer's "
     "data, a client's calls, or a number that only messages carry"
 )
-
-
-@dataclass
-class _Series:
-    """The attempts of one `mode`, each within a wider bound than the last.
-
-    Attributes:
-        growth: The bound of the current or next attempt, or None if the user has given one.
-        attempt: The current one, or None between two.
-        work: The work of all.
-        given_up: Why this mode cannot decide a property.
-    """
-
-    mode: Mode
-    growth: Growth | None
-    attempt: Attempt | None = None
-    work: int = 0
-    given_up: dict[Property, str] = field(default_factory=dict)
 
 
 class _Bounded(NamedTuple):
@@ -99,8 +74,10 @@ class Prover(CheckedSearch):
         self.proved: dict[Property, Verdict] = {}
         self.work_by_level: dict[int, int] = {}
         self._bounded: dict[Property, _Bounded] = {}
-        self._series: list[_Series] = []
-        self._last = Counts()
+        self._modes: Modes | None = None
+        # The widest bound is the first.
+        self._searches: list[RegionSearch] = []
+        self._turns = 0
         self._is_outside = False
         self._graph: LocalGraph | None = None
         obstacle = obstacle_in(self)
@@ -115,11 +92,11 @@ class Prover(CheckedSearch):
         self._asked = [*properties] or self.properties
         if not all(self._obstacles[each] or is_companion(each) for each in self._asked):
             try:
-                self._start_series()
+                self._start()
             except Declined as declined:
                 self._obstacles = dict.fromkeys(self.properties, str(declined))
 
-    def _start_series(self) -> None:
+    def _start(self) -> None:
         constraint = self._constraint
         self._names = [*self.starts]
         if constraint is not None:
@@ -132,22 +109,33 @@ class Prover(CheckedSearch):
         region = Region(graph, constraint, None)
         if any(region.exit_of(*each) for states in starts for each in enumerate(states)):
             raise Declined(NOT_PER_NODE)
-        growth = None if self.bounds.has_size_bound else Growth.first(Sizes(graph), starts)
-        for is_loose in (False,) if repeats_all(self.tables) else (True, False):
-            own = growth and replace(growth, allowed={})
-            self._series.append(_Series(Mode(graph, is_loose), own))
+        self._modes = Modes(self, self._names, graph, self._functions, self.findings)
+        growth = None if self.bounds.has_size_bound else Growth.uniform(Sizes(graph), starts)
+        wanted = [prop for prop in self._asked if not self._obstacles[prop]]
+        self._searches.append(self._search_within(growth, wanted))
+
+    def _search_within(self, growth: Growth | None, wanted: Sequence[Property]) -> RegionSearch:
+        assert self._graph is not None
+        assert self._modes is not None
+        region = Region(self._graph, self._constraint, growth)
+        watched = [prop for prop in self._functions if self._is_evidence(prop)]
+        return RegionSearch(self._modes, region, wanted, watched)
 
     # -- searching -------------------------------------------------------------------------------
 
     @property
     def work(self) -> int:
         """The work so far."""
-        return sum(each.work for each in self._series)
+        return self._modes.work if self._modes else 0
+
+    @property
+    def _last(self) -> Counts:
+        return self._modes.last_counts if self._modes else Counts()
 
     @property
     def is_active(self) -> bool:
         """Whether more work may decide a property."""
-        return not self.is_full and any(map(self._wanted_by, self._series))
+        return not self.is_full and any(search.is_active for search in self._searches)
 
     @property
     def is_full(self) -> bool:
@@ -156,19 +144,19 @@ class Prover(CheckedSearch):
 
     @property
     def _size(self) -> int:
-        stored = [each.attempt.counts.stored for each in self._series if each.attempt]
+        stored = [search.stored for search in self._searches]
         return max(stored, default=0) + (self._graph.local_states if self._graph else 0)
 
     def checks_all(self, properties: Collection[Property]) -> bool:
         """Return whether one mode is still checking all of `properties`."""
-        wanted = (set(self._wanted_by(each)) for each in self._series)
-        return not self.is_full and any(each.issuperset(properties) for each in wanted)
+        if self._modes is None or self.is_full or any(map(self.obstacle, properties)):
+            return False
+        return self._modes.can_check_all(properties)
 
     @property
     def has_cut(self) -> bool:
         """Whether its own bound has cut a state, so that only a later attempt can be a proof."""
-        has_widened = any(each.growth and each.growth.level for each in self._series)
-        return has_widened or any(e.attempt and e.attempt.constraint.cuts for e in self._series)
+        return bool(self.work_by_level) or any(search.has_cut for search in self._searches)
 
     @property
     def has_resend(self) -> bool:
@@ -177,11 +165,12 @@ class Prover(CheckedSearch):
 
     def seems_endless(self) -> bool:
         """Return whether the local states seem to have no end, within the state constraint."""
-        region = Region(self._series[0].mode.graph, self._constraint, None)
+        assert self._graph is not None
+        region = Region(self._graph, self._constraint, None)
         # Once a field is known to grow, a weaker sign is enough.
         run = GreedyRun(region, self.starts[self._names[0]], repeat=self.has_cut)
         try:
-            with _declining_hangs():
+            with declining_hangs():
                 return run.seems_endless()
         except Declined:
             return True
@@ -191,32 +180,18 @@ class Prover(CheckedSearch):
         *earlier, last = self.work_by_level.values()
         if earlier:
             return last * last / earlier[-1]
-        # The waiting sets must be expanded, and so must their successors.
-        estimates = (
-            attempt.work * (attempt.counts.stored / max(1, attempt.counts.expanded)) ** 2
-            for series in self._series
-            if (attempt := series.attempt) and attempt.work > last
-        )
-        return min(estimates, default=last)
+        left = (search.estimated_work() - search.work for search in self._searches)
+        return self.work + min(left, default=0)
 
     def stop_widening(self) -> None:
         """Free the states of its attempts. Do not call `advance` again."""
-        for series in self._series:
-            series.attempt = None
-
-    def _wanted_by(self, series: _Series) -> list[Property]:
-        return [
-            each
-            for each in self._asked
-            if not (self._obstacles[each] or each in series.given_up or each in self.proved)
-            if each not in self.findings.decided
-        ]
+        self._searches.clear()
 
     def mark_decided(self, properties: Collection[Property]) -> None:
         """Stop looking for a run for `properties`, because one is known."""
         self.findings.decided.update(properties)
-        for attempt in (each.attempt for each in self._series if each.attempt):
-            attempt.close([each for each in properties if not self._is_evidence(each)])
+        for search in self._searches:
+            search.close(properties)
 
     def _is_evidence(self, prop: Property) -> bool:
         """Return whether each attempt looks for a run for `prop` again, to test its own bound."""
@@ -226,68 +201,48 @@ class Prover(CheckedSearch):
     def advance(self, work: float) -> Iterator[None]:
         """Search until all its work so far is at least `work`. Yield after each small part."""
         while self.work < work and self.is_active:
-            wanted = filter(self._wanted_by, self._series)
-            series = min(wanted, key=lambda e: e.work * (1 if e.mode.is_loose else _LOOSE_SHARE))
-            try:
-                with _declining_hangs():
-                    self._take_slice(series)
-            except Declined as declined:
-                series.given_up |= dict.fromkeys(self._wanted_by(series), str(declined))
-                series.attempt = None
+            search = self._next_search()
+            attempt = search.take_turn()
             self.mark_decided(self.findings.verdicts)
+            if attempt is not None and not self.is_full:
+                self._conclude(search, attempt)
             yield
         check_hidden_state(self.scenario, self.tables)  # Before another search is misled.
 
-    def _take_slice(self, series: _Series) -> None:
-        attempt = series.attempt = series.attempt or self._next_attempt(series)
-        work_before = attempt.work
-        try:
-            attempt.advance(_SLICE)
-        finally:
-            self._last = attempt.counts
-            series.work += max(1, attempt.work - work_before)
-        series.given_up |= attempt.undecidable
-        if attempt.is_finished and not self.is_full:
-            self._conclude(series, attempt)
+    def _next_search(self) -> RegionSearch:
+        """Drop the searches that a wider one has overtaken, and return the one whose turn it is."""
+        kept: list[RegionSearch] = []
+        for search in self._searches:
+            if not search.may_be_whole:
+                search.close([prop for wider in kept for prop in wider.wanted])
+            if search.is_active:
+                kept.append(search)
+        self._searches = kept
+        self._turns += 1
+        if self._turns % (_TURNS_OF_WIDEST + 1):
+            return kept[0]
+        return kept[-1]
 
-    def _next_attempt(self, series: _Series) -> Attempt:
-        wanted = self._wanted_by(series)
-        functions = {
-            prop: parts
-            for prop, parts in self._functions.items()
-            if prop in wanted or (self._is_evidence(prop) and prop in self.findings.decided)
-        }
-        region = Region(series.mode.graph, self._constraint, series.growth)
-        return Attempt(self, self._names, series.mode, region, functions, self.findings)
-
-    def _conclude(self, own: _Series, attempt: Attempt) -> None:
-        """Record what the finished `attempt` of `own` has shown, and move on to a wider bound."""
-        growth, cuts = attempt.region.growth, attempt.constraint.cuts
+    def _conclude(self, search: RegionSearch, attempt: Attempt) -> None:
+        """Record what the finished `attempt` of `search` has shown, and go on to a wider bound."""
+        growth = search.region.growth
+        cuts = attempt.constraint.cuts
         left = [e for e in self.properties if e in attempt.open or e.sort is Sort.NO_RAISE]
         left = [each for each in left if each not in self.findings.decided]
         if growth is None or not cuts:
             self._is_outside = attempt.constraint.has_cut or len(self._names) < len(self.starts)
             self.proved |= {each: self._verdict_without_run(each) for each in left}
-            own.attempt = None
+            for other in self._searches:
+                other.close(left)
             return
         proof = _Bounded(growth.level, bounded_proof(self.scenario, growth, cuts), attempt.open)
         for prop in left:
             if prop not in self._bounded or self._bounded[prop].level < growth.level:
                 self._bounded[prop] = proof
         self.work_by_level.setdefault(growth.level, self.work)
-        wider = growth.raised(cuts, max(1, growth.level // _LEVELS_PER_STEP))
-        for series in self._series:
-            if series is own or self._is_overtaken(series, attempt):
-                series.attempt, series.growth = None, replace(wider, allowed={**wider.allowed})
-
-    def _is_overtaken(self, series: _Series, finished: Attempt) -> bool:
-        """Return whether the attempt of `series` can show no more than the `finished` one has."""
-        assert series.growth is not None
-        assert finished.region.growth is not None
-        may_be_whole = series.attempt is not None and not series.attempt.constraint.cuts
-        is_covered = finished.open.keys() >= set(self._wanted_by(series))
-        is_behind = series.growth.level <= finished.region.growth.level
-        return is_covered and is_behind and not may_be_whole
+        wanted = [prop for prop in search.wanted if prop in left]
+        wider = self._search_within(next_bound(growth, cuts), wanted)
+        self._searches.insert(self._searches.index(search), wider)
 
     # -- results ---------------------------------------------------------------------------------
 
@@ -303,7 +258,8 @@ class Prover(CheckedSearch):
         if prop.sort is not Sort.REACHABLE:
             reduction = self.reduction_text(self.explored(None))
             unused = symmetry_notes(self.scenario, self.bounds, "by the search over sets of states")
-            notes = coverage_note(self._series[0].mode.graph), *unused
+            assert self._graph is not None
+            notes = coverage_note(self._graph), *unused
             return Holds(prop, bounds=bounds, reduction=reduction, notes=notes)
         if bounds:
             return Unknown(prop, reason=f"not reached within {bounds}")
@@ -333,8 +289,9 @@ class Prover(CheckedSearch):
 
     def obstacle(self, prop: Property) -> str:
         """Return why `prop` cannot be decided, or "" if it still may be."""
-        reasons = [each.given_up.get(prop, "") for each in self._series]
-        return self._obstacles[prop] or (reasons[-1] if all(reasons) and reasons else "")
+        if self._obstacles[prop] or self._modes is None:
+            return self._obstacles[prop]
+        return self._modes.obstacle(prop)
 
     def notes_on(self, prop: Property, verdicts: Mapping[Property, Verdict]) -> tuple[Note, ...]:
         """Return the bound under which the undecided `prop` was proved, or why there is none.
@@ -393,20 +350,11 @@ def longest_growth(search: CheckedSearch) -> int:
     within = search.bounds.within
     constraint = within and MemoizedProperty("within", bound(within))
     try:
-        with _declining_hangs():
+        with declining_hangs():
             region = Region(LocalGraph(search, [start]), constraint, None)
             return GreedyRun(region, start, repeat=False).longest_growth()
     except Declined:
         return 0
-
-
-@contextmanager
-def _declining_hangs() -> Iterator[None]:
-    try:
-        with abandoning_calls(CALL_SECONDS_MAX):
-            yield
-    except AbandonedCall as call:
-        raise Declined(f"{call} did not return, in a state that may be unreachable") from call
 
 
 def _parts_of(function: MemoizedProperty) -> list[MemoizedProperty]:

@@ -141,7 +141,7 @@ COUNT, NESTED = number(), number(ITEMS)
 def growth_of(*starts):
     """Return the first bound for nodes whose local state is the size of both quantities."""
     sizes = SimpleNamespace(of=lambda slot, state: [(COUNT, state), (NESTED, state)])
-    return Growth.first(sizes, starts)
+    return Growth.uniform(sizes, starts)
 
 
 def test_the_first_larger_size_is_allowed_and_a_nested_one_gets_one_more():

@@ -28,7 +28,7 @@ from happysim.invariants import single_leader_per_term
 from happysim.notes import NoteKind
 from happysim.proofs import state_sets
 from happysim.search import outside_bound
-from happysim.search.state_sets import prover
+from happysim.search.state_sets import modes
 from happysim.spec.property import PropertyError, no_handler_raises
 from tests.models.resending import (
     OverwritingDisk,
@@ -257,7 +257,7 @@ def test_a_handler_that_hangs_only_in_an_unreachable_state_is_abandoned(monkeypa
             while self.ticks == 2:
                 pass
 
-    monkeypatch.setattr(prover, "CALL_SECONDS_MAX", 0.1)
+    monkeypatch.setattr(modes, "CALL_SECONDS_MAX", 0.1)
     prop = always(lambda: World.of(Ticker("a"), Spinner("b")))(lambda world: world["b"].ticks < 2)
     assert check(prop, by=BY, seconds=8).holds
 

@@ -1,0 +1,192 @@
+"""The modes of the search, and the turns that their attempts take within one bound."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+
+from happysim.kernel.state_sets.contract import Counts
+from happysim.sandbox.watchdog import AbandonedCall, abandoning_calls
+from happysim.search.checked_search import CheckedSearch
+from happysim.search.runs import work as prices
+from happysim.search.state_sets.attempt import Attempt, Findings
+from happysim.search.state_sets.local_graph import LocalGraph
+from happysim.search.state_sets.model import Mode, repeats_all
+from happysim.search.state_sets.region import Declined, Region
+from happysim.search.unreachable_states import CALL_SECONDS_MAX
+from happysim.spec.memoization.memoized_property import MemoizedProperty
+from happysim.spec.property import Property
+
+# The work between two looks at the limits, and at which mode is next.
+_SLICE = prices.SECOND // 100
+# The loose mode gets this many times the work of the exact one, because it usually ends first.
+_LOOSE_SHARE = 3
+
+
+class Modes:
+    """The modes over `graph`, and what is known of them from all bounds so far.
+
+    `starts` has the names of the initial states of `search`, and `functions` the memoized parts of
+    each property. Violations and witnesses go to `findings`.
+
+    Attributes:
+        given_up: For each mode, why it cannot decide a property. The exact mode is the last.
+        work: The work of all attempts.
+        last_counts: The counts of the attempt that had the last turn.
+    """
+
+    def __init__(
+        self,
+        search: CheckedSearch,
+        starts: Sequence[str],
+        graph: LocalGraph,
+        functions: Mapping[Property, Sequence[MemoizedProperty]],
+        findings: Findings,
+    ) -> None:
+        self._search = search
+        self._starts = starts
+        self._functions = functions
+        self.findings = findings
+        self.given_up: dict[Mode, dict[Property, str]] = {mode: {} for mode in _modes_of(graph)}
+        self.work = 0
+        self.last_counts = Counts()
+
+    def obstacle(self, prop: Property) -> str:
+        """Return why no mode can decide `prop`, or "" if one still may."""
+        reasons = [given_up.get(prop, "") for given_up in self.given_up.values()]
+        return reasons[-1] if all(reasons) else ""
+
+    def can_check_all(self, properties: Collection[Property]) -> bool:
+        """Return whether one mode has given up none of `properties`."""
+        return any(given_up.keys().isdisjoint(properties) for given_up in self.given_up.values())
+
+    def attempt(self, mode: Mode, region: Region, properties: Collection[Property]) -> Attempt:
+        """Return a new attempt to check `properties` in `mode` and inside `region`."""
+        functions = {prop: parts for prop, parts in self._functions.items() if prop in properties}
+        return Attempt(self._search, self._starts, mode.fork(), region, functions, self.findings)
+
+
+class RegionSearch:
+    """Checks the properties `wanted` inside `region`. The attempts of all `modes` take turns.
+
+    It can go on after an attempt has finished, with the other modes and for what is still wanted.
+    The attempts also check `watched`, whose runs are known, to show which of them are outside.
+    Several searches may be under way at once, and one may be dropped at any time.
+
+    Attributes:
+        wanted: The properties that have not been closed.
+    """
+
+    def __init__(
+        self,
+        modes: Modes,
+        region: Region,
+        wanted: Sequence[Property],
+        watched: Collection[Property] = (),
+    ) -> None:
+        self._modes = modes
+        self.region = region
+        self.wanted = list(wanted)
+        self._watched = watched
+        self._attempts: dict[Mode, Attempt] = {}
+        self._work = dict.fromkeys(modes.given_up, 0)
+        self._finished: set[Mode] = set()
+
+    @property
+    def work(self) -> int:
+        """The work of its attempts."""
+        return sum(self._work.values())
+
+    @property
+    def is_active(self) -> bool:
+        """Whether a mode that has not finished may decide a wanted property."""
+        return any(map(self._wanted_by, self._work))
+
+    @property
+    def stored(self) -> int:
+        """The most boxes that an unfinished attempt has stored."""
+        return max((attempt.counts.stored for attempt in self._attempts.values()), default=0)
+
+    @property
+    def has_cut(self) -> bool:
+        """Whether the search's own bound has cut a state in an unfinished attempt."""
+        return any(attempt.constraint.cuts for attempt in self._attempts.values())
+
+    @property
+    def may_be_whole(self) -> bool:
+        """Whether the search's own bound has cut no state in some unfinished attempt."""
+        return not all(attempt.constraint.cuts for attempt in self._attempts.values())
+
+    def estimated_work(self) -> float:
+        """Estimate `work` at the time when the next attempt finishes."""
+        # The waiting sets must be expanded, and so must their successors.
+        counts = [attempt.counts for attempt in self._attempts.values()]
+        factors = [(count.stored / max(1, count.expanded)) ** 2 for count in counts]
+        return self.work * max(1, min(factors, default=1))
+
+    def close(self, properties: Collection[Property]) -> None:
+        """Stop looking for a run or a proof for `properties`."""
+        self.wanted = [prop for prop in self.wanted if prop not in properties]
+        for attempt in self._attempts.values():
+            attempt.close([prop for prop in properties if prop not in self._watched])
+
+    def take_turn(self) -> Attempt | None:
+        """Give a slice of work to the mode that is next. Return its attempt if that has finished.
+
+        Call it only while it `is_active`.
+        """
+        mode = min(filter(self._wanted_by, self._work), key=self._weighted_work)
+        try:
+            with declining_hangs():
+                self._take_slice(mode)
+        except Declined as declined:
+            self._modes.given_up[mode] |= dict.fromkeys(self._wanted_by(mode), str(declined))
+            self._attempts.pop(mode, None)
+            return None
+        if not self._attempts[mode].is_finished:
+            return None
+        self._finished.add(mode)
+        attempt = self._attempts.pop(mode)
+        mode.liveness = attempt.mode.liveness  # The next bound starts from what this has learned.
+        return attempt
+
+    def _wanted_by(self, mode: Mode) -> list[Property]:
+        if mode in self._finished:
+            return []
+        return [prop for prop in self.wanted if prop not in self._modes.given_up[mode]]
+
+    def _weighted_work(self, mode: Mode) -> int:
+        return self._work[mode] * (1 if mode.is_loose else _LOOSE_SHARE)
+
+    def _take_slice(self, mode: Mode) -> None:
+        modes = self._modes
+        if mode not in self._attempts:
+            known = [prop for prop in self._watched if prop in modes.findings.decided]
+            self._attempts[mode] = modes.attempt(mode, self.region, self._wanted_by(mode) + known)
+        attempt = self._attempts[mode]
+        work_before = attempt.work
+        try:
+            attempt.advance(_SLICE)
+        finally:
+            work = max(1, attempt.work - work_before)
+            self._work[mode] += work
+            modes.work += work
+            modes.last_counts = attempt.counts
+        modes.given_up[mode] |= attempt.undecidable
+
+
+def _modes_of(graph: LocalGraph) -> list[Mode]:
+    exact = Mode(graph, is_loose=False)
+    if repeats_all(graph.tables):
+        return [exact]
+    return [Mode(graph, is_loose=True), exact]
+
+
+@contextmanager
+def declining_hangs() -> Iterator[None]:
+    """Raise `Declined` if a call of the user's code does not return."""
+    try:
+        with abandoning_calls(CALL_SECONDS_MAX):
+            yield
+    except AbandonedCall as call:
+        raise Declined(f"{call} did not return, in a state that may be unreachable") from call
