@@ -130,6 +130,10 @@ UNUSED_BUDGET = "unused budget"
 CAPPED_RUNS = "capped runs"
 # The `detail` of the assumption that some actions keep coming, without which a goal is missed.
 ENDLESS_ACTIONS = "endless actions"
+# The `detail` of a note on an exception of the user's code that is not a violation.
+SET_ASIDE = "exception set aside"
+# The `detail` of a note on the handlers that run only beyond the user's bound.
+EXCLUDED_HANDLERS = "excluded handlers"
 
 info = partial(Note, NoteKind.INFO)
 hint = partial(Note, NoteKind.HINT)

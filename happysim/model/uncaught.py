@@ -7,6 +7,32 @@ from dataclasses import dataclass, field
 from typing import Any
 from weakref import WeakValueDictionary
 
+from happysim.model.note import SET_ASIDE, Note, NoteKind
+
+# No code raises these on purpose, or because of a fault. A subclass may be deliberate.
+_TYPOS = (NameError, UnboundLocalError)
+# These are usually bugs too, but some code expects them.
+LIKELY_BUGS = (
+    *_TYPOS,
+    AttributeError,
+    ImportError,
+    IndexError,
+    KeyError,
+    ModuleNotFoundError,
+    RecursionError,
+    TypeError,
+    ZeroDivisionError,
+)
+
+
+def set_aside(text: str, error: BaseException | None = None) -> Note:
+    """Return the note `text` on an exception that is not a violation. It is shown without -v.
+
+    It is a warning if `error` can only be a bug.
+    """
+    kind = NoteKind.UNHANDLED if type(error) in _TYPOS else NoteKind.INFO
+    return Note(kind, text, detail=SET_ASIDE)
+
 
 class Fate(enum.Enum):
     """What became of such an exception. The value says so in a warning."""

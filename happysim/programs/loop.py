@@ -22,7 +22,7 @@ from happysim.errors import HappysimError, memory_error_in
 from happysim.model.note import Note, NoteKind, approximation
 from happysim.model.raised import Stack, error_stack
 from happysim.model.stack_text import stack_lines
-from happysim.model.uncaught import UNCAUGHT, Fate, Uncaught
+from happysim.model.uncaught import UNCAUGHT, Fate, Uncaught, set_aside
 from happysim.programs.caught_assertions import watch_assertions
 from happysim.programs.config import ProgramConfig
 from happysim.programs.errors import ProgramError, is_assertion
@@ -281,6 +281,12 @@ class Loop(TimedLoop):
             stack = error_stack(f"traceback in program {self.config.name}", error, ownership)
             found = replace(found, traceback=_ADDRESS.sub("0x0", "\n".join(stack_lines([stack]))))
         return found
+
+    def note_set_aside(self, error: BaseException, fate: str) -> None:
+        """Let the verdict say that `error` had this `fate`, such as "ended a task"."""
+        if not self.is_over:
+            place = place_of_error(error, self.config.ownership)
+            self.note(set_aside(f"{type(error).__name__}{place and f' ({place})'} {fate}", error))
 
     def note_newly_held(self, error: BaseException) -> None:
         """Let a progress line name `error`, which has just ended a task that the program holds."""

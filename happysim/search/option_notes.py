@@ -51,12 +51,15 @@ def with_assumption(report: Report, bounds: Bounds) -> Report:
 def assumed_in(verdict: Verdict, assuming: Callable[..., bool]) -> Verdict:
     """Return `verdict` with a note on the assumption `assuming`, unless a run is its evidence."""
     name = getattr(assuming, "__name__", "")
-    text = f"assuming {name if name.isidentifier() else 'the given condition'}"
-    note = assumption(text, detail="assuming")
+    condition = name if name.isidentifier() else "the given condition"
+    note = assumption(f"assuming {condition}", condition, detail="assuming")
     if getattr(verdict, "schedule", None) is not None or note in verdict.notes:
         return verdict
     if isinstance(verdict, Holds):
-        assumed = f"{verdict.assumed}, {note}" if verdict.assumed else note
+        assumed = note
+        if verdict.assumed:
+            brief = getattr(verdict.assumed, "brief", verdict.assumed)
+            assumed = assumption(f"{verdict.assumed}, {note}", brief)
         verdict = replace(verdict, assumed=assumed)
     return replace(verdict, notes=(*verdict.notes, note))
 

@@ -16,8 +16,8 @@ from happysim.content.plain_text import count_of
 from happysim.errors import HappysimError
 from happysim.model.choice import Kind
 from happysim.model.fault_text import FORMS
-from happysim.model.note import Note, NoteKind, hint
-from happysim.model.uncaught import Answered, Fate, NotReady, Record, Uncaught
+from happysim.model.note import SET_ASIDE, Note, NoteKind, hint
+from happysim.model.uncaught import Answered, Fate, NotReady, Record, Uncaught, set_aside
 from happysim.sandbox.function_marks import FunctionMark
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.spec.coverage.goals import node_classes
@@ -116,18 +116,23 @@ class Evidence:
         return notes
 
     def hints(self, scenario: Scenario) -> list[Note]:
-        """Return the hints of what has happened in `scenario`, and name its refused requests."""
+        """Return the hints of what has happened in `scenario`, and notes on other exceptions."""
         happened = (each for each in sometimes_of(scenario) or () if self.counts.get(each.name))
-        texts = [each.hint for each in happened if each.hint]
+        notes = [hint(each.hint) for each in happened if each.hint]
         warned = {(each.name, each.place) for each in self.uncaught}
         for each in self.raised:
-            if each.fate is Fate.REFUSED and (each.name, each.place) not in warned:
-                texts.append(
+            if (each.name, each.place) in warned:
+                continue
+            if each.fate is Fate.REFUSED:
+                text = (
                     f"submit= raised {each.name}{each.place and f' ({each.place})'}, so the "
                     "outcome of that request is unknown; if that is expected, name the class in "
                     "unknown= or no_effect= of a store or a lock, or else catch it"
                 )
-        return [hint(text) for text in sorted(texts)]
+                notes.append(hint(text, detail=SET_ASIDE))
+            elif each.fate is Fate.JOB:
+                notes.append(set_aside(f"in some runs, {each}"))
+        return sorted(notes)
 
 
 def is_raised(note: Note) -> bool:

@@ -18,7 +18,7 @@ from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.totals import Outcome, totals
 from happysim.front.reporting.verdict_lines import (
     endless_action_lines,
-    ignored_lines,
+    omission_lines,
     proved_lines,
     unfinished_lines,
     verdict_lines,
@@ -87,7 +87,7 @@ def summarize(terminal: Any, reports: Sequence[Any]) -> None:
     unfinished = unfinished_lines(rows, screen, "--happysim-budget")
     proved = () if reporter.is_verbose else proved_lines(rows, screen)
     endless = () if reporter.is_verbose else endless_action_lines(rows, screen)
-    for line in (*ignored_lines(rows, screen), *proved, *endless, *unfinished, *last):
+    for line in (*omission_lines(rows, screen), *proved, *endless, *unfinished, *last):
         terminal.line(line)
 
 

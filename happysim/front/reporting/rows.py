@@ -173,7 +173,7 @@ def _how_to_pass(result: PropertyResult, report: Report) -> str:
     is_sought = prop.must_break or prop.sort is Sort.REACHABLE
     is_allowed = prop.is_in_suite or prop.scenario.bounds.unknown_passes
     is_sample = verdict.unknown and report.stopped in ("worlds", "seconds", "runs", "budget")
-    if is_sought or is_allowed or not is_sample or report.has_hung:
+    if result.is_rejected or is_sought or is_allowed or not is_sample or report.has_hung:
         return ""
     return "to accept this sample, add unknown_passes=True to the scenario's @bounded"
 

@@ -13,7 +13,7 @@ from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.state_count import StateCount
 from happysim.front.reporting.suite_summary import SuiteSummary
 from happysim.front.reporting.totals import Outcome, totals
-from happysim.front.reporting.verdict_lines import ignored_lines, unfinished_lines
+from happysim.front.reporting.verdict_lines import omission_lines, unfinished_lines
 from happysim.spec.report import Report
 from happysim.spec.verdict import Holds
 
@@ -70,7 +70,7 @@ class Summary:
         reporter.verdicts(self.listed)
         reporter.write(self._file_lines(reporter.screen) if self.by_file else ())
         self.suites.show(reporter)
-        reporter.write(ignored_lines(self.rows, reporter.screen))
+        reporter.write(omission_lines(self.rows, reporter.screen))
         reporter.write(unfinished_lines(self.rows, reporter.screen, "--budget"))
 
     def _file_lines(self, screen: Screen) -> Iterator[str]:

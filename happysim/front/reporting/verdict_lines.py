@@ -10,7 +10,7 @@ from happysim.content.plain_text import plain
 from happysim.front.reporting.rows import Row, is_warning
 from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.totals import Outcome
-from happysim.model.note import ENDLESS_ACTIONS, Note, NoteKind
+from happysim.model.note import ENDLESS_ACTIONS, EXCLUDED_HANDLERS, SET_ASIDE, Note, NoteKind
 
 COLUMNS = 80
 # The most lines that the assumptions of a verdict take without -v.
@@ -52,12 +52,21 @@ def _without_repeated_details(rows: Sequence[Row]) -> Iterator[Row]:
         before = row.details
 
 
-def ignored_lines(rows: Sequence[Row], screen: Screen) -> Iterator[str]:
-    """Yield one note for each option that had no effect on some of `rows`."""
-    for note in dict.fromkeys(e for row in rows for e in row.own if e.kind is NoteKind.IGNORED):
-        first, *more = (row.name for row in rows if note in row.own)
+def omission_lines(rows: Sequence[Row], screen: Screen) -> Iterator[str]:
+    """Yield one note for each option, exception or group of handlers that `rows` have left out."""
+    names: dict[Note, list[str]] = {}
+    for row in rows:
+        for note in filter(_is_omission, dict.fromkeys((*row.own, *row.shared))):
+            names.setdefault(note, []).append(row.name)
+    for note, (first, *more) in names.items():
         others = f" and {len(more)} more" if more else ""
         yield from screen.wrapped(f"note: {note} (for {first}{others})")
+
+
+def _is_omission(note: Note) -> bool:
+    if note.kind is NoteKind.IGNORED:
+        return True
+    return note.detail in (SET_ASIDE, EXCLUDED_HANDLERS) and not is_warning(note)
 
 
 def unfinished_lines(rows: Sequence[Row], screen: Screen, option: str) -> list[str]:
@@ -138,7 +147,8 @@ def note_lines(
     if is_verbose:
         for note in notes:
             style = "yellow" if is_warning(note) else ""
-            yield from screen.wrapped(f"{_label(note)}{whose}: {note}", indent, style)
+            text = note.brief if note.detail == "assuming" else note
+            yield from screen.wrapped(f"{_label(note)}{whose}: {text}", indent, style)
         return
     if assumed := _briefs(notes, NoteKind.ASSUMPTION):
         yield from _assumptions(f"assumes{whose}: ", assumed, screen, indent)
@@ -148,7 +158,7 @@ def note_lines(
     for note in notes:
         if is_warning(note) and note.kind is not NoteKind.APPROXIMATION:
             yield from screen.wrapped(f"{_label(note)}{whose}: {note}", indent, "yellow")
-        elif note.kind is NoteKind.HINT:
+        elif note.kind is NoteKind.HINT and not _is_omission(note):
             yield from screen.wrapped(f"hint{whose}: {note}", indent)
 
 

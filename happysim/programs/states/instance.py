@@ -19,7 +19,7 @@ from weakref import WeakMethod, WeakValueDictionary
 
 from happysim.content.garbage_collection import collections, is_collection_rare
 from happysim.model.note import Note, NoteKind, assumption
-from happysim.model.uncaught import Fate
+from happysim.model.uncaught import LIKELY_BUGS, Fate
 from happysim.programs.compiled_code_guard import GUARD
 from happysim.programs.errors import Discarded, ProgramError, is_assertion
 from happysim.programs.frames import is_aside, name_of, own_frame, place
@@ -427,9 +427,18 @@ class Instance:
             raise loop.aborted_by or rejection(self.config.name, error)
         return None if error is None else with_location(loop, error, names.get(id(error), ""))
 
+    def _note_retrieved_bugs(self, tasks: list[Any]) -> None:
+        """Note the likely bugs that ended `tasks`, and that `gather`, say, took for results."""
+        for task in tasks:
+            error = task._exception
+            is_dropped = not task._log_traceback and error is not self.main._exception
+            if is_dropped and type(error) in LIKELY_BUGS:
+                self.loop.note_set_aside(error, "ended a task, and its program went on")
+
     def _report_unretrieved(self, ended: list[Any]) -> None:
         for error in [each._exception for each in self.failed if not each._log_traceback]:
             self.loop.note_uncaught(error, Fate.AWAITED)
+        self._note_retrieved_bugs([*self.failed, *ended])
         newly_ended = len(ended)
         ended[:0] = self.failed
         self.failed.clear()

@@ -79,8 +79,8 @@ def with_timer_note(verdict: _V, worlds: dict[str, World] | None = None) -> _V:
         world = (worlds or scenario.worlds)[verdict.start]
         if found := _Finder(verdict, world).conflict():
             text = (
-                f"this run cannot happen if timers keep their delays: {found.early} fires too "
-                f"early, or {found.overdue} too late; to search only runs that can, "
+                f"this run takes a pause of a process, or a clock that drifts: {found.early} fires "
+                f"too early, or {found.overdue} too late; if your system rules that out, "
             ) + advice(scenario, "add `timing=Timing()` to `World.of`", "pass `timing=Timing()`")
             notes += (hint(text, "a timer fires too early", detail=found),)
     return verdict if notes == verdict.notes else replace(verdict, notes=notes)

@@ -5,13 +5,14 @@ import inspect
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import contextmanager, suppress
 from functools import partial
 from types import SimpleNamespace
 from typing import Any, NamedTuple
 
 from happysim.errors import ScenarioError
 from happysim.programs.net import calls
+from happysim.sandbox.intercept import here
 
 # One use of the lock: the seconds that a contender waits before it acquires, works as the holder,
 # and then goes on without relying on the lock, before it releases.
@@ -98,6 +99,7 @@ async def _take_turns(app: SimpleNamespace) -> None:
             except Exception as error:
                 if isinstance(error, ScenarioError) or not (app.errors or startup > 0):
                     raise
+                _note(error, "was raised by acquire=, and taken for a failed attempt")
                 if startup > 0:
                     startup -= wait
                 elif (failures := failures + 1) > app.errors:
@@ -111,8 +113,17 @@ async def _take_turns(app: SimpleNamespace) -> None:
             await _sleep(app, works / app.slices)
         app.grant = None
         await _sleep(app, overruns)
-        with suppress(Exception) if app.errors or overruns else nullcontext():
+        try:
             await _call(app, app.release, grant)
+        except Exception as error:
+            if not (app.errors or overruns):
+                raise
+            _note(error, "was raised by release=, and ignored")
+
+
+def _note(error: Exception, fate: str) -> None:
+    sandbox: Any = here.sandbox
+    sandbox.loop.note_set_aside(error, fate)
 
 
 def timer(*spans: float) -> SimpleNamespace:
@@ -132,12 +143,16 @@ def until_error(main: Callable[..., Any]) -> Callable[..., Any]:
     """Return a worker's `main` such that an exception ends its process, and is not a violation."""
 
     def plain(*arguments: Any) -> None:
-        with suppress(Exception):
+        try:
             main(*arguments)
+        except Exception as error:
+            _note(error, "ended a worker")
 
     async def awaited(*arguments: Any) -> None:
-        with suppress(Exception):
+        try:
             await main(*arguments)
+        except Exception as error:
+            _note(error, "ended a worker")
 
     return awaited if inspect.iscoroutinefunction(main) else plain
 
@@ -175,6 +190,7 @@ def _suppress_caused_by(errors: type[OSError]) -> Iterator[None]:
     except Exception as error:
         if not _is_caused_by(error, errors):
             raise
+        _note(error, "ended a worker, which was started again")
 
 
 def _is_caused_by(error: BaseException | None, errors: type[OSError]) -> bool:

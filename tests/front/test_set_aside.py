@@ -1,0 +1,51 @@
+"""An exception that is not a violation is still shown, without -v."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from happysim import World, check, explore, no_deadlock, program, simulated
+from happysim.front.reporting.results import result_of
+from happysim.front.reporting.rows import Row, row_of
+from happysim.front.reporting.screen import Screen
+from happysim.front.reporting.verdict_lines import omission_lines
+from happysim.model.note import SET_ASIDE
+from happysim.model.uncaught import Fate, Uncaught
+from happysim.spec.evidence import Evidence
+
+
+def gathering(error):
+    async def fail():
+        await asyncio.sleep(1)
+        raise error
+
+    async def main():
+        await asyncio.gather(fail(), asyncio.sleep(2), return_exceptions=True)
+
+    return World.of(program("p", main))
+
+
+@pytest.mark.parametrize("by", [None, simulated(runs=1)], ids=["search", "simulation"])
+@pytest.mark.parametrize(
+    ("error", "fails_strict"), [(NameError, [True]), (KeyError, [False]), (ConnectionError, [])]
+)
+def test_a_bug_that_gather_returns_is_a_warning_or_a_note(by, error, fails_strict):
+    verdict = check(no_deadlock(gathering, error=error), by=by)
+    assert [note.fails_strict for note in verdict.notes if note.detail == SET_ASIDE] == fails_strict
+
+
+def test_a_summary_has_the_note_once_also_for_the_rows_of_workers():
+    prop = no_deadlock(gathering, error=KeyError)
+    report = explore(prop.scenario, prop)
+    row = Row.loads(row_of("file", result_of(prop, report), report).dumps())
+    text = " ".join(omission_lines([row, row], Screen(print, None)))
+    assert text.count("note: KeyError (") == 1
+
+
+def test_a_job_that_fails_unread_in_few_runs_is_a_note():
+    evidence = Evidence(10, raised={Uncaught("OSError", "", Fate.JOB): 1})
+    (note,) = evidence.hints(no_deadlock(gathering, error=OSError).scenario)
+    assert note.detail == SET_ASIDE
+    assert not note.fails_strict
