@@ -66,19 +66,26 @@ class Probe:
         runs_to: For each handler and companion that was reached, the states of a run up to there.
         contested: A new companion for each `Contest` that has had a second winner.
         runs: The number of runs.
+        whole_runs: The states of each run.
         error: The first error or hang of the user's code that has ended a run, or None.
     """
 
     def __init__(
-        self, scenario: Scenario, properties: Sequence[Property], constraint: Predicate | None
+        self,
+        scenario: Scenario,
+        properties: Sequence[Property],
+        constraint: Predicate | None,
+        seed: int = 0,
     ) -> None:
         self.runs_to: dict[Handler | Property, tuple[World, ...]] = {}
         self.contested: list[Property] = []
         self.runs = 0
+        self.whole_runs: list[list[World]] = []
         self.error: Exception | None = None
         self._scenario = scenario.with_new_tables()
         self._tables = self._scenario.tables
         self._exclusion = constraint and bound(constraint)
+        self._is_kept: Callable[[World], bool] = lambda _: True
         self._companions = [p for p in properties if is_companion(p) and p.sort is Sort.REACHABLE]
         self._winners = [
             _Winners(prop, contest)
@@ -88,7 +95,7 @@ class Probe:
         ]
         self._faults: set[str] = set()
         self._steps = 0
-        self._random = Random(0, "probe")
+        self._random = Random(seed, "probe")
         # The messages that were delivered in this run, and that the network has kept.
         self._stale: set[int] = set()
         # How often each process has sent since the last change of the paused one.
@@ -107,6 +114,10 @@ class Probe:
     def work(self) -> int:
         """The work of the runs; see `runs/work.py`."""
         return prices.PROBE_STEP * self._steps
+
+    def keep_only(self, is_kept: Callable[[World], bool]) -> None:
+        """Take no step to a state that fails `is_kept`, which is not the user's code."""
+        self._is_kept = is_kept
 
     def run(self, is_enough: Callable[[Facts], bool] = lambda _: False) -> Facts:
         """Make the runs, or as many as it takes until `is_enough` of the facts. Return those."""
@@ -134,6 +145,7 @@ class Probe:
         if start is None:
             return
         run = [start]
+        self.whole_runs.append(run)
         self._look(run)
         for _ in range(_PHASES):
             paused = self._random.below(len(start.cells) + 1)
@@ -160,7 +172,7 @@ class Probe:
         if isinstance(move, Move) and not self._tables.can_take(before.ledger, move, slot):
             return False
         after = before.take(choice, slot, move)
-        if not self._is_inside(after):
+        if not (self._is_kept(after) and self._is_inside(after)):
             return False
         run.append(after)
         self._steps += 1
