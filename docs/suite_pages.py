@@ -47,7 +47,14 @@ def server_lock() -> list[Suite]:
 # The suites that need arguments. Each of the others is built with its defaults.
 EXAMPLES: dict[str, Callable[[], list[Suite]]] = {
     "replicated_log": lambda: general(
-        "replicated_log", "request", "committed", "term", "leads", "log", stable=True
+        "replicated_log",
+        "request",
+        "committed",
+        "term",
+        "leads",
+        "log",
+        quorum="majority",
+        stable=True,
     ),
     "consensus": lambda: general("consensus", "request", "decided"),
     "leader_election": lambda: general(

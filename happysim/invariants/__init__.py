@@ -14,6 +14,7 @@ A search warns if an invariant holds only because nothing happened, and strict m
 
 from happysim.invariants.consensus import agreement, logs_agree
 from happysim.invariants.leadership import mutual_exclusion, single_leader_per_term
+from happysim.invariants.quorums import committed_on_quorum
 from happysim.invariants.replicas import converges, monotonic
 from happysim.invariants.tokens import fencing_monotonic
 from happysim.worlds.past import Past
@@ -21,6 +22,7 @@ from happysim.worlds.past import Past
 __all__ = [
     "Past",
     "agreement",
+    "committed_on_quorum",
     "converges",
     "fencing_monotonic",
     "logs_agree",

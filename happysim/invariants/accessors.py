@@ -25,6 +25,8 @@ from happysim.worlds.world import World
 
 Accessor = str | Callable[[Any], Any]
 _VALUE_MAX = 60
+# The roles whose values are logs. Those may be iterators, and may hold callable commands.
+_OF_ENTRIES = ("committed", "log")
 
 
 class Accessors:
@@ -130,9 +132,9 @@ def check_value(invariant: str, role: str, value: Any, source: str) -> None:
     elif kind is CoroutineType:
         value.close()
         problem = "a coroutine", "read a field, or call a function that is not async"
-    elif role != "committed" and isinstance(value, Iterator):
+    elif role not in _OF_ENTRIES and isinstance(value, Iterator):
         problem = "an iterator", "give any(...), all(...) or list(...) of it"
-    elif kind in (tuple, list, dict) and role != "committed" and _holds_uncalled(value):
+    elif kind in (tuple, list, dict) and role not in _OF_ENTRIES and _holds_uncalled(value):
         problem = f"a {kind.__name__} with a method in it", "call that method"
     elif is_truth and isinstance(value, str | Enum):
         problem = shown(value), 'give True or False, as in `lambda node: node.role == "leader"`'

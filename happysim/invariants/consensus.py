@@ -17,7 +17,7 @@ from happysim.worlds.past import Past
 from happysim.worlds.world import World
 
 # Pairs of index and entry. An index is there twice if the node has changed its entry.
-_Entries = tuple[tuple[Any, Any], ...]
+Entries = tuple[tuple[Any, Any], ...]
 
 
 def agreement(
@@ -91,22 +91,11 @@ def logs_agree(
     """
     read = Subjects("logs_agree", of, committed=committed)
 
-    def with_entries(known: _Entries, node: Any) -> _Entries:
+    def with_entries(known: Entries, node: Any) -> Entries:
         log = read.read("committed", node) if read.is_up(node) else ()
-        if isinstance(log, set | frozenset) or not isinstance(log, Iterable):
-            raise ScenarioError(
-                f"logs_agree: committed= gave {shown(log)} for {node.name}; give the committed "
-                "entries, as in `lambda node: node.log[: node.commit_index]`"
-            )
-        by_index: dict[Any, list[Any]] = {}
-        for index, entry in known:
-            by_index.setdefault(index, []).append(entry)
-        pairs = log.items() if isinstance(log, Mapping) else enumerate(log)
-        new = [(at, e) for at, e in pairs if not any(same(e, old) for old in by_index.get(at, ()))]
-        # Sorted, so that the order in which holes were filled is not part of the state.
-        return tuple(sorted((*known, *new), key=_index_key)) if new else known
+        return with_new_entries(known, by_index("logs_agree", "committed", log, node.name))
 
-    past: Past[_Entries] = read.past((), with_entries)
+    past: Past[Entries] = read.past((), with_entries)
 
     def logs_agree(world: World) -> bool | str:
         """No two different entries are committed at one index."""
@@ -128,6 +117,30 @@ def logs_agree(
     CONTEST.put(logs_agree, Contest(entries, "no competing entry was ever committed"))
     witness = Witness(has_entry, "nothing was ever committed", name="commits")
     return make_property(logs_agree, scenario, arguments, witness, past)
+
+
+def by_index(invariant: str, role: str, log: Any, name: str) -> Mapping[Any, Any]:
+    """Return the entries of `log`, which the accessor for `role` gave for the node `name`."""
+    if isinstance(log, set | frozenset) or not isinstance(log, Iterable):
+        wanted = "the committed entries, as in `lambda node: node.log[: node.commit_index]`"
+        if role == "log":
+            wanted = "all its entries, in order or by index"
+        raise ScenarioError(f"{invariant}: {role}= gave {shown(log)} for {name}; give {wanted}")
+    return log if isinstance(log, Mapping) else dict(enumerate(log))
+
+
+def with_new_entries(known: Entries, log: Mapping[Any, Any]) -> Entries:
+    """Return `known` with those entries of `log` that it lacks."""
+    known_at: dict[Any, list[Any]] = {}
+    for index, entry in known:
+        known_at.setdefault(index, []).append(entry)
+    new = [
+        (index, entry)
+        for index, entry in log.items()
+        if not any(same(entry, old) for old in known_at.get(index, ()))
+    ]
+    # Sorted, so that the order in which holes were filled is not part of the state.
+    return tuple(sorted((*known, *new), key=_index_key)) if new else known
 
 
 def _index_key(pair: tuple[Any, Any]) -> tuple[int, str]:

@@ -18,6 +18,10 @@ def raft_committed(node: Any) -> dict[int, Any]:
     return dict(enumerate(log.entries[: max(0, node.commit_index - log.offset)], log.offset + 1))
 
 
+def _raft_log(node: Any) -> dict[int, Any]:
+    return dict(enumerate(node.log.entries, node.log.offset + 1))
+
+
 def _multi_paxos_committed(node: Any) -> dict[int, Any]:
     # A later leader may propose a chosen command again, in its own ballot.
     return {
@@ -31,7 +35,14 @@ def _store_value(node: Any) -> dict[Any, Any]:
 
 
 _DEFAULTS: dict[str, dict[str, str | Callable[[Any], Any]]] = {
-    "RaftNode": {"term": "current_term", "leads": "is_leader", "committed": raft_committed},
+    "RaftNode": {
+        "term": "current_term",
+        "leads": "is_leader",
+        "committed": raft_committed,
+        "log": _raft_log,
+        "compacted": "log.offset",
+        "voters": "configuration.voters",
+    },
     "LeaderElection": {"term": "current_term", "leads": "is_leader"},
     "PaxosNode": {"decided": "chosen"},
     "MultiPaxosState": {

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from functools import partial
 from math import inf
@@ -11,6 +11,7 @@ from typing import Any, Unpack
 from happysim.errors import ScenarioError
 from happysim.invariants import agreement, logs_agree, single_leader_per_term
 from happysim.invariants.accessors import Accessor, Accessors, check_accessor, shown
+from happysim.invariants.quorums import Quorum, check_quorum, committed_on_quorum
 from happysim.invariants.tokens import read_result
 from happysim.model.connection import Member
 from happysim.model.latency import NS_PER_S
@@ -47,6 +48,8 @@ def replicated_log(  # noqa: PLR0913 - each is a keyword that a user sets alone
     term: Accessor | None = None,
     leads: Accessor | None = None,
     log: Accessor | None = None,
+    quorum: Quorum | None = None,
+    compacted: Accessor | None = None,
     exactly_once: bool | None = None,
     stable: bool | None = None,
     **options: Unpack[Options],
@@ -56,7 +59,8 @@ def replicated_log(  # noqa: PLR0913 - each is a keyword that a user sets alone
     Clients submit commands, which are strings such as "c1-2", to every server. Their responses do
     not matter. The members are `logs_agree`, `validity`, `no_duplicates`,
     `single_leader_per_term`, `leader_completeness`, `never_stuck`, `replicas_catch_up` and
-    `leader_lasts`; `Suite.left_out` names those that lack an accessor.
+    `leader_lasts`; `Suite.left_out` names those that lack an accessor. `quorum` adds
+    `committed_on_quorum`.
 
     Example::
 
@@ -93,8 +97,13 @@ def replicated_log(  # noqa: PLR0913 - each is a keyword that a user sets alone
             also be a function of the command alone, or a coroutine function. It runs in the server.
         term: The accessor for a server's term, ballot or view.
         leads: The accessor for whether it is the leader.
-        log: The accessor for all its commands, in the form of `committed`. Give it only if a new
-            leader must have every committed entry from the start, as in Raft.
+        log: The accessor for all its commands, in the form of `committed`. With `term` and `leads`
+            it adds `leader_completeness`: a new leader must have every committed entry from the
+            start, as in Raft.
+        quorum: The servers whose `log` must have an entry once it is committed: "majority", their
+            number, or a function of a set of names. The last two need `nodes`.
+        compacted: With `quorum`, if `log` gives a mapping: the accessor for the last index that a
+            server's snapshot covers, or None.
         exactly_once: True if no command is ever committed twice, even if the network duplicates its
             request. False if any may be. By default, `no_duplicates` rejects only a log that
             repeats every command in a run without faults.
@@ -129,6 +138,10 @@ def replicated_log(  # noqa: PLR0913 - each is a keyword that a user sets alone
         "single_leader_per_term": _single_leader(tested, founders, term, leads),
         "leader_completeness": _needs(term=term, leads=leads, log=log) or complete,
     }
+    if quorum is not None:
+        safety["committed_on_quorum"] = _on_quorum(tested, read, quorum, log, compacted)
+    elif compacted is not None:
+        raise ScenarioError(f'{tested.title}: compacted= needs quorum=, such as "majority"')
     if exactly_once:
         safety["no_duplicates"] = _always(witnessed(commits, server_rules.no_duplicates(read)))
     goals = server_rules.log_goals(read, committed)
@@ -432,6 +445,38 @@ def _reads(read: Accessors, **given: Accessor | None) -> list[Read]:
 
 def _always(invariant: Any) -> Check:
     return lambda scenario: always(scenario)(invariant)
+
+
+def _on_quorum(
+    tested: Implementation,
+    read: Accessors,
+    quorum: Quorum,
+    log: Accessor | None,
+    compacted: Accessor | None,
+) -> Check:
+    check_quorum(tested.title, quorum)
+    check_accessor(tested.title, "compacted", compacted)
+    if log is None:
+        raise ScenarioError(f"{tested.title}: quorum= needs log=, all the commands of a server")
+    if quorum != "majority" and tested.options.get("nodes") is None:
+        raise ScenarioError(
+            f"{tested.title}: this quorum= needs nodes=, or else the scenarios differ in size"
+        )
+
+    def all_commands(node: Any) -> Any:
+        commands = server_rules.commands_in(read, "log", node)
+        if isinstance(read.read("log", node), Mapping):
+            return commands
+        return list(commands.values())
+
+    committed = partial(server_rules.commands_in, read, "committed")
+    return partial(
+        committed_on_quorum,
+        committed=committed,
+        log=all_commands,
+        quorum=quorum,
+        compacted=compacted,
+    )
 
 
 def _single_leader(

@@ -1,0 +1,272 @@
+"""Each committed entry of a replicated log is on a quorum.
+
+`logs_agree` fails only once a later leader has committed another entry in place of a lost one. This
+invariant fails as soon as the entry can be lost, so it needs a smaller bound and a shorter run.
+
+It reads nothing but one `Past`, so it knows a node that is down by that node's last log.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping
+from copy import deepcopy
+from typing import Any, Literal, NamedTuple
+
+from happysim.errors import ScenarioError
+from happysim.invariants.accessors import Accessor, make_property, same, shown
+from happysim.invariants.consensus import Entries, by_index, with_new_entries
+from happysim.invariants.shipped import default_accessor
+from happysim.invariants.subjects import Subjects
+from happysim.model.node import Node
+from happysim.spec.property import Property
+from happysim.spec.scenario import ScenarioLike
+from happysim.spec.witness import Witness
+from happysim.worlds.past import Past
+from happysim.worlds.world import World
+
+Quorum = Literal["majority"] | int | Callable[[frozenset[str]], bool]
+_NAME = "committed_on_quorum"
+
+
+def committed_on_quorum(
+    scenario: ScenarioLike,
+    *,
+    committed: Accessor | None = None,
+    log: Accessor | None = None,
+    quorum: Quorum = "majority",
+    compacted: Accessor | None = None,
+    voters: Accessor | None = None,
+    of: type[Node] | None = None,
+    **arguments: Any,
+) -> Property:
+    """State that each entry that was ever committed is in the logs of a quorum.
+
+    It fails one election before `logs_agree`. A node also counts as holding an entry while it is
+    down, if it has compacted that index, and once it has been wiped: it has restarted with its
+    initial log, or without an entry that it had. None, a no-op, is not checked, and the invariant
+    is vacuous if nothing else is committed.
+
+    Args:
+        scenario: The scenario, as for `always`.
+        committed: The accessor for the node's committed entries, as for `logs_agree`.
+        log: The accessor for all its entries, in the same form and with the same indexes.
+        quorum: "majority", a number of nodes, or a function that takes a frozenset of names and
+            returns whether it contains a quorum.
+        compacted: The accessor for the last index that the node's snapshot covers, or None if it
+            has none. It is required if `log` gives a mapping.
+        voters: The accessor for the names of the voters in the node's configuration, if there are
+            learners or changes of membership. A quorum of any configuration so far is enough. By
+            default all covered nodes vote.
+        of: The class of the nodes to cover.
+        arguments: Keyword arguments for the scenario.
+    """
+    check_quorum(_NAME, quorum)
+    read = Subjects(_NAME, of, committed=committed, log=log)
+    recorder = _Recorder(of, committed=committed, log=log, compacted=compacted, voters=voters)
+    past: Past[_Record] = read.past(_Record(), recorder.update)
+
+    def records_in(world: World) -> dict[str, _Record]:
+        records = {}
+        for node in read.nodes(world):
+            record = past.of(world, node)
+            # A program that has never shown a log may be a client.
+            if record.first is not None or read.covers(node.__class__):
+                records[node.name] = record
+        return records
+
+    def committed_on_quorum(world: World) -> bool | str:
+        """Each committed entry is in the logs of a quorum."""
+        return _Cluster(records_in(world), quorum).violation() or True
+
+    def has_entry(world: World) -> bool:
+        records = records_in(world)
+        has_commit = any(record.committed for record in records.values())
+        return has_commit and _Cluster(records, quorum).is_quorum(records)
+
+    lack = "nothing was ever committed"
+    if quorum != "majority" or voters is not None:
+        lack += ", or even all nodes are not a quorum"
+    witness = Witness(has_entry, lack, name="commits")
+    return make_property(committed_on_quorum, scenario, arguments, witness, past)
+
+
+def check_quorum(caller: str, quorum: object) -> None:
+    """Raise `ScenarioError`, which names `caller`, unless `quorum` is a `Quorum`."""
+    is_count = type(quorum) is int and quorum > 0
+    if not (is_count or quorum == "majority" or callable(quorum)):
+        raise ScenarioError(
+            f'{caller}: quorum={quorum!r:.60}; give "majority", a number of nodes, or a function '
+            "of a set of names"
+        )
+
+
+class _Log(NamedTuple):
+    """The `entries` of a node by index, and the last index that it has `compacted`."""
+
+    entries: dict[Any, Any]
+    compacted: int | None
+
+    def holds(self, index: Any, entry: Any) -> bool:
+        if index in self.entries:
+            return same(self.entries[index], entry)
+        return self._has_compacted(index)
+
+    def includes(self, earlier: _Log) -> bool:
+        if earlier.compacted is not None and not self._has_compacted(earlier.compacted):
+            return False
+        return all(self.holds(index, entry) for index, entry in earlier.entries.items())
+
+    def _has_compacted(self, index: Any) -> bool:
+        return self.compacted is not None and index <= self.compacted
+
+
+class _Record(NamedTuple):
+    """The past of one node.
+
+    Attributes:
+        committed: All entries that it has committed.
+        configurations: All sets of voters that it has had.
+        first: Its initial log, or None until it has one.
+        last: Its latest log, or None if it has been wiped.
+        is_up: Whether that log is its present one.
+    """
+
+    committed: Entries = ()
+    configurations: frozenset[frozenset[str]] = frozenset()
+    first: _Log | None = None
+    last: _Log | None = None
+    is_up: bool = False
+
+    def holds(self, index: Any, entry: Any) -> bool:
+        return not self.is_up or self.last is None or self.last.holds(index, entry)
+
+    def is_wiped(self, log: _Log) -> bool:
+        """Return whether the node, whose log is now `log`, may have lost entries in a crash."""
+        if self.first is None:
+            return False
+        if self.last is None:
+            return True
+        if self.is_up:
+            return False
+        # With its initial log, it may have lost an entry in the very step that acknowledged it.
+        return not log.includes(self.last) or self.first.includes(log)
+
+
+class _Recorder:
+    """Updates the `_Record` of a node, through the `given` accessors."""
+
+    def __init__(self, of: type[Node] | None, **given: Accessor | None) -> None:
+        self._given = given
+        # There is one for each role, because a program may build their attributes one by one.
+        self._readers = {role: Subjects(_NAME, of, **{role: given[role]}) for role in given}
+
+    def update(self, record: _Record, node: Any) -> _Record:
+        roles = [role for role in self._given if self._is_read(role, node)]
+        if not all(self._readers[role].is_up(node) for role in roles):
+            return record._replace(is_up=False)
+        values = {role: self._readers[role].read(role, node) for role in roles}
+        committed = _without_no_ops("committed", values["committed"], node.name)
+        # A node may move an entry out of its log when it learns that the entry is chosen.
+        entries = _without_no_ops("log", values["log"], node.name) | committed
+        # The parts of a `Past` may not share a mutable entry.
+        entries = {index: deepcopy(entry) for index, entry in entries.items()}
+        log = _Log(entries, _compacted_in(values, node.name))
+        configurations = record.configurations
+        if voters := _checked_voters(values.get("voters"), node.name):
+            configurations |= {voters}
+        return _Record(
+            committed=with_new_entries(record.committed, committed),
+            configurations=configurations,
+            first=record.first or deepcopy(log),
+            last=None if record.is_wiped(log) else log,
+            is_up=True,
+        )
+
+    def _is_read(self, role: str, node: Any) -> bool:
+        if role in ("committed", "log") or self._given[role] is not None:
+            return True
+        return default_accessor(node.__class__, role) is not None
+
+
+def _without_no_ops(role: str, log: Any, name: str) -> dict[Any, Any]:
+    entries = by_index(_NAME, role, log, name)
+    return {index: entry for index, entry in entries.items() if entry is not None}
+
+
+def _compacted_in(values: Mapping[str, Any], name: str) -> int | None:
+    if "compacted" not in values and isinstance(values["log"], Mapping):
+        raise ScenarioError(
+            f"{_NAME}: log= gave a mapping for {name}, so a missing entry may be in a snapshot; "
+            "give compacted=, the last index that the snapshot covers, or "
+            "`compacted=lambda node: None` if there are no snapshots"
+        )
+    index = values.get("compacted")
+    if index is not None and type(index) is not int:
+        raise ScenarioError(
+            f"{_NAME}: compacted= gave {shown(index)} for {name}; give the last index that the "
+            "snapshot covers, or None"
+        )
+    return index
+
+
+def _checked_voters(voters: Any, name: str) -> frozenset[str]:
+    if voters is None:
+        return frozenset()
+    is_collection = isinstance(voters, Collection) and not isinstance(voters, str)
+    if not is_collection or not all(isinstance(voter, str) for voter in voters):
+        raise ScenarioError(
+            f"{_NAME}: voters= gave {shown(voters)} for {name}; give the names of the nodes that "
+            "vote, including its own if it does"
+        )
+    return frozenset(voters)
+
+
+class _Cluster:
+    """The `records` of all nodes by name, in one state."""
+
+    def __init__(self, records: Mapping[str, _Record], quorum: Quorum) -> None:
+        self._records = records
+        self._quorum = quorum
+        known = {voters for record in records.values() for voters in record.configurations}
+        self._configurations = sorted(known, key=sorted) or [frozenset(records)]
+
+    def is_quorum(self, names: Iterable[str]) -> bool:
+        holders = frozenset(names)
+        return any(self._is_quorum_of(voters, holders & voters) for voters in self._configurations)
+
+    def _is_quorum_of(self, voters: frozenset[str], holders: frozenset[str]) -> bool:
+        if isinstance(self._quorum, str):
+            return 2 * len(holders) > len(voters)
+        if isinstance(self._quorum, int):
+            return len(holders) >= self._quorum
+        answer = self._quorum(holders)
+        if not isinstance(answer, bool):
+            raise ScenarioError(f"{_NAME}: quorum= gave {shown(answer)}; give True or False")
+        return answer
+
+    def violation(self) -> str:
+        """Describe the first committed entry that is not on a quorum, or return ""."""
+        records = self._records
+        if not self.is_quorum(records):  # Some programs have yet to show their logs.
+            return ""
+        checked: dict[Any, Any] = {}
+        for committer, record in records.items():
+            for index, entry in record.committed:
+                if index in checked and same(checked[index], entry):
+                    continue
+                checked[index] = entry
+                holders = [name for name in records if records[name].holds(index, entry)]
+                if not self.is_quorum(holders):
+                    lacks = [self._lack(name, index) for name in records if name not in holders]
+                    return (
+                        f"{committer} committed {shown(entry)} at index {shown(index)}, but it is "
+                        f"not on a quorum: {', '.join(lacks)}"
+                    )
+        return ""
+
+    def _lack(self, name: str, index: Any) -> str:
+        log = self._records[name].last
+        assert log is not None
+        if index in log.entries:
+            return f"{name} has {shown(log.entries[index])} there"
+        return f"{name} lacks it"
