@@ -27,8 +27,11 @@ from happysim.search.property_checker import Finding
 from happysim.search.runs import work as prices
 from happysim.search.schedule import follow
 from happysim.search.state_sets.checks import Check, ConstraintCheck, PropertyCheck, RaiseCheck
+from happysim.search.state_sets.convergence import settled_checks
 from happysim.search.state_sets.counterexample import RunBuilder, schedule_of
+from happysim.search.state_sets.link_order import in_link_order
 from happysim.search.state_sets.model import Mode, Model, repeats_all
+from happysim.search.state_sets.obstacles import no_replay
 from happysim.search.state_sets.region import Declined, Region
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, PropertyError, Sort
@@ -41,7 +44,6 @@ _COPIES_MAX = 32
 # this factor. A wrong assumption that is found early saves the rest of the pass.
 _FIRST_TEST, _TEST_GROWTH = 256, 3
 _ORIGIN = info("found by the search over sets of local states")
-_NO_REPLAY = "a run that may violate it does not replay"
 
 
 @dataclass
@@ -84,9 +86,11 @@ class Attempt:
         self.mode, self.region = mode, region
         self.constraint = ConstraintCheck(region)
         self._checks: list[Check] = [self.constraint, RaiseCheck(region)]
-        self._checks += [
-            PropertyCheck(region, prop, part) for prop, parts in functions.items() for part in parts
-        ]
+        for prop, parts in functions.items():
+            if prop.divergence:
+                self._checks += settled_checks(region, prop)
+            else:
+                self._checks += [PropertyCheck(region, prop, part) for part in parts]
         self._no_raise = next(each for each in search.properties if each.sort is Sort.NO_RAISE)
         self.open = dict.fromkeys([*functions, self._no_raise])
         self.undecidable: dict[Property, str] = {}
@@ -155,7 +159,7 @@ class Attempt:
         self._kernel.begin_pass()
 
     def _property_of(self, check: Check) -> Property:
-        return check.prop if isinstance(check, PropertyCheck) else self._no_raise
+        return check.prop or self._no_raise
 
     # -- failures --------------------------------------------------------------------------------
 
@@ -174,8 +178,8 @@ class Attempt:
             self.undecidable[prop] = check.obstacle
         elif prop not in self._findings.decided and not self._confirm(prop, failure):
             if prop is self._no_raise:
-                raise Declined("a run in which a handler may raise does not replay")
-            self.undecidable[prop] = _NO_REPLAY
+                raise Declined(no_replay(prop, self._search.tables))
+            self.undecidable[prop] = no_replay(prop, self._search.tables)
         self.close([prop])
 
     def _run_to(self, failure: Failure) -> tuple[str, list[Choice]]:
@@ -184,8 +188,11 @@ class Attempt:
         tables, start = self._search.tables, self._starts[index]
         moves = [(slot, Label(*label)) for slot, label in path]
         arcs = RunBuilder(self._model, start, repeats_all(tables)).run_to(moves, failure)
-        may_duplicate = bool(tables.faults.duplicates) and tables.network.kind == "unordered"
-        return self._names[index], schedule_of(arcs, start, may_duplicate)
+        may_duplicate = bool(tables.faults.duplicates) and tables.network.kind != "duplicating"
+        schedule = schedule_of(arcs, start, may_duplicate)
+        if self.region.graph.network.is_weaker:
+            schedule = in_link_order(self._search.starts[self._names[index]], schedule)
+        return self._names[index], schedule
 
     def _confirm(self, prop: Property, failure: Failure) -> bool:
         """Replay a run to `failure`. Return whether it decides `prop`, and keep that verdict."""
@@ -209,7 +216,10 @@ class Attempt:
         """Keep a warning if `schedule`, whose last step leaves `within`, violates `prop`."""
         first, bounds = self._search.starts[start], self._search.bounds
         try:
-            follow(first, schedule[:-1], within=bounds.within)
+            if follow(first, schedule[:-1], prop, within=bounds.within).wrong is not None:
+                return
+            if bounds.within is None or bounds.within(follow(first, schedule).world):
+                return  # The order of the links has changed the run.
             reason = follow(first, schedule, prop, within=bounds.assumption).wrong
         except ScheduleError:
             return

@@ -34,8 +34,10 @@ class Check:
 
     Attributes:
         obstacle: Why the last `FAILED` cannot be a violation that a run would show, or "".
+        prop: The property that it checks, if any.
     """
 
+    prop: Property | None = None
     scope = Scope(states=False, steps=False)
 
     def __init__(self, region: Region, function: MemoizedProperty | None, worlds: int = 1) -> None:
@@ -190,6 +192,8 @@ class PropertyCheck(Check):
         faults = region.graph.tables.faults
         # A step property also sees the faults of the network, which change no local state.
         has_hidden_steps = bool(faults.drops or faults.duplicates or faults.blocks_links)
+        # So does the delivery of an ignored message, which is a step on ordered links.
+        has_hidden_steps |= region.graph.network.is_weaker
         self.scope = Scope(states=has_hidden_steps or not is_of_steps, steps=is_of_steps)
         self.prop, self.is_outside = prop, False
         self.checks_outside = outside_bound.is_checked(prop)

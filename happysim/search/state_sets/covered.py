@@ -16,7 +16,7 @@ def covered_faults(graph: LocalGraph) -> list[str]:
         names |= {"partitions", "heals"}
     if graph.messages:
         names.add("drops")
-    if graph.messages and tables.network.kind == "unordered":
+    if graph.messages and tables.network.kind != "duplicating":
         names.add("duplicates")
     return sorted(name for name in names if getattr(tables.faults, name))
 

@@ -13,6 +13,7 @@ from happysim.search.checked_search import CheckedSearch
 from happysim.search.runs import work as prices
 from happysim.search.state_sets.shared_state import SharedStates
 from happysim.search.unreachable_states import raise_unless_of_user_code
+from happysim.search.state_sets.weaker_network import steps_of
 from happysim.step.process import NodeProcess
 from happysim.worlds.tables.rows import NOWHERE, PAID, Cell, Effect, Numbering
 from happysim.worlds.world import World
@@ -50,6 +51,7 @@ class LocalGraph:
         self.tables = tables = search.tables
         if tables.hidden_state is not None:
             tables.hidden_state.save()
+        self.network = steps_of(tables)
         self.count = len(tables.processes)
         self.shared = SharedStates(tables, starts, search.history)
         self.work = self.steps = 0
@@ -76,12 +78,13 @@ class LocalGraph:
 
     def states_of(self, world: World) -> tuple[int, ...]:
         """Return the local states of `world`."""
-        slots = range(self.count)
-        return tuple([self._states[slot].number(world.state_number(slot)) for slot in slots])
+        numbers = [self.network.state(slot, world.state_number(slot)) for slot in range(self.count)]
+        return tuple(map(Numbering.number, self._states, numbers))
 
     def messages_in(self, world: World) -> list[int]:
         """Return the messages in flight in `world`, once for each copy and in ascending order."""
-        return sorted(map(self._messages.number, self.tables.in_flight(world.cells)))
+        in_flight = self.network.messages(self.tables.in_flight(world.cells))
+        return sorted(map(self._messages.number, in_flight))
 
     def source(self, message: int) -> int:
         """Return the index of the sender of `message`."""
@@ -106,7 +109,7 @@ class LocalGraph:
                 known = [Transition(NONE)]
             self._transitions[key] = known
             self.steps += len(known)
-            if message == NONE and self.tables.network.kind == "unordered":
+            if message == NONE and self.tables.network.kind != "duplicating":
                 self.has_resend |= any(each.after == state and each.sends for each in known)
         return known
 
@@ -122,7 +125,7 @@ class LocalGraph:
             return []  # It is as large after the crash.
         envelope = NOWHERE if message == NONE else self._messages.values[message]
         try:
-            effects = tables.hidden_crashes(slot, number, envelope, field)
+            effects = self.network.hidden_crashes(slot, number, envelope, field)
         except BaseException as error:
             raise_unless_of_user_code(error)
             return [Transition(NONE)]
@@ -131,7 +134,7 @@ class LocalGraph:
     def _effects(self, slot: int, state: int, message: int) -> Sequence[Effect]:
         tables, number = self.tables, self._states[slot].values[state]
         if message == NONE:
-            own, faults = tables.own_effects(slot, number)
+            own, faults = self.network.own_effects(slot, number)
             # A handler that chooses runs once for each outcome.
             calls = max(len(tables.events(slot, number)), len(own)) + len(faults)
             self.work += (self._call_price + tables.surcharges.of_call(slot, number)) * calls
@@ -139,7 +142,7 @@ class LocalGraph:
         if not tables.receives(slot, number):
             return []
         envelope = self._messages.values[message]
-        effects = tables.delivery_effects(slot, number, envelope)
+        effects = self.network.delivery_effects(slot, number, envelope)
         price = self._call_price + tables.surcharges.of_call(slot, number, envelope)
         self.work += price * max(1, len(effects))
         return effects

@@ -144,6 +144,8 @@ class Model:
         except HistoryError as error:
             if self._mode.is_loose:
                 raise Declined("a repeated message makes the history impossible") from error
+            if self._graph.network.is_weaker:
+                raise Declined("messages out of order make the history impossible") from error
             raise
 
     def class_of(self, check: int, slot: int, before: int, after: int) -> int:

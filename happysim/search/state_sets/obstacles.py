@@ -7,9 +7,11 @@ from dataclasses import replace
 from happysim.model.note import Note, info
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.property_checker import STATE_SORTS
+from happysim.search.state_sets.weaker_network import network_obstacle
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
+from happysim.worlds.tables.tables import Tables
 
 
 def obstacle_in(search: CheckedSearch) -> str:
@@ -19,8 +21,8 @@ def obstacle_in(search: CheckedSearch) -> str:
         return "the scenario has programs or external nodes"
     if search.scenario.loose:
         return "the scenario has a timing"
-    if tables.network.kind not in ("unordered", "duplicating"):
-        return f"the network is {tables.network.name}"
+    if obstacle := network_obstacle(tables, search.starts.values()):
+        return obstacle
     if bounds.max_depth is not None:
         return "max_depth= counts steps"
     if bounds.coverage:
@@ -30,15 +32,31 @@ def obstacle_in(search: CheckedSearch) -> str:
     return ""
 
 
-def obstacle_of(prop: Property) -> str:
+def obstacle_of(prop: Property, tables: Tables) -> str:
     """Return why `prop` cannot be checked on combinations of local states, or "" if it can."""
     if prop.sort.is_of_runs:
         return "it is a property of whole runs"
     if not prop.liveness.can_simulate:
         return "it follows runs from each state"
+    if prop.divergence and prop.divergence.covers(tables):
+        if tables.network.kind == "ordered":
+            return "on ordered links, a message in flight can keep gossip from changing a value"
+        return ""
     if prop.sort not in (*STATE_SORTS, Sort.STEP_ALWAYS, Sort.NO_RAISE):
         return "quiescence depends on the messages in flight"
     return ""
+
+
+def no_replay(prop: Property, tables: Tables) -> str:
+    """Return why `prop` is given up after a run for it that `tables` do not have."""
+    if prop.divergence:
+        return "gossip alone may leave a difference, but a run to that does not replay"
+    run = "a run that may violate it"
+    if prop.sort is Sort.NO_RAISE:
+        run = "a run in which a handler may raise"
+    if tables.network.kind == "ordered":
+        return f"{run} on unordered links does not replay on {tables.network.name}()"
+    return f"{run} does not replay"
 
 
 def obstacle_note(obstacle: str) -> Note:
@@ -54,6 +72,7 @@ def with_obstacle_notes(report: Report, by: Policy) -> Report:
     verdicts = dict(report.verdicts)
     for prop in report.undecided:
         if prop.sort.is_of_runs:
-            note, notes = obstacle_note(obstacle_of(prop)), verdicts[prop].notes
+            note = obstacle_note(obstacle_of(prop, report.scenario.tables))
+            notes = verdicts[prop].notes
             verdicts[prop] = replace(verdicts[prop], notes=(*dict.fromkeys((*notes, note)),))
     return replace(report, verdicts=verdicts)

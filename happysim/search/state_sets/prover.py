@@ -81,7 +81,9 @@ class Prover(CheckedSearch):
         self._is_outside = False
         self._graph: LocalGraph | None = None
         obstacle = obstacle_in(self)
-        self._obstacles = {prop: obstacle or obstacle_of(prop) for prop in self.properties}
+        self._obstacles = {
+            prop: obstacle or obstacle_of(prop, self.tables) for prop in self.properties
+        }
         self._constraint = bounds.within and MemoizedProperty("within", bound(bounds.within))
         self._functions = {
             prop: _parts_of(MemoizedProperty.of(prop))

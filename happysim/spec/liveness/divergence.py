@@ -65,7 +65,7 @@ class Divergence:
         Raises `ScenarioError` if the updates do not fit `tables`.
         """
         handlers = [node.kind.happysim_handlers for node in tables.nodes]
-        is_busy = self._stopped(tables) or any(own.timers or own.actions for own in handlers)
+        is_busy = self.stopped_in(tables) or any(own.timers or own.actions for own in handlers)
         return bool(is_busy) and len(handlers) > 1 and not (tables.has_programs or tables.externals)
 
     def is_permanent(self, world: Any) -> bool:
@@ -106,11 +106,12 @@ class Divergence:
         text = f"{name} is vacuous: {lack}, so it could not fail; {advice}"
         return vacuous(text, f"{lack}, see updates=", name)
 
-    def _stopped(self, tables: Tables) -> frozenset[Source]:
+    def stopped_in(self, tables: Tables) -> frozenset[Source]:
+        """Return the sources of the updates in `tables`."""
         return frozenset() if self.updates is None else self.updates.sources(tables)
 
     def _new_futures(self, tables: Tables, is_live: bool) -> Futures:
-        stopped, is_lenient = self._stopped(tables), self.differs is None
+        stopped, is_lenient = self.stopped_in(tables), self.differs is None
         return Futures(tables, self.value, stopped, is_live=is_live, is_lenient=is_lenient)
 
     def _is_permanent(self, world: World, futures: Futures, may_skip: bool = False) -> bool:
