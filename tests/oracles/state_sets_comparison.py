@@ -26,6 +26,7 @@ from happysim import (
     together,
 )
 from happysim.errors import HandlerRaised
+from happysim.invariants import converges
 from happysim.objects import Register
 from happysim.proofs import bounded_proof_of, state_sets
 from happysim.search import outside_bound
@@ -35,7 +36,8 @@ from happysim.search.state_sets import attempt, prover
 from happysim.search.state_sets import modes as modes_module
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.spec.property import Sort
-from tests.oracles.models.phased import FIELDS, Condition, condition, random_protocol
+from tests.oracles.models.families import FAMILIES
+from tests.oracles.models.phased import Condition, condition
 
 # A protocol with more states than this is searched with a limit on messages in flight instead.
 STATES_MAX, IN_FLIGHT_MAX = 10_000, 3
@@ -93,16 +95,20 @@ def value_of(node: Any, field: str) -> Any:
 
 
 class Case:
-    """The protocol with this `seed`, and what `bfs()` finds out about it.
+    """The protocol of `family` with this `seed`, and what `bfs()` finds out about it.
 
     Attributes:
         is_whole: Whether `bfs()` visits all states, and needs no limit on messages in flight.
+        is_ordered: Whether the links are ordered, so that no mode is exact.
         reached: The combinations that it has reached.
         tally: What has been compared.
     """
 
-    def __init__(self, seed: int) -> None:
-        self.seed, self.protocol = seed, random_protocol(seed)
+    def __init__(self, seed: int, family: str = "phased") -> None:
+        self.seed = seed
+        self.family = family
+        self.protocol = FAMILIES[family](seed)
+        self.is_ordered = self.protocol.network().kind == "ordered"
         self.scenario = self.protocol.scenario()
         self.within = condition(self.protocol.within)
         self.assuming = condition(self.protocol.assuming)
@@ -116,7 +122,8 @@ class Case:
 
     def require(self, is_true: object, *details: object) -> None:
         if not is_true:
-            raise Disagreement("\n".join(map(str, [f"seed {self.seed}", self.protocol, *details])))
+            title = f"Case({self.seed}, {self.family!r})"
+            raise Disagreement("\n".join(map(str, [title, self.protocol, *details])))
 
     # -- searches --------------------------------------------------------------------------------
 
@@ -141,7 +148,8 @@ class Case:
         return all(each(world) for each in (self.within, self.assuming) if each)
 
     def combination(self, world: World) -> Combination:
-        nodes = [tuple([value_of(node, each) for each in FIELDS]) for node in world.nodes()]
+        fields = self.protocol.fields
+        nodes = [tuple([value_of(node, field) for field in fields]) for node in world.nodes()]
         return *nodes, world.history if self.protocol.has_history else None
 
     def combinations(self, search: Callable[..., Report]) -> tuple[set[Combination], Report]:
@@ -179,7 +187,7 @@ class Case:
         def pattern(size: int) -> Condition:
             wanted = []
             for slot in random.sample(slots, min(size, len(slots))) if self.reached else ():
-                fields = list(zip(FIELDS, random.choice(values[slot]), strict=True))
+                fields = list(zip(self.protocol.fields, random.choice(values[slot]), strict=True))
                 wanted += [(f"n{slot}", *each) for each in random.sample(fields, 3)]
             return lambda world: all(value_of(world[e], field) == v for e, field, v in wanted)
 
@@ -210,6 +218,9 @@ class Case:
             declared(step_always, "moves", lambda a, b: not (source(a) and source(b))),
         ]
         chosen = random.sample(properties, random.randint(2, len(properties)))
+        if self.protocol.is_replicated:
+            updates = random.choice([None, "act"])
+            return [chosen[0], converges(scenario, value="kept", updates=updates)]
         return chosen + [each for each in unusual if random.random() < 0.06]
 
     # -- comparisons -----------------------------------------------------------------------------
@@ -220,7 +231,7 @@ class Case:
             found, report = self.combinations(self.search)
         if report.complete:
             self._require_covered(f"{mode} sets", found, self.reached, mode)
-            if mode == EXACT and not self.is_whole:
+            if mode == EXACT and not (self.is_whole or self.is_ordered):
                 self._require_witness(found - self.reached)
 
     def compare_steps(self) -> None:
@@ -233,7 +244,7 @@ class Case:
 
     def _require_covered(self, name: str, found: set[Any], wanted: set[Any], mode: str) -> None:
         self.require(found >= wanted, f"the {name} lack", [*wanted - found][:1])
-        if self.is_whole and mode == EXACT:
+        if self.is_whole and mode == EXACT and not self.is_ordered:
             self.require(found == wanted, f"the {name} also have", [*found - wanted][:1])
             self.tally[f"{name} equal"] += 1
         else:
@@ -283,9 +294,27 @@ class Case:
                     self._require_same_proof(verdict, expected, name)
             if prop in self.properties:
                 self.tally[f"{name} {type(verdict).__name__}"] += 1
+                self._count_outcome(verdict, expected, name)
+        if report.complete and _has_never_settled(report) and name != "default":
+            is_cut_short = any(verdict.broken for verdict in self.expected.verdicts.values())
+            is_unknown = is_cut_short and not self.expected.complete
+            self.require(is_unknown or _has_never_settled(self.expected), "a state has settled")
+            self.tally["converges: never settled"] += 1
         for warning in filter(outside_bound.is_warning, report.warnings):
             self._require_true_warning(warning, report)
         self.tally[f"{name} decided"] += not any(report[each].unknown for each in self.properties)
+
+    def _count_outcome(self, verdict: Verdict, expected: Verdict, name: str) -> None:
+        subject = "converges" if verdict.of.divergence else self.protocol.network().name
+        if name != BOTH:
+            return
+        if _has_run(verdict):
+            self.tally[f"{subject}: run replayed"] += 1
+        elif not verdict.unknown:
+            self.tally[f"{subject}: proved"] += 1
+        elif "does not replay" in verdict.reason:
+            truth = "true" if _has_run(expected) else "false"
+            self.tally[f"{subject}: {truth} alarm dropped"] += 1
 
     def _rules_out(self, prop: Property) -> bool:
         """Return whether `bfs()` would have found a run for `prop`."""
@@ -293,9 +322,11 @@ class Case:
         return self.is_whole and (is_asked or self.expected.complete)
 
     def _require_same_proof(self, verdict: Verdict, expected: Verdict, name: str) -> None:
+        if verdict.of.divergence and "no state is quiescent" in getattr(expected, "reason", ""):
+            return  # `bfs()` has no proof under endless gossip.
         self.require(type(verdict) is type(expected), name, verdict, expected)
-        if verdict.holds and (name == EXACT or expected.bounds):
-            # Only the loose mode may have cut a state that no run reaches.
+        if verdict.holds and ((name == EXACT and not self.is_ordered) or expected.bounds):
+            # Only a mode that adds runs may have cut a state that no run reaches.
             self.require(verdict.bounds == expected.bounds, name, verdict, expected)
 
     def _require_reason(self, verdict: Verdict, report: Report, modes: str) -> None:
@@ -306,7 +337,11 @@ class Case:
             self.require(is_as_bfs or is_unasked or report.stopped == "worlds", verdict)
             return
         self.tally[f"{modes} declined: {reason.removeprefix(_DECLINED)}"] += 1
-        if "does not replay" in reason and modes != LOOSE:
+        if (
+            "does not replay" in reason
+            and modes != LOOSE
+            and not (self.is_ordered or prop.divergence)
+        ):
             # A step may leave a constraint across nodes, and a network fault is not a step here.
             is_constrained = self.within or self.assuming
             may_fail = prop.name == "moves" or (prop.name == "step" and is_constrained)
@@ -360,6 +395,8 @@ class Case:
                 verdict = _verdict_like(prop, report)
                 self.require(not verdict.broken, expression, verdict)
                 self.tally["bounded proofs"] += 1
+                self.tally["bounded proofs on ordered links"] += self.is_ordered
+                self.tally["bounded proofs of converges"] += bool(prop.divergence)
                 is_false = _verdict_like(prop, self.expected).broken
                 self.tally["bounded proofs of false properties"] += is_false
 
@@ -399,6 +436,10 @@ def _verdict_like(prop: Property, report: Report) -> Verdict:
     return verdict
 
 
+def _has_never_settled(report: Report) -> bool:
+    return any("never settled" in warning for warning in report.warnings)
+
+
 def _has_run(verdict: Verdict) -> bool:
     return getattr(verdict, "schedule", None) is not None
 
@@ -407,4 +448,6 @@ def _is_decided_along(prop: Property, worlds: list[World]) -> bool:
     """Return whether the end of `worlds` violates `prop`, or reaches it if it is a goal."""
     if prop.sort is Sort.STEP_ALWAYS:
         return any(prop.judge(*step) is not None for step in pairwise(worlds))
+    if prop.sort is Sort.QUIESCENT and not prop.applies_to(worlds[-1]):
+        return False
     return prop.judge(worlds[-1]) is not None

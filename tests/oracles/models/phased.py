@@ -29,6 +29,7 @@ from happysim import (
     unlimited,
     unordered,
 )
+from happysim.networks import Disconnected
 from happysim.objects import Read, Write
 
 PHASES, KINDS = "abcd", "xyz"
@@ -103,6 +104,8 @@ class Phased(Node):
             self.kept = int(arguments[0])
         elif word == "copy":
             self.kept = value
+        elif word == "merge":
+            self.kept = max(self.kept, value)
         elif word == "append" and len(self.log) < LOG_MAX:
             self.log.append(self.count)
         elif word == "raise":
@@ -117,6 +120,14 @@ class Phased(Node):
             host.set_timer("timer")
         elif word == "cancel":
             host.cancel_timer("timer")
+        else:
+            self._use_network(host, word, arguments, sender)
+
+    def _use_network(self, host: Host, word: str, arguments: list[str], sender: str) -> None:
+        if word == "push":
+            host.send(arguments[0], Signal(arguments[1], self.kept))
+        elif word == "answer":
+            host.reply(Signal(arguments[0], self.kept))
         elif word == "send":
             host.send(arguments[0], Signal(arguments[1]))
         elif word == "tell":
@@ -130,6 +141,19 @@ class Phased(Node):
         elif not self.has_called:
             host.invoke(Read())
         self.is_calling, self.has_called = not self.has_called, True
+
+
+class Connected(Phased):
+    """Can also close a connection of `tcp()`, and has the cause `lost` for the end of one."""
+
+    @on(Disconnected)
+    def lose(self, host: Host, sender: str, notice: Disconnected) -> None:
+        self._react(host, "lost")
+
+    def _use_network(self, host: Host, word: str, arguments: list[str], sender: str) -> None:
+        if word == "close":
+            host.disconnect(arguments[0])
+        super()._use_network(host, word, arguments, sender)
 
 
 class Upgraded(Phased):
@@ -155,15 +179,21 @@ class Protocol(NamedTuple):
     Attributes:
         within: An expression of `world`, or "". So is `assuming`.
         other_starts: For each further initial state, the indexes of the choices that lead to it.
+        kind: The class of the nodes.
+        fields: What the properties read of a node.
+        is_replicated: Whether `kept` is meant to converge.
     """
 
     rules: tuple[str, ...]
     clients: tuple[tuple[tuple[str, str], ...], ...] = ()
     faults: Faults = Faults()
-    is_duplicating: bool = False
+    network: Callable[[], Any] = unordered
     within: str = ""
     assuming: str = ""
     other_starts: tuple[tuple[int, ...], ...] = ()
+    kind: type[Node] = Phased
+    fields: tuple[str, ...] = FIELDS
+    is_replicated: bool = False
 
     @property
     def has_history(self) -> bool:
@@ -174,10 +204,10 @@ class Protocol(NamedTuple):
 
         def phased() -> dict[str, World]:
             first = World.of(
-                *[Phased(f"n{at}", each) for at, each in enumerate(self.rules)],
+                *[self.kind(f"n{at}", each) for at, each in enumerate(self.rules)],
                 *[Script(f"c{at}", client, each) for at, each in enumerate(self.clients)],
                 faults=self.faults,
-                network=duplicating() if self.is_duplicating else unordered(),
+                network=self.network(),
             )
             others = {f"after {each}": _after(first, each) for each in self.other_starts}
             return {"first": first} | others
@@ -215,9 +245,9 @@ def random_protocol(seed: int) -> Protocol:
         rules=tuple(_rules(random, style, is_first=each == "n0") for each in names),
         clients=clients,
         faults=_faults(random, names),
-        is_duplicating=random.random() < 0.2,
-        within=_constraint(random, names) if random.random() < 0.5 else "",
-        assuming=_constraint(random, names) if random.random() < 0.12 else "",
+        network=duplicating if random.random() < 0.2 else unordered,
+        within=random_constraint(random, names) if random.random() < 0.5 else "",
+        assuming=random_constraint(random, names) if random.random() < 0.12 else "",
         other_starts=tuple(
             tuple(random.randrange(60) for _ in range(random.randint(1, 4)))
             for _ in range(random.choice([0, 0, 0, 0, 1, 2]))
@@ -322,7 +352,8 @@ def _faults(random: Random, names: list[str]) -> Faults:
     return Faults(crashes=crashes, **chosen)
 
 
-def _constraint(random: Random, names: list[str]) -> str:
+def random_constraint(random: Random, names: list[str]) -> str:
+    """Return an expression for `within` or `assuming`."""
     one, other = (f"world[{each!r}]" for each in random.sample(names, 2))
     limit, phase = random.randint(0, 2), random.choice(PHASES[1:3])
     on_single_nodes = [
