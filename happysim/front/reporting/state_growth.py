@@ -135,7 +135,7 @@ def _remedy_for_resends(tables: Tables, properties: Sequence[Property]) -> str:
     if tables.network.kind != "unordered":
         return f"let the sender give up after a few attempts, or write {by_depth}"
     duplicating = "World.of(..., network=duplicating()), where one copy stands for any number"
-    if any(obstacle_of(prop) for prop in properties):
+    if any(obstacle_of(prop, tables) for prop in properties):
         return f"write {duplicating}, or {by_depth}"
     return f"the default strategy and state_sets() allow for that; else write {duplicating}"
 

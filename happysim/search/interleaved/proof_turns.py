@@ -39,6 +39,9 @@ _STATES_MIN, _WORK_PER_STATE, _LAST_WORK_MAX = 10_000, 10, 2 * SECOND
 _BUDGETS_TO_STOP_GROWING = 6
 # A bound that lets each field grow by this much is wide enough, unless a wider one is cheap.
 _LEVEL_ENOUGH = 8
+# Its share on ordered links, where a false alarm may end it at any time. This comes on top of the
+# budget, so that the other searches lose no work.
+_SHARE_IF_ORDERED = 0.1
 
 
 class ProofTurns:
@@ -51,6 +54,7 @@ class ProofTurns:
 
     def __init__(self, search: Exhaustive, is_by_field: bool) -> None:
         self._search, self._is_by_field = search, is_by_field
+        self._is_ordered = search.tables.network.kind == "ordered"
         self._prover: Prover | None = None
         # The total work that is due to it, and that of the other searches at its last turn.
         self._due, self._other_work = 0.0, 0
@@ -107,7 +111,7 @@ class ProofTurns:
             if self._has_stopped:
                 prover.stop_widening()
                 return
-            yield from prover.advance(self._due + spare)
+            yield from prover.advance(self._due if self._is_ordered else self._due + spare)
             self._give_up_witnesses(prover, other_work + prover.work)
 
     def _is_worth_widening(self, prover: Prover) -> bool:
@@ -118,7 +122,18 @@ class ProofTurns:
             return True
         if max(prover.work_by_level) >= _LEVEL_ENOUGH:
             return False
-        return bool(prover.work_for_next_bound() <= _SHARE_FOR_BOUNDS * limit)
+        share = _SHARE_IF_ORDERED if self._is_ordered else _SHARE_FOR_BOUNDS
+        return bool(prover.work_for_next_bound() <= share * limit)
+
+    def prove_convergence(self, decided: Collection[Property]) -> None:
+        """Go on after a complete search of states, which is not a proof under endless gossip."""
+        left = [prop for prop in self._search.properties if prop not in decided]
+        wanted = {prop for prop in left if prop.divergence and not is_companion(prop)}
+        if self._is_wanted and wanted and not self._search.checker.quiescent_worlds:
+            prover = self._started(decided)
+            for _ in prover.advance(prover.work + _LAST_WORK_MAX):
+                if all(prop in prover.proved or prover.obstacle(prop) for prop in wanted):
+                    break
 
     def take_last_turn(self, decided: Collection[Property]) -> Iterator[None]:
         """Go on after `max_worlds` has stopped the other searches, which reach that much sooner."""
@@ -146,6 +161,10 @@ class ProofTurns:
         bounds = self._search.bounds
         limit = bounds.budget.limit if bounds.budget else SECONDS * SECOND
         for_bounds = min(_SHARE_FOR_BOUNDS, _FIRST_SHARE_FOR_BOUNDS + other_work / limit)
+        if self._is_ordered and not (bounds.has_size_bound and prover.has_resend):
+            return _SHARE_IF_ORDERED
+        if self._is_ordered and other_work < limit:
+            return _SHARE_MIN
         if prover.has_cut or self._is_by_field:
             return for_bounds
         waiting = spent.visited / spent.expanded - 1  # See `Shares`.
@@ -169,7 +188,7 @@ class ProofTurns:
         is a part of theirs.
         """
         prover = self._prover
-        if prover is None:
+        if prover is None or self._is_ordered:
             return 0
         if self._has_stopped:
             return int(self._due)
@@ -212,9 +231,14 @@ class ProofTurns:
     def joined(self, report: Report, is_decided: bool) -> Report:
         """Add its proofs and notes to `report`. `is_decided` says that no property is left."""
         prover = self._prover
-        if prover is None or report.complete:
+        if prover is None:
             return report
         verdicts = dict(report.verdicts)
+        if report.complete:
+            for prop in report.undecided:
+                if prop.divergence and prop in prover.proved:
+                    verdicts[prop] = prover.proved[prop]
+            return replace(report, verdicts=verdicts)
         prover.mark_decided([prop for prop, each in verdicts.items() if each.broken])
         for prop in report.verdicts:
             if not verdicts[prop].unknown:

@@ -23,6 +23,8 @@ If a cycle of several steps sends a message, its copies pile up and the search d
 second *mode* lets every message of a node repeat. That allows more runs than the network does. Its
 proofs stand, and a violation counts only if it replays. Neither mode is always faster.
 
+`weaker_network.py` extends it to ordered links, and `convergence.py` to `converges`.
+
 `within` must be a condition on each node alone. The search cuts the local states that fail it
 beside the other nodes' initial states. It then evaluates `within` on every combination that it has
 kept or cut, and declines if one disagrees. Without `within`, `growth.py` supplies growing bounds.

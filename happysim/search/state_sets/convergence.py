@@ -28,13 +28,14 @@ from itertools import combinations
 from typing import Any, NamedTuple
 
 from happysim.content.freeze import Frozen
-from happysim.content.json_form import Snapshot, frozen_form
-from happysim.errors import HappysimError
+from happysim.content.json_form import frozen_form
+from happysim.content.snapshots.snapshot import Snapshot
 from happysim.kernel.state_sets.contract import FAILED, NONE, PASSED, REFINED, Scope
 from happysim.search.runs import work as prices
 from happysim.search.state_sets.checks import Check
 from happysim.search.state_sets.local_graph import Transition
 from happysim.search.state_sets.region import Region
+from happysim.search.unreachable_states import raise_unless_of_user_code
 from happysim.spec.liveness.fairness import Duty
 from happysim.spec.liveness.updates import StepsWithoutUpdates
 from happysim.spec.property import Property
@@ -193,8 +194,8 @@ class SettledCheck(Check):
                 return NONE
             if self._gossip.is_unsettled([after] * self._graph.count, [slot]):
                 return NONE
-        except HappysimError:
-            return after  # `evaluate` reports this, if it needs the state.
+        except BaseException as error:
+            raise_unless_of_user_code(error)  # `evaluate` reports it, if it needs the state.
         return after
 
     def evaluate(self, classes: Sequence[int]) -> int:
@@ -203,7 +204,8 @@ class SettledCheck(Check):
         try:
             if self._passes(classes[:-1]):
                 return PASSED
-        except HappysimError as error:
+        except BaseException as error:
+            raise_unless_of_user_code(error)
             self.obstacle = f"in a state that may be unreachable, {error}"
             return FAILED
         if len(self._slots) == self._graph.count:

@@ -12,8 +12,8 @@ from happysim.kernel.state_sets.contract import NONE
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.runs import work as prices
 from happysim.search.state_sets.shared_state import SharedStates
-from happysim.search.unreachable_states import raise_unless_of_user_code
 from happysim.search.state_sets.weaker_network import steps_of
+from happysim.search.unreachable_states import raise_unless_of_user_code
 from happysim.step.process import NodeProcess
 from happysim.worlds.tables.rows import NOWHERE, PAID, Cell, Effect, Numbering
 from happysim.worlds.world import World

@@ -101,8 +101,9 @@ def state_sets() -> StateSets:
     far larger scenarios than `bfs`, and also those that resend a message forever. The default
     strategy includes it. Its counterexamples are replayed, and need not be shortest.
 
-    It checks properties of the nodes' fields, timers and history, and of steps, on an unordered or
-    duplicating network. `within` must be a condition on each node alone, such as
+    It checks properties of the nodes' fields, timers and history, and of steps. On `ordered()` and
+    `tcp()` it proves those that do not need the order of messages. On an unordered or duplicating
+    network it also proves `converges`. `within` must be a condition on each node alone, such as
     `all(node.term <= 2 for node in world.nodes())`. Anything else is `Unknown`, with the reason.
     Liveness properties and monitors are searched as by `bfs`.
 

@@ -20,6 +20,7 @@ from happysim import (
     quiescent,
 )
 from happysim.kernel.switch import VARIABLE
+from happysim.networks import causal
 from happysim.proofs import bounded_proof_of
 from happysim.search.state_sets.prover import Prover
 from happysim.spec.budget import Budget, Outlook
@@ -78,7 +79,7 @@ def test_a_property_that_it_declines_does_not_keep_the_others_from_their_proofs(
     [
         ({"most": 40}, Outlook.UNCLEAR),
         ({"most": None}, Outlook.ENDLESS),
-        ({"most": 1, "network": ordered()}, Outlook.ENDLESS),
+        ({"most": None, "network": ordered()}, Outlook.ENDLESS),
     ],
 )
 def test_only_a_scenario_that_it_cannot_prove_counts_as_endless(options, outlook) -> None:
@@ -90,7 +91,7 @@ def test_only_a_scenario_that_it_cannot_prove_counts_as_endless(options, outlook
 @pytest.mark.parametrize(
     ("prop", "why"),
     [
-        (stored(most=None, network=ordered()), "the network is ordered"),
+        (stored(most=None, network=causal()), "the network is causal"),
         (always(writer_and_disk)(lambda world: len(world.in_flight) >= 0), "it reads messages"),
         (monitor(writer_and_disk, most=None)(Content), "it is a property of whole runs"),
     ],

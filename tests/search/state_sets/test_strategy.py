@@ -18,13 +18,13 @@ from happysim import (
     explore,
     message,
     on,
-    ordered,
     quiescent,
     reachable,
     shrink,
     step_always,
 )
 from happysim.invariants import single_leader_per_term
+from happysim.networks import causal
 from happysim.notes import NoteKind
 from happysim.proofs import state_sets
 from happysim.search import outside_bound
@@ -85,7 +85,7 @@ def test_several_properties_share_a_search_and_each_has_its_own_verdict() -> Non
 @pytest.mark.parametrize(
     ("prop", "options", "why"),
     [
-        (stored(network=ordered()), {}, "the network is ordered"),
+        (stored(network=causal()), {}, "the network is causal"),
         (stored(), {"max_depth": 5}, "max_depth"),
         (stored(), {"coverage": True}, "coverage"),
         (stored(), {"within": lambda world: len(world.in_flight) < 3}, "reads messages"),
