@@ -62,6 +62,11 @@ class MessageLiveness:
         """Record that the search continues from the local `state`, with steps to those `after`."""
         self._successors.setdefault(state, set()).update(after)
 
+    def note_all(self, other: MessageLiveness) -> None:
+        """Record all steps that `other` has seen."""
+        for state, after in other._successors.items():
+            self.note(state, after)
+
     def is_live(self, state: int, message: int) -> bool:
         """Return whether `message` has an effect in `state`, or is known to have one after it."""
         mask = 1 << message

@@ -38,7 +38,12 @@ _Effect = tuple[list[tuple[int, Frozen]], tuple[str, ...], list[Any]]
 
 def can_cache(process: Process) -> bool:
     """Return whether the steps of `process` depend only on the fields that its handlers read."""
-    if type(process) is not NodeProcess or process.upgrades or not process.disk.is_plain:
+    return isinstance(process, NodeProcess) and process.disk.is_plain and can_track_steps(process)
+
+
+def can_track_steps(process: Process) -> bool:
+    """Return whether the handlers of `process` can run on a node that logs their reads."""
+    if type(process) is not NodeProcess or process.upgrades:
         return False
     if process.after_raise is not AfterRaise.END or process.call_seconds is not None:
         return False

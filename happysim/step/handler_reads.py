@@ -11,7 +11,7 @@ from happysim.model.actions import action_name
 from happysim.model.node import Node
 from happysim.step.local_step import Event, NodeState
 from happysim.step.process import NodeProcess
-from happysim.step.tracked_node import TrackedField, can_track, tracked_class
+from happysim.step.tracked_node import TrackedField, can_track, fields_of, tracked_class
 
 
 class HandlerReads(NodeProcess):
@@ -20,18 +20,33 @@ class HandlerReads(NodeProcess):
     def __init__(self, process: NodeProcess) -> None:
         vars(self).update(vars(process))
         self.state: tuple[Any, ...] = ()
-        self.reads: dict[int, Any] = {}
-        self.is_void = False
+        self._indexes = {name: index for index, name in enumerate(self.kind.happysim_fields)}
+        self.begin()
         self._tracked: Any = can_track(self.kind) and tracked_class(
             self.kind, self.name, lambda name, index: TrackedField(self, thaw, name, index)
         )
+
+    def begin(self) -> None:
+        """Empty the log."""
+        self.reads: dict[int, Any] = {}
+        self.is_void = False
+        self._nodes: list[Node] = []
+
+    @property
+    def touched(self) -> set[int]:
+        """The indexes of the fields that every call in the log has read or assigned."""
+        names = set(self._indexes) if self._nodes else set()
+        for node in self._nodes:
+            names.intersection_update(fields_of(node))
+        return {self._indexes[name] for name in names}
 
     def fields(self, state: NodeState, event: Event) -> tuple[str, ...]:
         """Return the fields that the handler and the guard of `event` read in `state`.
 
         If that cannot be found out, return all fields.
         """
-        names, self.reads = self.kind.happysim_fields, {}
+        names = self.kind.happysim_fields
+        self.begin()
         if self._tracked:
             with suppress(HappysimError):  # A counterexample may end in such an error.
                 if event.kind == "act":
@@ -44,6 +59,7 @@ class HandlerReads(NodeProcess):
     def _thaw(self, fields: tuple[Frozen, ...]) -> Node:
         self.state = fields
         node: Node = object.__new__(self._tracked)
+        self._nodes.append(node)
         return node
 
     @staticmethod

@@ -84,7 +84,7 @@ def limited(
             patch.setattr(modes_module, "_modes_of", some_modes)
         patch.setattr(prover.Prover, "is_full", property(lambda e: e.work > work_max or is_full(e)))
         if slice_work is not None:
-            patch.setattr(modes_module, "_SLICE", slice_work)
+            patch.setattr(modes_module, "SLICE", slice_work)
             patch.setattr(attempt, "_FIRST_TEST", 2)
         yield started
 

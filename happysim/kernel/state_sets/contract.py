@@ -151,6 +151,9 @@ class SetSearch(Protocol):
     def begin_pass(self) -> None:
         """Forget all boxes and all answers about dead messages, and start again."""
 
+    def set_starts(self, starts: Sequence[Start]) -> None:
+        """Replace the initial states. Call `begin_pass` next."""
+
     def advance(self, work: int) -> int:
         """Search until `work` is done, the model's included, or a check fails, or no box is left.
 

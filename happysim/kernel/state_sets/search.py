@@ -59,6 +59,10 @@ class StateSetSearch:
         self._cover = Cover(self._boxes.processes)
         self._next_start = self._next_box = self._expanded = self._successors = 0
 
+    def set_starts(self, starts: Sequence[Start]) -> None:
+        """See `SetSearch`."""
+        self._starts = starts
+
     def advance(self, work: int) -> int:
         """See `SetSearch`."""
         self._account.limit = work

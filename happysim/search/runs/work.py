@@ -89,6 +89,10 @@ BUDGET_TIMED_PROGRAM_STEP, BUDGET_PROGRAM_START = 350, 2000
 SET_STEPS, SET_MESSAGE, SET_CLASS, SET_COMBINATION, SET_EDGE = 6, 1, 8, 10, 1
 # The part of the price of a handler call that counts there, because many calls change nothing.
 SET_CALL_SHARE = 0.6
+# The part of that price for a call that only finds out which fields the handler reads.
+SET_TRACKED_SHARE = 0.8
+# A delivery that is memoized by those fields.
+SET_REPEATED = 6
 # What its kernel does, in hundredths; see `Prices` in `kernel/state_sets/contract.py`.
 SET_KERNEL = {"arc": 1, "closure": 200, "successor": 60, "box": 400, "combination": 12}
 

@@ -17,6 +17,7 @@ from happysim.kernel.state_sets.contract import (
     Label,
     Prices,
     SetSearch,
+    Start,
 )
 from happysim.kernel.switch import kernel
 from happysim.model.choice import Choice
@@ -37,7 +38,10 @@ from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.search_size import Unit
 from happysim.spec.verdict import Verdict, found_after
+from happysim.spec.witness import is_companion
 
+# The work between two looks at the limits, and at which attempt is next.
+SLICE = prices.SECOND // 100
 # With more pending copies of one message, the exact mode is taken to be endless.
 _COPIES_MAX = 32
 # The messages that a pass has dropped are tested after so many boxes, and whenever it has grown by
@@ -71,6 +75,7 @@ class Attempt:
         open: The properties that no combination has violated or reached so far.
         undecidable: Why it has given up on a property.
         is_finished: Whether it has visited all boxes, so that nothing violates those in `open`.
+        own_work: The work of its calls of `advance`.
     """
 
     def __init__(
@@ -85,12 +90,12 @@ class Attempt:
         self._search, self._names, self._findings = search, starts, findings
         self.mode, self.region = mode, region
         self.constraint = ConstraintCheck(region)
-        self._checks: list[Check] = [self.constraint, RaiseCheck(region)]
+        self.checks: list[Check] = [self.constraint, RaiseCheck(region)]
         for prop, parts in functions.items():
             if prop.divergence:
-                self._checks += settled_checks(region, prop)
+                self.checks += settled_checks(region, prop)
             else:
-                self._checks += [PropertyCheck(region, prop, part) for part in parts]
+                self.checks += [PropertyCheck(region, prop, part) for part in parts]
         self._no_raise = next(each for each in search.properties if each.sort is Sort.NO_RAISE)
         self.open = dict.fromkeys([*functions, self._no_raise])
         self.undecidable: dict[Property, str] = {}
@@ -98,12 +103,16 @@ class Attempt:
         # The expanded boxes at the next test of the dropped messages, and a test that has begun.
         self._next_test = _FIRST_TEST
         self._questions: Iterator[None] | None = None
-        self._model = Model(mode, region, self._checks)
-        self._starts = [mode.start_of(search.starts[name]) for name in starts]
-        scopes = [each.scope for each in self._checks]
+        self.model = Model(mode, region, self.checks)
+        self.own_work = 0
+        self._replays = True
+        self.starts = self._current_starts()
+        scopes = [check.scope for check in self.checks]
+        if mode.omits_steps:  # A step property must pass the steps that change nothing.
+            scopes = [scope._replace(states=scope.states or scope.steps) for scope in scopes]
         loops: Any = reference if kernel().name == "reference" else kernel()
         self._kernel: SetSearch = loops.StateSetSearch(
-            self._model, self._starts, scopes, Prices(**prices.SET_KERNEL)
+            self.model, self.starts, scopes, Prices(**prices.SET_KERNEL)
         )
         self._begin_pass()
 
@@ -115,21 +124,41 @@ class Attempt:
     @property
     def work(self) -> int:
         """The work of its kernel, and all that is counted for the local steps of any attempt."""
-        return self.counts.ticks // TICKS + self._model.work()
+        return self.counts.ticks // TICKS + self.model.work()
+
+    @property
+    def invariants(self) -> list[Property]:
+        """Those of `open` for which no run is expected."""
+        return [prop for prop in self.open if not _expects_run(prop)]
+
+    def end_at_any_alarm(self) -> None:
+        """Raise `Declined` in place of a replay, and check nothing outside the bound."""
+        self._replays = False
+        for check in self.checks:
+            if isinstance(check, PropertyCheck):
+                check.checks_outside = False
 
     def advance(self, work: int) -> None:
         """Search for about `work`, or until something is found. Raises `Declined`."""
-        work_max = self.work + work
+        work_before = self.work
+        try:
+            self._advance_to(work_before + work)
+        finally:
+            self.own_work += max(1, self.work - work_before)
+
+    def _advance_to(self, work_max: int) -> None:
         if self._questions is None:
             self._advance_kernel(work_max)
         if self._questions is None:
             return
         model_work_max = work_max - self.counts.ticks // TICKS
         for _ in self._questions:
-            if self._model.work() >= model_work_max:
+            if self.model.work() >= model_work_max:
                 return
         self._questions = None
-        if self.mode.learn():
+        is_confirmed = self.mode.learn()
+        self.mode.check_fields(self.checks)
+        if is_confirmed and self.starts == self._current_starts():
             self.is_finished = self._has_pass_ended
         else:
             self._begin_pass()
@@ -149,11 +178,16 @@ class Attempt:
         """Stop checking `properties`."""
         for prop in properties:
             self.open.pop(prop, None)
-        for index, check in enumerate(self._checks):
+        for index, check in enumerate(self.checks):
             if check is not self.constraint and self._property_of(check) in properties:
                 self._kernel.close_check(index)
 
+    def _current_starts(self) -> list[Start]:
+        return [self.mode.start_of(self._search.starts[name]) for name in self._names]
+
     def _begin_pass(self) -> None:
+        self.starts = self._current_starts()
+        self._kernel.set_starts(self.starts)
         for each in self.mode.liveness:
             each.begin()
         self._kernel.begin_pass()
@@ -164,14 +198,17 @@ class Attempt:
     # -- failures --------------------------------------------------------------------------------
 
     def _examine(self, failure: Failure) -> None:
-        check = self._checks[failure.check]
+        if not self._replays:
+            raise Declined("a check has failed")
+        self.mode.check_fields(self.checks)
+        check = self.checks[failure.check]
         if check is self.constraint:
             raise Declined(check.obstacle)
         prop = self._property_of(check)
         if isinstance(check, PropertyCheck) and check.is_outside:
             check.checks_outside = False
             if prop not in self._findings.cut_off:
-                self._note_cut_off(prop, *self._run_to(failure))
+                self._note_cut_off(prop, *self._run_to(failure, prop))
             check.obstacle = ""
             return
         if check.obstacle:
@@ -182,12 +219,14 @@ class Attempt:
             self.undecidable[prop] = no_replay(prop, self._search.tables)
         self.close([prop])
 
-    def _run_to(self, failure: Failure) -> tuple[str, list[Choice]]:
+    def _run_to(self, failure: Failure, prop: Property) -> tuple[str, list[Choice]]:
         """Return the name of an initial state, and the steps of a run from it to `failure`."""
         index, path = self._kernel.path()
-        tables, start = self._search.tables, self._starts[index]
+        tables, start = self._search.tables, self.starts[index]
         moves = [(slot, Label(*label)) for slot, label in path]
-        arcs = RunBuilder(self._model, start, repeats_all(tables)).run_to(moves, failure)
+        arcs = RunBuilder(self.model, start, repeats_all(tables)).run_to(moves, failure)
+        if not _expects_run(prop):
+            self.mode.check_run(self._search.starts[self._names[index]], arcs)
         may_duplicate = bool(tables.faults.duplicates) and tables.network.kind != "duplicating"
         schedule = schedule_of(arcs, start, may_duplicate)
         if self.region.graph.network.is_weaker:
@@ -197,7 +236,7 @@ class Attempt:
     def _confirm(self, prop: Property, failure: Failure) -> bool:
         """Replay a run to `failure`. Return whether it decides `prop`, and keep that verdict."""
         search = self._search
-        start, schedule = self._run_to(failure)
+        start, schedule = self._run_to(failure, prop)
         try:
             run = follow(search.starts[start], schedule, prop, within=search.bounds.within)
         except ScheduleError:
@@ -227,3 +266,7 @@ class Attempt:
             reason = str(error)
         if reason is not None:
             self._findings.cut_off[prop] = outside_bound.warning(prop, reason, start, schedule)
+
+
+def _expects_run(prop: Property) -> bool:
+    return prop.sort is Sort.REACHABLE or prop.must_break or is_companion(prop)

@@ -25,6 +25,8 @@ from happysim.spec.memoization.memoized_property import (
 from happysim.spec.property import Property, Sort
 from happysim.worlds.tables.rows import Numbering
 
+# The mask in which the bit of every field is set.
+ALL_FIELDS = -1
 # A local state before a step, or `NONE` if there is no step, and the local state after it.
 _Pair = tuple[int, int]
 
@@ -69,6 +71,16 @@ class Check:
     def evaluate(self, classes: Sequence[int]) -> int:
         """See `SetModel.evaluate`."""
         raise NotImplementedError
+
+    def fields_read(self, slot: int) -> int:
+        """Return a mask of the fields of process `slot` that it has read."""
+        mask = 0
+        for _, part, *indexes in self._reads[slot]:
+            if part == "state":
+                return ALL_FIELDS
+            if part == "field":
+                mask |= 1 << indexes[1]
+        return mask
 
     def _is_of_interest(self, slot: int, before: int, after: int) -> bool:
         """Return whether a state or step must be checked. By default, all but raising ones are."""

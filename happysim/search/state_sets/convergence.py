@@ -32,7 +32,7 @@ from happysim.content.json_form import frozen_form
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.kernel.state_sets.contract import FAILED, NONE, PASSED, REFINED, Scope
 from happysim.search.runs import work as prices
-from happysim.search.state_sets.checks import Check
+from happysim.search.state_sets.checks import ALL_FIELDS, Check
 from happysim.search.state_sets.local_graph import Transition
 from happysim.search.state_sets.region import Region
 from happysim.search.unreachable_states import raise_unless_of_user_code
@@ -197,6 +197,9 @@ class SettledCheck(Check):
         except BaseException as error:
             raise_unless_of_user_code(error)  # `evaluate` reports it, if it needs the state.
         return after
+
+    def fields_read(self, slot: int) -> int:
+        return ALL_FIELDS
 
     def evaluate(self, classes: Sequence[int]) -> int:
         """See `SetModel.evaluate`."""

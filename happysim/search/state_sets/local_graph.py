@@ -6,17 +6,22 @@ The tables' own numbers also depend on the other searches that have used them.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from happysim.kernel.state_sets.contract import NONE
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.runs import work as prices
+from happysim.search.state_sets.field_access import FieldAccess
+from happysim.search.state_sets.repeated_steps import RepeatedSteps
 from happysim.search.state_sets.shared_state import SharedStates
 from happysim.search.state_sets.weaker_network import steps_of
 from happysim.search.unreachable_states import raise_unless_of_user_code
 from happysim.step.process import NodeProcess
 from happysim.worlds.tables.rows import NOWHERE, PAID, Cell, Effect, Numbering
 from happysim.worlds.world import World
+
+# The deliveries to a process are memoized by fields once it has this many local states.
+_STATES_FOR_MEMO = 64
 
 
 class Transition(NamedTuple):
@@ -63,6 +68,10 @@ class LocalGraph:
         self._cells: list[dict[int, int]] = [{} for _ in tables.processes]
         self._messages = Numbering(None)
         self._transitions: dict[tuple[int, int, int], list[Transition]] = {}
+        self._accesses: dict[int, FieldAccess | None] = {}
+        self._repeated: dict[int, RepeatedSteps] = {}
+        # The sends, the change and the crashes of effects, by the parts that decide those.
+        self._labels: dict[tuple[Any, ...], tuple[tuple[int, ...], int, int]] = {}
         self._first_states = self.states_of(starts[0])
         self._first_shared = self.shared.of_start(starts[0])
 
@@ -85,6 +94,37 @@ class LocalGraph:
         """Return the messages in flight in `world`, once for each copy and in ascending order."""
         in_flight = self.network.messages(self.tables.in_flight(world.cells))
         return sorted(map(self._messages.number, in_flight))
+
+    def state_of(self, slot: int, number: int) -> int:
+        """Return the local state of process `slot` that has `number` in the tables."""
+        return self._states[slot].number(number)
+
+    def state_after(self, slot: int, effect: Effect) -> int:
+        """Return the local state of process `slot` after `effect`, or `NONE` if that raises."""
+        return NONE if effect.raised is not None else self._states[slot].number(effect.state)
+
+    def number_in_tables(self, slot: int, state: int) -> int:
+        """Return the tables' number of the local `state` of process `slot`."""
+        number: int = self._states[slot].values[state]
+        return number
+
+    def envelope(self, message: int) -> int:
+        """Return the tables' number of `message`."""
+        number: int = self._messages.values[message]
+        return number
+
+    def sent_by(self, effect: Effect) -> tuple[int, ...]:
+        """Return the messages that `effect` sends, in ascending order."""
+        return tuple(sorted(map(self._messages.number, self.tables.sent_by(effect))))
+
+    def field_access(self, slot: int) -> FieldAccess | None:
+        """Return what tracks the fields of process `slot`, if anything can."""
+        if slot not in self._accesses:
+            access = FieldAccess.of(self.tables, slot, self._call_price)
+            self._accesses[slot] = access
+            if access is not None:
+                self._repeated[slot] = RepeatedSteps(self.tables, slot, access)
+        return self._accesses[slot]
 
     def source(self, message: int) -> int:
         """Return the index of the sender of `message`."""
@@ -142,20 +182,30 @@ class LocalGraph:
         if not tables.receives(slot, number):
             return []
         envelope = self._messages.values[message]
-        effects = self.network.delivery_effects(slot, number, envelope)
+        access = self.field_access(slot) if len(self._states[slot]) > _STATES_FOR_MEMO else None
+        if access is None:
+            effects = self.network.delivery_effects(slot, number, envelope)
+        else:
+            repeated = self._repeated[slot]
+            work_before = access.work
+            effects = repeated.effects(number, envelope)
+            self.work += prices.SET_REPEATED + access.work - work_before
+            if not repeated.has_called:
+                return effects
         price = self._call_price + tables.surcharges.of_call(slot, number, envelope)
         self.work += price * max(1, len(effects))
         return effects
 
     def _transition(self, slot: int, effect: Effect) -> Transition:
-        self.faults.update(PAID.get(effect.cost, ()))
-        return Transition(
-            after=NONE if effect.raised is not None else self._states[slot].number(effect.state),
-            sends=tuple(sorted(map(self._messages.number, self.tables.sent_by(effect)))),
-            change=self.shared.change_of(effect),
-            crashes=self.shared.crashes_of(effect),
-            effect=effect,
-        )
+        after = self.state_after(slot, effect)
+        key = effect.own, effect.sends, effect.record, effect.cost
+        label = self._labels.get(key)
+        if label is None:
+            self.faults.update(PAID.get(effect.cost, ()))
+            shared = self.shared
+            label = self.sent_by(effect), shared.change_of(effect), shared.crashes_of(effect)
+            self._labels[key] = label
+        return Transition(after, *label, effect)
 
     def world(self, parts: Sequence[int]) -> World:
         """Return a world without messages. `parts` are its local states and its shared state."""

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import copy
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from functools import partial
 
 from happysim.kernel.state_sets.contract import NONE, Start, Step
+from happysim.kernel.state_sets.process import Arc
 from happysim.search.message_liveness import MessageLiveness
 from happysim.search.runs import work as prices
 from happysim.search.state_sets.checks import Check
@@ -17,6 +18,9 @@ from happysim.step.script_process import ScriptProcess
 from happysim.worlds.client_history.events import HistoryError
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
+
+# The arguments of `Model.steps`.
+Question = tuple[int, int, int, bool]
 
 
 def repeats_all(tables: Tables) -> bool:
@@ -28,8 +32,11 @@ class Mode:
     """Which messages of `graph` may repeat, and which are known to be live under that rule.
 
     If it `is_loose`, all messages of nodes may. Those of client scripts do not, because a repeated
-    request is a violation in most protocols.
+    request is a violation in most protocols. `FreeMode` extends it.
     """
+
+    # Whether it leaves out steps that change nothing.
+    omits_steps = False
 
     def __init__(self, graph: LocalGraph, is_loose: bool) -> None:
         self.graph, self.is_loose = graph, is_loose
@@ -49,7 +56,30 @@ class Mode:
 
     def _has_effect(self, slot: int, state: int, message: int) -> bool:
         self.graph.work += prices.SET_MESSAGE
-        return bool(self.graph.transitions(slot, state, message))
+        return bool(self.transitions(slot, state, message))
+
+    def transitions(self, slot: int, state: int, message: int) -> list[Transition]:
+        """Return those of the graph's transitions that it takes."""
+        return self.graph.transitions(slot, state, message)
+
+    def is_live(self, slot: int, state: int, message: int) -> bool:
+        """See `SetModel`."""
+        return self.liveness[slot].is_live(state, message)
+
+    def sent(self, messages: tuple[int, ...]) -> tuple[int, ...]:
+        """Note that a step sends `messages`. Return those that a kernel must put in flight."""
+        return messages
+
+    def check_fields(self, checks: Sequence[Check]) -> None:
+        """Raise `Declined` if it has reset a field that a step or one of `checks` reads."""
+
+    def check_run(self, first: World, arcs: Sequence[Arc]) -> None:
+        """Raise `Declined` if the run `arcs` from `first` needs a message that it has assumed."""
+
+    def learn_from(self, other: Mode) -> None:
+        """Take over the local steps that `other` has seen, which saves passes."""
+        for own, known in zip(self.liveness, other.liveness, strict=True):
+            own.note_all(known)
 
     def start_of(self, world: World) -> Start:
         """Return the initial state `world` for a kernel."""
@@ -84,8 +114,15 @@ class Model:
     def __init__(self, mode: Mode, region: Region, checks: Sequence[Check]) -> None:
         self._mode, self._region, self._checks = mode, region, checks
         self._graph = graph = mode.graph
-        self._steps: dict[tuple[int, int, int, bool], list[Step]] = {}
+        self._steps: dict[Question, list[Step]] = {}
+        # The messages that its steps send, in order of discovery.
+        self.messages: dict[int, None] = {}
         self.target = graph.target
+
+    @property
+    def questions(self) -> Collection[Question]:
+        """The distinct calls of `steps` so far."""
+        return self._steps.keys()
 
     def work(self) -> int:
         """See `SetModel`."""
@@ -107,7 +144,11 @@ class Model:
             is_loop = after == state and not (change or crashes or is_pending)
             repeats = self._mode.repeats[slot] or is_loop
             is_exit = after == NONE or self._region.exit_of(slot, after) is not None
-            step = Step(after, sends, repeats, change, crashes, is_pending, is_exit, effect)
+            unfree = sends
+            if sends and not is_exit:
+                self.messages.update(dict.fromkeys(sends))
+                unfree = self._mode.sent(sends)
+            step = Step(after, unfree, repeats, change, crashes, is_pending, is_exit, effect)
             steps.append(step)
             if is_pending and graph.tables.faults.duplicates and effect and not is_exit:
                 with_copy = graph.shared.change_of(effect, "duplicates")
@@ -116,7 +157,7 @@ class Model:
 
     def _transitions(self, slot: int, state: int, message: int) -> list[Transition]:
         """Return the graph's transitions, and the crashes inside handlers that `Growth` cuts."""
-        transitions = self._graph.transitions(slot, state, message)
+        transitions = self._mode.transitions(slot, state, message)
         if self._region.growth is None or not self._graph.tables.faults.crashes:
             return transitions
         cut_fields = set()
@@ -131,7 +172,7 @@ class Model:
 
     def is_live(self, slot: int, state: int, message: int) -> bool:
         """See `SetModel`."""
-        return self._mode.liveness[slot].is_live(state, message)
+        return self._mode.is_live(slot, state, message)
 
     def drop(self, slot: int, state: int, message: int) -> None:
         """See `SetModel`."""

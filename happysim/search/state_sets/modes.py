@@ -2,25 +2,31 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 from happysim.kernel.state_sets.contract import Counts
 from happysim.sandbox.watchdog import AbandonedCall, abandoning_calls
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.runs import work as prices
-from happysim.search.state_sets.attempt import Attempt, Findings
+from happysim.search.state_sets.attempt import SLICE, Attempt, Findings
+from happysim.search.state_sets.free_messages import FreeMode, Refuted
 from happysim.search.state_sets.local_graph import LocalGraph
 from happysim.search.state_sets.model import Mode, repeats_all
 from happysim.search.state_sets.region import Declined, Region
+from happysim.search.state_sets.trials import Trials
 from happysim.search.unreachable_states import CALL_SECONDS_MAX
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property
 
-# The work between two looks at the limits, and at which mode is next.
-_SLICE = prices.SECOND // 100
 # The loose mode gets this many times the work of the exact one, because it usually ends first.
 _LOOSE_SHARE = 3
+# A mode with free messages gets the share of its plain mode, times the square of the factor by
+# which it has saved boxes, because that factor grows with the bound. This is the most.
+_FREE_SHARE_MAX = 16
+# Trials begin once the attempts within one bound have had this much work.
+_WORK_BEFORE_TRIALS = prices.SECOND // 5
 
 
 class Modes:
@@ -30,7 +36,8 @@ class Modes:
     each property. Violations and witnesses go to `findings`.
 
     Attributes:
-        given_up: For each mode, why it cannot decide a property. The exact mode is the last.
+        given_up: For each plain mode, why it cannot decide a property. The exact one is the last.
+        free: The mode with free messages, once `trials` has found one that pays.
         work: The work of all attempts.
         last_counts: The counts of the attempt that had the last turn.
     """
@@ -50,6 +57,40 @@ class Modes:
         self.given_up: dict[Mode, dict[Property, str]] = {mode: {} for mode in _modes_of(graph)}
         self.work = 0
         self.last_counts = Counts()
+        self.trials = Trials(self.attempt)
+        self.free: FreeMode | None = None
+        self._given_up_if_free: dict[Property, str] = {}
+
+    @property
+    def current(self) -> list[Mode]:
+        """The modes that take turns."""
+        return [*self.given_up] if self.free is None else [*self.given_up, self.free]
+
+    def given_up_by(self, mode: Mode) -> dict[Property, str]:
+        """Return why `mode` cannot decide each property that it has given up."""
+        return self.given_up.get(mode, self._given_up_if_free)
+
+    def use(self, free: FreeMode) -> None:
+        """Let `free` replace the mode with free messages."""
+        self.free = free if free.kinds or free.resets else None
+        self._given_up_if_free = {}
+        for mode, given_up in self.given_up.items():
+            if mode.is_loose == free.is_loose:
+                self._given_up_if_free |= given_up
+
+    def take_turn_of_trials(self) -> int:
+        """Give a slice of work to the trials. Return how much they have used."""
+        trials = self.trials
+        work_before = trials.work
+        # What stops a trial is no obstacle. A plain mode reports it, if it gets there.
+        with suppress(Declined), declining_hangs():
+            trials.take_turn()
+        if trials.chosen is not None:
+            self.use(trials.chosen)
+            trials.chosen = None
+        work = max(1, trials.work - work_before)
+        self.work += work
+        return work
 
     def obstacle(self, prop: Property) -> str:
         """Return why no mode can decide `prop`, or "" if one still may."""
@@ -89,18 +130,20 @@ class RegionSearch:
         self.wanted = list(wanted)
         self._watched = watched
         self._attempts: dict[Mode, Attempt] = {}
-        self._work = dict.fromkeys(modes.given_up, 0)
+        self._work: Counter[Mode] = Counter()
+        self._trial_work = 0
+        self._needs_trials = region.growth is None
         self._finished: set[Mode] = set()
 
     @property
     def work(self) -> int:
-        """The work of its attempts."""
-        return sum(self._work.values())
+        """The work of its attempts, and of the trials in its turns."""
+        return self._work.total() + self._trial_work
 
     @property
     def is_active(self) -> bool:
         """Whether a mode that has not finished may decide a wanted property."""
-        return any(map(self._wanted_by, self._work))
+        return any(map(self._wanted_by, self._modes.current))
 
     @property
     def stored(self) -> int:
@@ -135,12 +178,22 @@ class RegionSearch:
 
         Call it only while it `is_active`.
         """
-        mode = min(filter(self._wanted_by, self._work), key=self._weighted_work)
+        modes = self._modes
+        for replaced in self._attempts.keys() - modes.current:
+            del self._attempts[replaced]
+        if self._is_turn_of_trials():
+            self._trial_work += modes.take_turn_of_trials()
+            return None
+        mode = min(filter(self._wanted_by, modes.current), key=self._weighted_work)
         try:
             with declining_hangs():
                 self._take_slice(mode)
+        except Refuted as refuted:
+            modes.use(refuted.weaker)
+            self._work[refuted.weaker] = self._work.pop(mode)
+            return None
         except Declined as declined:
-            self._modes.given_up[mode] |= dict.fromkeys(self._wanted_by(mode), str(declined))
+            modes.given_up_by(mode).update(dict.fromkeys(self._wanted_by(mode), str(declined)))
             self._attempts.pop(mode, None)
             return None
         if not self._attempts[mode].is_finished:
@@ -148,15 +201,30 @@ class RegionSearch:
         self._finished.add(mode)
         attempt = self._attempts.pop(mode)
         mode.liveness = attempt.mode.liveness  # The next bound starts from what this has learned.
+        if attempt.constraint.cuts:
+            modes.trials.offer(attempt)
         return attempt
+
+    def _is_turn_of_trials(self) -> bool:
+        trials = self._modes.trials
+        work = self._work.total()
+        if work < _WORK_BEFORE_TRIALS:
+            return False
+        if self._needs_trials and self._attempts:
+            self._needs_trials = False
+            trials.begin_inside(next(iter(self._attempts.values())))
+        return trials.is_active and self._trial_work < trials.share * work
 
     def _wanted_by(self, mode: Mode) -> list[Property]:
         if mode in self._finished:
             return []
-        return [prop for prop in self.wanted if prop not in self._modes.given_up[mode]]
+        return [prop for prop in self.wanted if prop not in self._modes.given_up_by(mode)]
 
-    def _weighted_work(self, mode: Mode) -> int:
-        return self._work[mode] * (1 if mode.is_loose else _LOOSE_SHARE)
+    def _weighted_work(self, mode: Mode) -> float:
+        share: float = _LOOSE_SHARE if mode.is_loose else 1
+        if isinstance(mode, FreeMode):
+            share *= min(_FREE_SHARE_MAX, mode.gain**2)
+        return self._work[mode] / share
 
     def _take_slice(self, mode: Mode) -> None:
         modes = self._modes
@@ -164,15 +232,15 @@ class RegionSearch:
             known = [prop for prop in self._watched if prop in modes.findings.decided]
             self._attempts[mode] = modes.attempt(mode, self.region, self._wanted_by(mode) + known)
         attempt = self._attempts[mode]
-        work_before = attempt.work
+        work_before = attempt.own_work
         try:
-            attempt.advance(_SLICE)
+            attempt.advance(SLICE)
         finally:
-            work = max(1, attempt.work - work_before)
+            work = attempt.own_work - work_before
             self._work[mode] += work
             modes.work += work
             modes.last_counts = attempt.counts
-        modes.given_up[mode] |= attempt.undecidable
+        modes.given_up_by(mode).update(attempt.undecidable)
 
 
 def _modes_of(graph: LocalGraph) -> list[Mode]:

@@ -39,6 +39,8 @@ class PastUpdater:
         self._shared: dict[tuple[_Reads, ...], tuple[_Reads, ...]] = {}
         # Maps all that an update has read to its result.
         self._results: dict[tuple[Any, ...], Frozen] = {}
+        # By slot: the indexes of all fields that an update has read.
+        self.fields_read: list[set[int]] = [set() for _ in processes]
         # The nodes and pasts for `notes`.
         self._uncounted: set[tuple[str, str]] = set()
 
@@ -114,6 +116,7 @@ class PastUpdater:
             value = (tuple, *(past.after(*each) for each in own))
         else:
             value = past.after(value, view)
+        self._note_reads(slot, view)
         return value, tuple(sorted(view._happysim_at[2]))
 
     def _announce(
@@ -136,7 +139,12 @@ class PastUpdater:
             seen = past.after_announcing(value, [restarted], last)
             if past.after_announcing(value, [last], last) != seen:
                 self._uncounted.add((last.name, past.name))
+        self._note_reads(slot, *views, last)
         return value
+
+    def _note_reads(self, slot: int, *views: _LocalView) -> None:
+        for view in views:
+            self.fields_read[slot].update(index for index in view._happysim_at[2] if index >= 0)
 
     def _kind(self, slot: int, state: NodeState) -> Any:
         process = self._processes[slot]

@@ -106,6 +106,10 @@ impl StateSetSearch {
         Ok(())
     }
 
+    fn set_starts(&mut self, starts: Vec<Start>) {
+        self.starts = starts;
+    }
+
     fn advance(&mut self, work: u64) -> PyResult<u8> {
         self.model.begin_turn(work)?;
         match self.search() {
