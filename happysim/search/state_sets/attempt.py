@@ -47,6 +47,9 @@ _COPIES_MAX = 32
 # The messages that a pass has dropped are tested after so many boxes, and whenever it has grown by
 # this factor. A wrong assumption that is found early saves the rest of the pass.
 _FIRST_TEST, _TEST_GROWTH = 256, 3
+# With fewer waiting boxes than this for each expanded one, a pass is near its end. It skips a test,
+# because its last boxes may refute more, and one new pass can then make up for all.
+_WAITING_NEAR_END = 1 / 3
 _ORIGIN = info("found by the search over sets of local states")
 
 
@@ -168,11 +171,16 @@ class Attempt:
         self._has_pass_ended = status == FINISHED
         if status == FOUND:
             self._examine(Failure(*self._kernel.failure()))
-        elif self._has_pass_ended or self.counts.expanded >= self._next_test:
+        elif self._has_pass_ended or self._is_test_due():
             self._next_test = max(self._next_test, _TEST_GROWTH * self.counts.expanded)
             self._questions = self.mode.ask_open_questions()
         elif self.counts.most_copies > _COPIES_MAX:
             raise Declined("copies of a message pile up")
+
+    def _is_test_due(self) -> bool:
+        counts = self.counts
+        is_near_end = counts.waiting < _WAITING_NEAR_END * counts.expanded
+        return counts.expanded >= self._next_test * (_TEST_GROWTH if is_near_end else 1)
 
     def close(self, properties: Collection[Property]) -> None:
         """Stop checking `properties`."""

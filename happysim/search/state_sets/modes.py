@@ -132,6 +132,7 @@ class RegionSearch:
         self._attempts: dict[Mode, Attempt] = {}
         self._work: Counter[Mode] = Counter()
         self._trial_work = 0
+        self._due_to_trials = 0.0
         self._needs_trials = region.growth is None
         self._finished: set[Mode] = set()
 
@@ -207,13 +208,12 @@ class RegionSearch:
 
     def _is_turn_of_trials(self) -> bool:
         trials = self._modes.trials
-        work = self._work.total()
-        if work < _WORK_BEFORE_TRIALS:
+        if self._work.total() < _WORK_BEFORE_TRIALS:
             return False
         if self._needs_trials and self._attempts:
             self._needs_trials = False
             trials.begin_inside(next(iter(self._attempts.values())))
-        return trials.is_active and self._trial_work < trials.share * work
+        return trials.is_active and self._trial_work < self._due_to_trials
 
     def _wanted_by(self, mode: Mode) -> list[Property]:
         if mode in self._finished:
@@ -239,6 +239,8 @@ class RegionSearch:
             work = attempt.own_work - work_before
             self._work[mode] += work
             modes.work += work
+            if self._needs_trials or modes.trials.is_active:
+                self._due_to_trials += modes.trials.share * work
             modes.last_counts = attempt.counts
         modes.given_up_by(mode).update(attempt.undecidable)
 

@@ -9,6 +9,7 @@ A test can force any kinds with `Modes.use(FreeMode(...))`, and take its resets 
 
 from __future__ import annotations
 
+import math
 from collections import Counter
 from collections.abc import Callable, Collection, Generator, Hashable, Iterator
 
@@ -16,17 +17,24 @@ from happysim.kernel.state_sets.contract import NONE
 from happysim.search.runs.work import SECOND
 from happysim.search.state_sets.attempt import SLICE, Attempt
 from happysim.search.state_sets.dead_fields import resets_for
-from happysim.search.state_sets.free_messages import FreeMode, kind_of
+from happysim.search.state_sets.free_messages import FreeMode, Refuted, kind_of
 from happysim.search.state_sets.growth import Growth
+from happysim.search.state_sets.local_graph import LocalGraph
 from happysim.search.state_sets.model import Mode
 from happysim.search.state_sets.region import Declined, Region
 from happysim.search.state_sets.sizes import Sizes
 from happysim.spec.property import Property
+from happysim.step.script_process import ScriptProcess
 
 # A proof with fewer boxes says too little about a wider bound.
-_BOXES_MIN = 300
-# The other kinds are tried again on a proof that has this many times the boxes of the last trial.
-_BOXES_FOR_RETRIAL = 10
+_BOXES_MIN = 100
+# With fewer than this, it may not test the property, and a kind that the protocol relies on could
+# pass. Then only refusals are tried, and the messages from and to clients.
+_BOXES_FOR_ANY_KIND = 1000
+# A kind is a refusal if this part of its sends answer a request that changes nothing.
+_STALE_PART = 0.9
+# A kind that has not paid is tried again on a proof with this many times the boxes.
+_BOXES_FOR_RETRIAL = 20
 # A kind must leave at most this part of the boxes.
 _BOXES_LEFT_MAX = 0.9
 # It may multiply the local steps by at most this factor, and add this many more.
@@ -34,13 +42,11 @@ _STEPS_GROWTH_MAX = 1.5
 _FEW_STEPS = 500
 # A trial may have the work of the known proof, which had to call the handlers, and at least this.
 _WORK_MIN = SECOND // 20
-# The work of trials for each unit of the other attempts', until a kind has paid and afterwards.
-_SHARE = 1.0
-_SHARE_AFTER_GAIN = 4.0
-# The same while their bound may be as costly as the whole: it has cut nothing, or its proof has
-# had this much work.
-_SHARE_IN_DOUBT = 1 / 8
-_SMALL_PROOF_WORK = 2 * SECOND
+# Trials get as much work as the other attempts, until they have had this much.
+_CHEAP_WORK = 3 * SECOND // 2
+# Then they get this part, because their bound may be nearly as costly as the whole. So they do
+# while it has cut nothing.
+_SMALL_SHARE = 1 / 6
 
 _NewAttempt = Callable[[Mode, Region, Collection[Property]], Attempt]
 
@@ -49,25 +55,28 @@ class Trials:
     """Tries kinds of message, in attempts that `new_attempt` makes.
 
     Attributes:
-        chosen: The best mode that finished trials have found, until its reader resets this.
-        share: The work that is due to it now, for each unit of the other attempts'.
+        chosen: The best mode that the trials have found, until its reader resets this.
         work: The work so far.
     """
 
     def __init__(self, new_attempt: _NewAttempt) -> None:
         self.chosen: FreeMode | None = None
-        self.share = _SHARE
         self.work = 0
+        self._has_cut = True
         self._new_attempt = new_attempt
         self._steps: Iterator[None] | None = None
-        self._boxes_needed = _BOXES_MIN
-        # The kinds that have raised an alarm, as they would within any wider bound.
-        self._rejected: set[Hashable] = set()
+        # The boxes of a proof on which each kind is tried next. None stands for the dead fields.
+        self._boxes_needed: dict[Hashable, float] = {}
 
     @property
     def is_active(self) -> bool:
         """Whether trials are under way."""
         return self._steps is not None
+
+    @property
+    def share(self) -> float:
+        """The work that is due to it now, for each unit of the other attempts'."""
+        return 1 if self._has_cut and self.work < _CHEAP_WORK else _SMALL_SHARE
 
     def take_turn(self) -> None:
         """Do a slice of work. Raises `Declined`, which ends these trials."""
@@ -80,8 +89,7 @@ class Trials:
 
     def offer(self, proof: Attempt) -> None:
         """Begin trials within the bound of the finished attempt `proof`, if that is worth it."""
-        if not self.is_active and proof.counts.stored >= self._boxes_needed:
-            self.share = _SHARE
+        if not self.is_active and proof.counts.stored >= _BOXES_MIN:
             self._steps = self._choose(proof)
 
     def begin_inside(self, attempt: Attempt) -> None:
@@ -89,7 +97,7 @@ class Trials:
         self._steps = self._choose_inside(attempt)
 
     def _choose_inside(self, whole: Attempt) -> Iterator[None]:
-        """Choose at the first uniform bound in which all kinds of message of `whole` are sent."""
+        """Choose within ever wider bounds, until one is large and has all kinds of `whole`."""
         graph = whole.mode.graph
         sizes = Sizes(graph)
         starts = [start.states for start in whole.starts]
@@ -98,34 +106,43 @@ class Trials:
         while True:
             region = Region(graph, whole.region.constraint, Growth.uniform(sizes, starts, level))
             proof = self._new_attempt(mode, region, whole.invariants)
-            while not proof.is_finished:
-                yield from self._take_slice(proof)
-                is_small = proof.constraint.cuts and proof.own_work < _SMALL_PROOF_WORK
-                self.share = _SHARE if is_small else _SHARE_IN_DOUBT
+            try:
+                while not proof.is_finished:
+                    yield from self._take_slice(proof)
+                    self._has_cut = bool(proof.constraint.cuts)
+            except Refuted as refuted:
+                mode = refuted.weaker
+                continue
             if not proof.constraint.cuts:
                 return
-            has_all_kinds = _kinds_in(proof) >= _kinds_in(whole)
-            boxes_needed = _BOXES_MIN if has_all_kinds else _BOXES_FOR_RETRIAL * _BOXES_MIN
-            if proof.counts.stored >= boxes_needed:
-                yield from self._choose(proof)
+            mode = yield from self._choose(proof)
+            if proof.counts.stored >= _BOXES_FOR_ANY_KIND and _kinds_in(proof) >= _kinds_in(whole):
                 return
-            mode = proof.mode
             level += max(1, level // 2)
 
-    def _choose(self, proof: Attempt) -> Iterator[None]:
-        """Set `chosen` to a mode that is better than that of the finished `proof`, if any is."""
+    def _is_due(self, kind: Hashable, proof: Attempt) -> bool:
+        """Return whether to try `kind` on `proof`. If so, its next trial needs a larger one."""
+        if proof.counts.stored < self._boxes_needed.get(kind, _BOXES_MIN):
+            return False
+        self._boxes_needed[kind] = _BOXES_FOR_RETRIAL * proof.counts.stored
+        return True
+
+    def _choose(self, proof: Attempt) -> Generator[None, None, Mode]:
+        """Return the best mode for the finished `proof`. If that is another, set `chosen`."""
         graph = proof.mode.graph
         is_loose = proof.mode.is_loose
-        work_before = graph.work
-        resets = resets_for(graph, proof.model.questions, proof.checks)
-        self.work += graph.work - work_before
-        kinds = dict(proof.mode.kinds) if isinstance(proof.mode, FreeMode) else {}
+        kinds = proof.mode.kinds if isinstance(proof.mode, FreeMode) else {}
+        resets = proof.mode.resets if isinstance(proof.mode, FreeMode) else {}
         best = proof
-        if resets and not (isinstance(proof.mode, FreeMode) and proof.mode.resets):
-            mode = FreeMode(graph, is_loose, kinds, resets)
-            best = (yield from self._try(mode, proof, best.counts.stored)) or best
+        if not resets and self._is_due(None, proof):
+            work_before = graph.work
+            resets = resets_for(graph, proof.model.questions, proof.checks)
+            self.work += graph.work - work_before
+            if resets:
+                mode = FreeMode(graph, is_loose, kinds, resets)
+                best = (yield from self._try(mode, proof, math.inf)) or best
         for kind in _candidates(proof):
-            if kind in kinds or kind in self._rejected:
+            if kind in kinds or not self._is_due(kind, proof):
                 continue
             more = {**kinds, kind: 1.0}
             # The impossible steps of a trial that fails must not make a field live.
@@ -137,11 +154,7 @@ class Trials:
                 more[kind] = best.counts.stored / trial.counts.stored
                 kinds = more
                 best = trial
-                self.share = _SHARE_AFTER_GAIN
-        self._boxes_needed = _BOXES_FOR_RETRIAL * best.counts.stored
-        if best is not proof:
-            assert isinstance(best.mode, FreeMode)
-            self.chosen = best.mode
+        return best.mode
 
     def _try(
         self, mode: FreeMode, proof: Attempt, boxes_max: float, kind: Hashable = None
@@ -156,12 +169,14 @@ class Trials:
             try:
                 yield from self._take_slice(trial)
             except Declined:
-                self._rejected.add(kind)
+                self._boxes_needed[kind] = math.inf  # A wider bound has the same alarm.
                 return None
             if trial.counts.stored > boxes_max or len(trial.model.questions) > steps_max:
                 return None
             if self.work > work_max and not trial.is_finished:
                 return None
+        assert isinstance(trial.mode, FreeMode)
+        self.chosen = trial.mode
         return trial
 
     def _take_slice(self, attempt: Attempt) -> Iterator[None]:
@@ -183,20 +198,31 @@ def _candidates(proof: Attempt) -> list[Hashable]:
     graph = proof.mode.graph
     questions = proof.model.questions
     states: Counter[int] = Counter()
-    replies: Counter[int] = Counter()
+    sends: Counter[int] = Counter()
+    stale_replies: Counter[int] = Counter()
     for slot, state, message, _ in questions:
-        if message == NONE:
-            states[slot] += 1
-            continue
+        states[slot] += message == NONE
         for transition in graph.transitions(slot, state, message):
-            if transition.after == state:
-                replies.update(transition.sends)
-    stale: Counter[Hashable] = Counter()
-    # A free message is delivered in each local state of its receiver.
-    steps: Counter[Hashable] = Counter()
+            for sent in transition.sends:
+                sends[sent] += 1
+                stale_replies[sent] += message != NONE and transition.after == state
+    by_kind: dict[Hashable, list[int]] = {}
     for message in proof.model.messages:
-        kind = kind_of(graph, message)
-        stale[kind] += replies[message]
-        steps[kind] += states[graph.target(message)]
-    affordable = [kind for kind in steps if steps[kind] <= len(questions) + _FEW_STEPS]
-    return sorted(affordable, key=lambda kind: (-stale[kind], steps[kind]))
+        by_kind.setdefault(kind_of(graph, message), []).append(message)
+    order = {}
+    for kind, messages in by_kind.items():
+        stale = sum(stale_replies[message] for message in messages)
+        # A free message is delivered in each local state of its receiver.
+        steps = sum(states[graph.target(message)] for message in messages)
+        if steps > len(questions) + _FEW_STEPS:
+            continue
+        is_refusal = stale >= _STALE_PART * sum(sends[message] for message in messages)
+        is_harmless = is_refusal or all(_is_of_client(graph, message) for message in messages)
+        if is_harmless or proof.counts.stored >= _BOXES_FOR_ANY_KIND:
+            order[kind] = -stale, steps
+    return sorted(order, key=order.__getitem__)
+
+
+def _is_of_client(graph: LocalGraph, message: int) -> bool:
+    ends = graph.source(message), graph.target(message)
+    return any(isinstance(graph.tables.processes[slot], ScriptProcess) for slot in ends)
