@@ -20,6 +20,7 @@ from typing import TypeVar
 
 from happysim.content.garbage_collection import rare_collection
 from happysim.content.plain_text import count_of
+from happysim.errors import HappysimError
 from happysim.model.external_control import children_stopped
 from happysim.model.note import CAPPED_RUNS, Note, NoteKind, RunBeyondBound, info
 from happysim.model.uncaught import set_aside
@@ -31,6 +32,7 @@ from happysim.search.jobs import run_job, under_timing
 from happysim.search.liveness.dispatch import jobs_for
 from happysim.search.runs import work as prices
 from happysim.search.strategies.short import ShortBfs, short_runs, step_price
+from happysim.search.vacuity.users_bound import bounded_passes, with_excluded_handlers, with_notes
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.report import Report
@@ -70,8 +72,7 @@ def with_sample_beyond_bound(
     can = capabilities(bounds.by)
     if not proved or can.has_schedule or can.sample_beyond_bound is not None:
         return report
-    seconds_left = (bounds.seconds or 0) - seconds_used if bounds.has_time_limit else math.inf
-    sample = _Sample(report, bounds, seconds_left)
+    sample = _Sample(report, bounds, seconds_used)
     try:
         sample.run(proved)
     except KeyboardInterrupt:
@@ -80,6 +81,25 @@ def with_sample_beyond_bound(
     for prop, note in sample.gaps.items():
         verdicts[prop] = replace(report[prop], notes=(*report[prop].notes, note))
     return replace(report, verdicts=verdicts, warnings=(*report.warnings, *sample.warnings))
+
+
+def with_evidence_of_bound(
+    report: Report, properties: Sequence[Property], bounds: Bounds, seconds_used: float
+) -> Report:
+    """Return `report` with the handlers that run only beyond `bounds`; see `users_bound.py`."""
+    passes = bounded_passes(report, properties)
+    # A depth of 1 plainly asks for the initial states alone, such as those of a scripted run.
+    if not passes or bounds.max_depth == 1 or report.stopped == "interrupt":
+        return report
+    compare = partial(with_excluded_handlers, report, passes, bounds)
+    try:
+        return _Sample(report, bounds, seconds_used).guarded(compare)
+    except KeyboardInterrupt:
+        return replace(report, stopped="interrupt")
+    except (HappysimError, _Stopped) as error:
+        why = _first_line(str(error))
+        note = info(f"it was not determined which handlers the bound excludes: {why}")
+        return with_notes(report, passes, [note])
 
 
 def _needs_sample(prop: Property, report: Report) -> bool:
@@ -101,7 +121,8 @@ class _Sample:
         gaps: By property, a note on why it has not had its whole sample.
     """
 
-    def __init__(self, report: Report, bounds: Bounds, seconds_left: float) -> None:
+    def __init__(self, report: Report, bounds: Bounds, seconds_used: float) -> None:
+        seconds_left = (bounds.seconds or 0) - seconds_used if bounds.has_time_limit else math.inf
         self.warnings: list[Note] = []
         self.gaps: dict[Property, Note] = {}
         self._report, self._bounds = report, bounds
@@ -116,7 +137,7 @@ class _Sample:
         self._open = {prop: prop for prop in properties}
         try:
             with rare_collection(OBJECTS_PER_COLLECTION):
-                self._guarded(partial(self._search, properties))
+                self.guarded(partial(self._search, properties))
         except KeyboardInterrupt:
             raise
         except BaseException as error:
@@ -182,7 +203,7 @@ class _Sample:
                 if prop.sort is not Sort.NO_RAISE or Sort.NO_RAISE not in sorts:
                     self._failures.append(verdict)
 
-    def _guarded(self, function: Callable[[], _T]) -> _T:
+    def guarded(self, function: Callable[[], _T]) -> _T:
         """Call `function`, and raise `_Stopped` if it hangs, or runs out of time or memory."""
         seconds = min(self._deadline - time.perf_counter(), _SECONDS_MAX + self._report.seconds)
         if seconds <= 0:
@@ -206,7 +227,7 @@ class _Sample:
         # Without a constraint of its own, the shrinker would obey that of the scenario.
         unbounded = replace(broken, within=self._constraint or _anywhere)
         try:
-            return self._guarded(partial(shrink, unbounded, prove_worlds=0, effort_max=steps))
+            return self.guarded(partial(shrink, unbounded, prove_worlds=0, effort_max=steps))
         except KeyboardInterrupt:
             raise
         except BaseException:

@@ -11,13 +11,13 @@ from typing import Any, ClassVar
 
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import BUDGETS
-from happysim.model.faults import budget_text
-from happysim.model.note import UNUSED_BUDGET, Note, vacuous
+from happysim.model.note import Note, vacuous
 from happysim.sandbox.loaded_sources import record_sources
 from happysim.search.property_checker import Finding, PropertyChecker
 from happysim.spec.assumptions import ignored_of_links
 from happysim.spec.determinism.hidden_state import check_hidden_state, record_hidden_state
 from happysim.spec.determinism.leaks import confirm_violation
+from happysim.spec.evidence_rule import Facts, evidence_notes
 from happysim.spec.policy import announcer_of
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
@@ -26,11 +26,6 @@ from happysim.spec.verdict import Broken, Holds, Verdict
 from happysim.spec.witness import is_companion
 
 Progress = Callable[[Exploration], None]
-
-
-def never_injected(budget: str, size: float) -> Note:
-    """Return the warning that no run has used the fault budget of that name and `size`."""
-    return vacuous(f"{budget_text(budget, size)} was never injected", detail=UNUSED_BUDGET)
 
 
 @dataclass(eq=False)
@@ -205,23 +200,21 @@ class CheckedSearch:
         """Return whether a node was down in any visited state. A full disk alone does not count."""
         return any(fault_state.down for fault_state in self.tables.fault_budgets.values)
 
+    def _unused_faults(self) -> list[Note]:
+        faults = self.tables.faults
+        used = {name for at, name in enumerate(BUDGETS) if self.tables.fault_budgets.was_paid(at)}
+        if faults.fills and not self._was_a_node_down():
+            used.add("restarts")
+        reached = Facts(faults=used.union(self.unseen_faults))
+        return evidence_notes(reached, Facts(faults=BUDGETS.keys()), declared=faults)
+
     def vacuity_warnings(self, exploration: Exploration) -> tuple[str, ...]:
         """Return warnings for faults never injected, and for properties with nothing to check."""
         # The runs of other models do not take their steps in the tables.
         is_of_nodes = not self.tables.has_programs and self.tables.declared.timing is None
-        if not (exploration.complete or (exploration.stopped == "budget" and is_of_nodes)):
+        if not (exploration.stopped is None or (exploration.stopped == "budget" and is_of_nodes)):
             return ()
-        found = []
-        first = self.tables.faults.budgets
-        for at, name in enumerate(BUDGETS):
-            if name == "restarts" and self.tables.faults.fills and not self._was_a_node_down():
-                continue
-            if (
-                first[at]
-                and not self.tables.fault_budgets.was_paid(at)
-                and name not in self.unseen_faults
-            ):
-                found.append(never_injected(name, first[at]))
+        found = [] if exploration.depth_limited else self._unused_faults()
         sorts = {prop.sort for prop in self.properties}
         histories = self.tables.histories.values
         unanswered = not any(each.completed for each in histories)
@@ -231,6 +224,7 @@ class CheckedSearch:
                     vacuous(f"no client was ever answered, so any history is {sort.value}")
                 )
         # A liveness search does not go beyond a goal, which may be true from the start.
-        if not exploration.steps and sorts - {Sort.NO_RAISE, Sort.EVENTUALLY}:
+        has_no_step = not (exploration.steps or exploration.depth_limited)
+        if has_no_step and sorts - {Sort.NO_RAISE, Sort.EVENTUALLY}:
             found.append(vacuous("there is no step, so only the initial state was checked"))
         return tuple(found)

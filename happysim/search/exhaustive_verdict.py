@@ -13,6 +13,8 @@ from happysim.sandbox.watchdog import cause_of
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.partitions import untried_faults
 from happysim.search.property_checker import diverging_in
+from happysim.spec.deadlock import lack_of_ends
+from happysim.spec.evidence_rule import nothing_to_check
 from happysim.spec.liveness.divergence import ONLY_QUIESCENT
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
@@ -85,6 +87,8 @@ def _quiescent_verdict(search: CheckedSearch, holds: Holds, repeated: Sequence[C
         why = "the checkpoint's version kept ignored messages in flight; start a new search"
         return Unknown(holds.of, reason=why)
     if holds.of.is_of_deadlock:
+        if not (checked or waiting) and (lack := lack_of_ends(holds.of, search.tables)):
+            return replace(holds, notes=(nothing_to_check(holds.of.name, lack),))
         stops = str(holds.of.__doc__) if checked or waiting else "no run ever stops"
         return replace(holds, notes=(info(stops),))
     is_partial = diverging_in([holds.of], search.tables) and not search.checker.seeks_divergence

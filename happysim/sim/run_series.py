@@ -17,7 +17,6 @@ from happysim.content.plain_text import count_of
 from happysim.errors import NotReproduced
 from happysim.model.adopted_outside import CLOCKS_ASSUMED, CONNECTED_CLOCK_ASSUMED
 from happysim.model.external_control import children_stopped
-from happysim.model.faults import budget_text
 from happysim.model.note import Note, NoteKind, as_notes, info, vacuous
 from happysim.model.raised import is_deadlock
 from happysim.model.uncaught import UNCAUGHT, Uncaught
@@ -48,6 +47,7 @@ from happysim.spec.evidence import (
     recovery_from,
     sometimes_of,
 )
+from happysim.spec.evidence_rule import Facts, evidence_notes
 from happysim.spec.exception_rule import is_ignored_exception
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
@@ -546,32 +546,22 @@ class RunSeries:
             # A suite plans its own faults, and its servers may offer no place for them.
             note = info if is_of_suite(self.scenario) else vacuous
             found.append(note("no fault ever happened, although some were declared"))
-        elif budget := self._unused_budget():
-            found.append(
-                vacuous(
-                    f"{budget} was never injected{in_runs(self.made)}; "
-                    "a simulation injects the faults of its own faults= or menu=",
-                    f"{budget} was never injected",
-                )
-            )
+        else:
+            found += self._unused_budgets()[:1]
         return tuple(found)
 
-    def _unused_budget(self) -> str:
-        """Return the text of a declared fault budget that no run has used, or ""."""
+    def _unused_budgets(self) -> list[Note]:
+        """Return a warning for each declared budget of crashes or outages that no run has used."""
         if self.stopped or not self.made or self.scenario.loose or is_of_suite(self.scenario):
-            return ""
+            return []
         knobs = self.knobs(0)
         tables = start_of(self._scenario(knobs), knobs.seed)[1].tables
-        if (
-            tables.faults.crashes
-            and not self.has_crashed
-            and not (tables.has_programs and self.faults)
-        ):
-            return budget_text("crashes", tables.faults.crashes)
-        if self.faults or not tables.faults.blocks_links:
-            return ""
-        name = "partitions" if tables.faults.partitions else "cuts"
-        return budget_text(name, getattr(tables.faults, name))
+        used = {"partitions", "cuts"} if self.faults else set()
+        if self.has_crashed or (tables.has_programs and self.faults):
+            used.add("crashes")
+        expected = Facts(faults={"crashes", "partitions", "cuts"})
+        scope = f"{in_runs(self.made)}; a simulation injects the faults of its own faults= or menu="
+        return evidence_notes(Facts(faults=used), expected, scope, tables.faults)
 
 
 @dataclass(frozen=True)

@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING
 from happysim.model.choice import BUDGETS, OF_NETWORK, Kind
 from happysim.model.faults import budget_text
 from happysim.model.note import Note, NoteKind, info, kind_of
-from happysim.search.checked_search import never_injected
 from happysim.search.coverage import handlers_run
 from happysim.search.jobs import run_job
 from happysim.search.liveness.dispatch import Job
@@ -26,6 +25,7 @@ from happysim.smt.local.closure import Closure
 from happysim.smt.runs.bounded_search import FEW_WORLDS
 from happysim.smt.runs.smt_prover import SmtProver
 from happysim.smt.verdicts import verdict_of
+from happysim.spec.evidence_rule import never_injected
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario

@@ -10,10 +10,12 @@ from happysim.content.describe import describe
 from happysim.content.freeze import freeze
 from happysim.model.program_node import is_program
 from happysim.model.raised import Raised, RaisedReason
+from happysim.sandbox.function_marks import FunctionMark
 from happysim.spec.judging.quiescence import FINDS_DEADLOCKS
 from happysim.spec.property import Answer, Property, PropertyError
 from happysim.spec.property_decorators import always, quiescent
 from happysim.spec.scenario import ScenarioLike
+from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 _NO_END = (
@@ -27,6 +29,7 @@ _WITHOUT_DONE = (
     "clients have finished are found only with done="
 )
 _MESSAGES_MAX = 5
+_HAS_DONE: FunctionMark[bool] = FunctionMark("happysim_has_done", default=False)
 
 
 def no_deadlock(
@@ -91,7 +94,19 @@ def no_deadlock(
     terminates_properly.__doc__ = _WITHOUT_DONE if done is None else _WITH_DONE
     terminates_properly.__module__ = getattr(scenario, "__module__", "")
     FINDS_DEADLOCKS.put(terminates_properly, True)
+    _HAS_DONE.put(terminates_properly, done is not None)
     return quiescent(scenario, **arguments)(terminates_properly)
+
+
+def lack_of_ends(prop: Property, tables: Tables) -> str:
+    """Say why the `no_deadlock` property `prop` is vacuous if no run stops, or return "".
+
+    Nodes and programs that are meant to go on forever pass precisely if no run stops.
+    """
+    has_clients = len(tables.processes) > len(tables.nodes) or len(tables.record_batches) > 1
+    if tables.has_programs or not (has_clients or _HAS_DONE.of(prop.function)):
+        return ""
+    return "no run ever stopped; if a timer keeps firing, use every_call_is_answered or leads_to"
 
 
 def _has_clients(world: World) -> bool:

@@ -90,7 +90,7 @@ def is_companion(prop: Any) -> bool:
 
 
 def witness_of(companion: Any) -> Witness:
-    """Return the witness that the `reachable` property `companion` looks for."""
+    """Return the witness that the hidden property `companion` looks for."""
     witness = SOUGHT.of(companion.function)
     assert witness is not None
     return witness

@@ -88,6 +88,14 @@ class BugSearchResult:
     course: Course | None = None
     closest: tuple[Choice, ...] = ()
 
+    def with_larger(self, other: ScenarioSearchResult) -> BugSearchResult:
+        """Return a copy with the counts and the finding of an `other` search of the scenario."""
+        scenario = self.scenario.with_larger(other)
+        if scenario.found is None:
+            return replace(self, scenario=scenario)
+        found = _violation(scenario.found)
+        return replace(self, found=found, scenario=scenario, is_impossible=False)
+
 
 @dataclass(frozen=True)
 class BugSearch:
@@ -129,11 +137,7 @@ class BugSearch:
         prop, wanted = self.prop, self.trace.search_size
         key = wanted, property_key(prop), self.trace.loose, self._records_errors
         search = partial(search_as_far, self.trace, prop, done, self._speed)
-        scenario = searched.scenario.with_larger(self.shared.once(key, search))
-        if scenario.found is None:
-            return replace(searched, scenario=scenario)
-        found = _violation(scenario.found)
-        return replace(searched, found=found, scenario=scenario, is_impossible=False)
+        return searched.with_larger(self.shared.once(key, search))
 
     @property
     def _needs_no_search(self) -> bool:

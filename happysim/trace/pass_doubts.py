@@ -6,13 +6,20 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
+from happysim.model.note import NoteKind
 from happysim.search.programs.horizon_verdicts import doubt_at_horizon
+from happysim.search.strategies.guided import guided
+from happysim.search.vacuity.witnesses import is_tested_along
 from happysim.spec.property import Sort
 from happysim.spec.search_size import SearchSize
 from happysim.trace.bug_search import BugSearch, Effort
 from happysim.trace.divergence.other_hash_seeds import doubt_about
 from happysim.trace.file.format import TraceError
 from happysim.trace.replayed import Replayed
+from happysim.trace.whole_scenario_search import explore_briefly, result_in
+
+# So many runs look for something to check, if the saved steps no longer lead to it.
+_RUNS_FOR_WITNESS = 300
 
 
 def questioned_pass(
@@ -33,8 +40,33 @@ def questioned_pass(
             f"{result.stale}; no violation was found near the schedule either. If it was "
             "renamed, rename it in the trace; if it was removed, delete the trace or its lines"
         )
+    if effort is Effort.FULL:
+        result = _with_evidence_checked(result)
     # A daemon's run is cut after so many timers. If the property was still false then, say so.
     return replace(result, cut_off=doubt_at_horizon(result.prop, result.run.worlds[-1]))
+
+
+def _with_evidence_checked(replayed: Replayed) -> Replayed:
+    """Return `replayed` with the warning of a check that says why it could not have failed."""
+    prop = replayed.prop
+    if replayed.trace.accepted is not None or prop.sort is Sort.REACHABLE:
+        return replayed
+    searched = replayed.searched.scenario
+    died = [note.text for note in searched.warnings if note.kind is NoteKind.UNHANDLED]
+    if died and not replayed.exact:
+        return replace(replayed, untested=died[0])
+    if not (searched.is_complete or searched.is_of_check):
+        # The search was too short to say that something never happens.
+        tables = replayed.run.world.tables
+        is_costly = tables.has_programs or tables.externals or replayed.trace.loose
+        runs = guided(runs=_RUNS_FOR_WITNESS)
+        if is_costly or is_tested_along(prop, replayed.run.worlds, runs):
+            return replayed
+        searched = result_in(explore_briefly([prop], runs, None), prop)
+        if searched.found is not None:
+            return replayed.with_search(replayed.searched.with_larger(searched))
+    lacks = [note.text for note in searched.warnings if note.kind is NoteKind.VACUOUS]
+    return replace(replayed, untested=lacks[0]) if lacks else replayed
 
 
 def _size_if_too_small(replayed: Replayed) -> SearchSize | None:

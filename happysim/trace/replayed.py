@@ -26,6 +26,7 @@ class EarlierPass(NamedTuple):
     searched: BugSearchResult
     hash_seed_doubt: str
     cut_off: str
+    untested: str = ""
 
 
 @dataclass(frozen=True)
@@ -44,6 +45,7 @@ class Replayed:
         hash_seed_doubt: Why the hash seed of this process may have hidden the bug, or "".
         cut_off: Set if the property is still false when the horizon of daemons cuts the run.
         is_cached: Whether `searched` comes from an earlier replay on the same code.
+        untested: A warning that the code has stopped short of the bug, or "".
     """
 
     trace: Trace
@@ -57,19 +59,26 @@ class Replayed:
     hash_seed_doubt: str = ""
     cut_off: str = ""
     is_cached: bool = False
+    untested: str = ""
 
     def as_earlier_pass(self) -> EarlierPass:
         """For the engine: return what `with_earlier_pass` needs of this passing replay."""
         searched = replace(self.searched, course=None, closest=())  # Only an update needs them.
-        return EarlierPass(self.exact, self.missing, searched, self.hash_seed_doubt, self.cut_off)
+        doubts = self.hash_seed_doubt, self.cut_off, self.untested
+        return EarlierPass(self.exact, self.missing, searched, *doubts)
 
     def with_earlier_pass(self, earlier: EarlierPass) -> Replayed | None:
         """For the engine: add the search of `earlier`, or return None if its run was another."""
         passed = self.with_search(earlier.searched)
         if passed.broken or self.exact != earlier.exact or self.missing != earlier.missing:
             return None
-        doubt = earlier.hash_seed_doubt
-        return replace(passed, hash_seed_doubt=doubt, cut_off=earlier.cut_off, is_cached=True)
+        return replace(
+            passed,
+            hash_seed_doubt=earlier.hash_seed_doubt,
+            cut_off=earlier.cut_off,
+            untested=earlier.untested,
+            is_cached=True,
+        )
 
     def with_search(self, searched: BugSearchResult) -> Replayed:
         """For the engine: return this replay with the violation that a search has found, if any."""
@@ -122,7 +131,7 @@ class Replayed:
         """Whether it passes, although there is a reason to doubt that the bug is fixed."""
         if self.broken or self.prop.sort is Sort.REACHABLE:
             return False
-        if self.hash_seed_doubt or (self.cut_off and self.trace.accepted is None):
+        if self.hash_seed_doubt or self.untested or (self.cut_off and self.trace.accepted is None):
             return True
         if not self._needs_evidence:
             return False

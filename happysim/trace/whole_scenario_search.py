@@ -6,18 +6,23 @@ reproducible. It checks several properties at once, and returns a result for eac
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import builtins
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from happysim.errors import HappysimError
+from happysim.model.note import Note, NoteKind
 from happysim.model.program_form import ON_LINKS
+from happysim.model.uncaught import Uncaught
 from happysim.search.explore import explore
 from happysim.search.programs.adversarial import adversarial
 from happysim.search.runs.work import SCENARIO_CALL, SCENARIO_MONITOR_CALL
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.search.strategies.uniform import uniform
+from happysim.search.vacuity.notes import is_certain
 from happysim.sim.runtime.event_queue import NS
+from happysim.spec.evidence import is_raised
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
@@ -46,7 +51,7 @@ class ScenarioSearchResult:
     `is_complete` says that every state was visited, inside the bounds that `bounds` names.
     `is_of_check` says that the property's own test has made the search. `has_all_states` says
     that no state was left, even if that is no proof. `whole_runs` were not cut short by a budget.
-    `levels` and `jobs` are those of `Report`.
+    `levels` and `jobs` are those of `Report`. `warnings` are of exceptions and of vacuity.
     """
 
     found: Broken | Holds | None = None
@@ -59,11 +64,13 @@ class ScenarioSearchResult:
     whole_runs: int = 0
     levels: int = 0
     jobs: int = 0
+    warnings: tuple[Note, ...] = ()
 
     def with_runs_of(self, other: ScenarioSearchResult) -> ScenarioSearchResult:
         """Return a copy that also counts the runs of `other`."""
         whole_runs = self.whole_runs + other.whole_runs
-        return replace(self, runs=self.runs + other.runs, whole_runs=whole_runs)
+        warnings = self.warnings + other.warnings
+        return replace(self, runs=self.runs + other.runs, whole_runs=whole_runs, warnings=warnings)
 
     def with_larger(self, other: ScenarioSearchResult) -> ScenarioSearchResult:
         """Return a copy with the finding and the counts of `other`, which has repeated a part."""
@@ -216,8 +223,10 @@ def result_in(report: Report, prop: Property) -> ScenarioSearchResult:
         if isinstance(each, Broken | Holds) and each.schedule is not None:
             return ScenarioSearchResult(each)
     jobs = report.jobs.jobs if report.jobs else 0
+    warnings = tuple(_warnings_in(report, prop))
     if report.is_simulated:
-        return ScenarioSearchResult(runs=report.runs, whole_runs=report.runs, jobs=jobs)
+        runs = report.runs
+        return ScenarioSearchResult(runs=runs, whole_runs=runs, jobs=jobs, warnings=warnings)
     bounds = verdict.bounds if isinstance(verdict, Holds) else ""
     # A `reachable` property is broken, without a schedule, once every state was visited.
     result = ScenarioSearchResult(None, report.worlds, report.runs, not verdict.unknown, bounds)
@@ -228,7 +237,24 @@ def result_in(report: Report, prop: Property) -> ScenarioSearchResult:
         whole_runs=whole_runs,
         levels=report.levels,
         jobs=jobs,
+        warnings=warnings,
     )
+
+
+def _warnings_in(report: Report, prop: Property) -> Iterator[Note]:
+    """Yield the warnings that tasks have died in `report`, or that `prop` had nothing to check."""
+    uncaught = [*report.evidence.uncaught] if report.evidence else []
+    for note in (*report[prop].notes, *report.notes_on(prop)):
+        if isinstance(note.detail, Uncaught):
+            uncaught.append(note.detail)
+        elif note.subject and is_certain(note):
+            yield Note(note.kind, note.text)
+        elif note.kind is NoteKind.UNHANDLED and not is_raised(note):
+            yield Note(note.kind, note.brief)
+    for exception in uncaught:
+        # An injected fault causes these with or without the bug.
+        if not issubclass(getattr(builtins, exception.name, object), OSError | EOFError):
+            yield Note(NoteKind.UNHANDLED, str(exception))
 
 
 def _results(report: Report, properties: Sequence[Property]) -> list[ScenarioSearchResult]:

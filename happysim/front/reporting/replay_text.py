@@ -84,13 +84,15 @@ def warning_of(replayed: Replayed) -> str:
             why = "only what can follow the saved steps has changed"
         if replayed.trace.search_size is None:
             why += ", and the search was not exhaustive"
-    if replayed.hash_seed_doubt:
+    if replayed.untested:
+        why = replayed.untested
+    elif replayed.hash_seed_doubt:
         why = f"the run did not repeat, and {replayed.hash_seed_doubt}"
     elif not replayed.exact and replayed.run.worlds[0].tables.has_programs:
         why += HASH_SEED_HINT
     if replayed.changed_setup:
         why += f", and the scenario has changed (its {'; its '.join(replayed.changed_setup)})"
-    elif replayed.smaller_search:
+    elif replayed.smaller_search and not replayed.untested:
         sizes = f"{replayed.smaller_search}, against {replayed.trace.search_size}"
         why += f", and its search was smaller than the one that found the bug ({sizes})"
     return (

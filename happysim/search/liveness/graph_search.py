@@ -35,7 +35,7 @@ from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds
 from happysim.spec.search_size import Unit
 from happysim.spec.stop_reason import HANDLER_RAISED, Stop
-from happysim.spec.suite import advice
+from happysim.spec.suite import advice, is_of_suite
 from happysim.spec.verdict import Holds, Unknown, Verdict
 
 # The states expanded between two checks of the limits.
@@ -426,15 +426,19 @@ class GraphSearch(TemporalTurns):
     def vacuous(self) -> list[str]:
         """Return a warning if the property never had to wait for its goal."""
         search, graph, done = self.search, self.graph, self.exploration
-        if done.stopped == "budget" and not self._samplers:
-            seen = sum(mark for mark in (ASKED, HOT) if graph.count(mark))
-            return search.never_waited(seen, f" in {count_of(graph.worlds, 'state')}")
+        seen = sum(mark for mark in (ASKED, HOT) if graph.count(mark))
+        is_own = not is_of_suite(search.scenario)
+        is_accepted = done.stopped == "worlds" and search.scenario.bounds.unknown_passes and is_own
+        if is_accepted or (done.stopped == "budget" and (is_own or not self._samplers)):
+            scope = f" in {count_of(graph.worlds, 'state')}"
+            if self.reported_runs:
+                scope += f" and {count_of(self.reported_runs, 'run')}"
+            return search.never_waited(seen | search.marks_in_runs, scope)
         if done.stopped:
             return search.never_waited(ASKED | HOT, "")
         if self.space.stays and not search.found and graph.count(ASKED) == graph.worlds:
             name, lack = search.prop.name, "true in every state"
             remedy = advice(search.prop.scenario, "; use always")
             return [vacuous(f"{name} is {lack}{remedy}", lack, name)]
-        seen = sum(mark for mark in (ASKED, HOT) if graph.count(mark))
         is_bounded = done.depth_limited or done.outside
         return search.never_waited(seen, " within the bounds" if is_bounded else "")

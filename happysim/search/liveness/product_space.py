@@ -109,6 +109,8 @@ class ProductSpace:
         _, self._assuming = parts_of(within)
         self.good = MemoizedProperty(prop.name, partial(prop.ask, prop.function))
         self.asks = MemoizedProperty(f"{prop.name} (when)", partial(prop.ask, self._when))
+        # The flags of all states so far, as evidence that the property had something to check.
+        self.seen_marks = 0
         oldest = prop.liveness.oldest_wait
         self.oldest_wait = oldest and MemoizedProperty(f"{prop.name} (wait)", oldest)
 
@@ -222,7 +224,13 @@ class ProductSpace:
         if self.stays:
             return HOT if is_hot else HOT | ASKED
         asks = is_hot if self.is_monitor else self.asks(state.world).wrong is None
-        return (HOT if is_hot else 0) | (ASKED if asks else 0)
+        return self.noted_marks(is_hot, asks)
+
+    def noted_marks(self, is_hot: bool, asks: bool) -> int:
+        """Return the flags of a state with these answers, and add them to `seen_marks`."""
+        marks = (HOT if is_hot else 0) | (ASKED if asks else 0)
+        self.seen_marks |= marks
+        return marks
 
     def identity(self, state: State) -> Hashable:
         """Return a key that is equal for equal states."""

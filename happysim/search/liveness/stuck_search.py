@@ -145,6 +145,7 @@ class StuckSearch(Prober):
         self.runs = self.quiet_runs = self.undecided = self._episodes = 0
         self.work = self.worn_work = 0
         self.suspicion: Suspicion | None = None
+        self.seen_marks = 0
         # Moving sums over the recent runs.
         self._steps = self._calls = 0
         self._begin_episode()
@@ -173,6 +174,7 @@ class StuckSearch(Prober):
         self.runs, self.probes = self.runs + 1, self.probes + probes
         self.work, self.worn_work = self.work + run.work // STUCK_STEP, self.worn_work + worn_work
         self.undecided += undecided
+        self.seen_marks |= run.seen_marks
         self.suspicion = shortest(self.suspicion, run.suspicion)
         return [*run.found]
 
@@ -214,6 +216,7 @@ class StuckSearch(Prober):
                 if found or dead.undecided + dead.cleared > undecided + cleared:
                     break
         count_run(self.bounds, self.seen)
+        self.seen_marks |= self._stalls.space.seen_marks
         steps, calls, entries = map(sub, self._counts(), before)
         self._charge(steps, calls, entries, surcharges.total - charged)
 
@@ -267,7 +270,10 @@ class StuckSearch(Prober):
                 _ = world.faults_left  # A lost message must differ from one that is in flight.
             if space.is_monitor:
                 return None
-            return space.good.judge(world) is None, space.asks.judge(world) is None
+            is_good = space.good.judge(world) is None
+            asks = space.asks.judge(world) is None
+            space.noted_marks(not is_good, asks)
+            return is_good, asks
 
         def is_patient(timer: Choice) -> bool:
             return space.labels.duty(timer).is_patient
@@ -290,4 +296,5 @@ def _series(
         probes, undecided = search.probes, search.undecided
         found = search.run()
         counts = search.worn_work - worn, search.probes - probes, search.undecided - undecided
-        yield SideRun(STUCK_STEP * (search.work - work), counts, (*found,), search.suspicion)
+        work = STUCK_STEP * (search.work - work)
+        yield SideRun(work, counts, (*found,), search.suspicion, seen_marks=search.seen_marks)

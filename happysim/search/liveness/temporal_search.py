@@ -25,6 +25,7 @@ from happysim.search.property_checker import Finding
 from happysim.search.runs.walk import Picker, RandomStrategy
 from happysim.search.vacuity.observed_runs import ObservedRuns
 from happysim.spec.evidence import count_run
+from happysim.spec.evidence_rule import nothing_to_check
 from happysim.spec.exception_rule import is_ignored_exception
 from happysim.spec.liveness.dead_states import PHASES, Trial
 from happysim.spec.liveness.stall import Suspicion
@@ -38,6 +39,14 @@ from happysim.worlds.confirmation import confirm
 
 _TOO_EARLY = "the goal is reached from here if timers keep their delays"
 _SYNCHRONY = "; fair=eventual_synchrony() rules out runs in which they keep firing too early"
+
+
+def unwaited_warnings(prop: Property, marks: int, scope: str) -> list[str]:
+    """Return a warning unless the `marks` of the states in `scope` show a wait for a goal."""
+    if marks == ASKED | HOT:
+        return []
+    lack = "its goal was never false" if marks & ASKED else "it never had anything to wait for"
+    return [nothing_to_check(prop.name, lack, scope)]
 
 
 class TemporalSearch(CheckedSearch):
@@ -220,10 +229,7 @@ class TemporalSearch(CheckedSearch):
             else:
                 unchecked = "only the recovery from faults was checked, and no run without a fault"
             return [vacuous(f"{prop.name} is {lack}, so {unchecked}{remedy}", lack, prop.name)]
-        if marks == ASKED | HOT:
-            return []
-        lack = "its goal was never false" if marks & ASKED else "it never had anything to wait for"
-        return [vacuous(f"{prop.name} is vacuous: {lack}{scope}", lack, prop.name)]
+        return unwaited_warnings(prop, marks, scope)
 
     def _step(self, start: str, walk: Walk, picker: Picker) -> bool:
         """Extend `walk` by a random step within the bounds. Return False if the run is over."""

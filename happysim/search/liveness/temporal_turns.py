@@ -97,6 +97,7 @@ class DeadStateRuns:
             for start, found in stuck.run_beside(self.jobs):
                 search.note_finding(start, found)
             search.suspect(stuck.suspicion)
+            search.marks_in_runs |= stuck.seen_marks
             yield
 
 

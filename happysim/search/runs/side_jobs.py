@@ -43,6 +43,7 @@ class SideRun(NamedTuple):
     found: tuple[Any, ...]
     suspicion: Suspicion | None
     seen: tuple[Seen, ...] = ()
+    seen_marks: int = 0  # See `ProductSpace`.
 
 
 # Given its bounds and a seed, yields the runs of a job. It is sent to workers.

@@ -2,15 +2,22 @@
 
 from __future__ import annotations
 
+import time
+
 from happysim.search.stages.watched import EndedSearch
 from happysim.spec.report import Report
 
 
 def sampled_beyond_bound(report: Report, search: EndedSearch) -> Report:
-    """Sample runs that go beyond `within`, if `search` had such a bound."""
-    if not search.bounds.has_size_bound:
+    """Look beyond `within` and `max_depth`, if `search` had such a bound."""
+    bounds = search.bounds
+    if not bounds.has_size_bound and bounds.max_depth is None:
         return report
-    from happysim.search.beyond_bound import with_sample_beyond_bound  # noqa: PLC0415 - slow
+    from happysim.search import beyond_bound  # noqa: PLC0415 - slow
 
-    seconds_used = search.watchdog.lasted
-    return with_sample_beyond_bound(report, search.properties, search.bounds, seconds_used)
+    began = time.perf_counter() - search.watchdog.lasted
+    if bounds.has_size_bound:
+        used = search.watchdog.lasted
+        report = beyond_bound.with_sample_beyond_bound(report, search.properties, bounds, used)
+    used = time.perf_counter() - began
+    return beyond_bound.with_evidence_of_bound(report, search.properties, bounds, used)

@@ -64,6 +64,7 @@ class Search:
         self.declined: dict[Property, str] = {}
         self.errors: dict[Property, PropertyError] = {}
         self.suspicion: Suspicion | None = None
+        self.seen_marks = 0  # See `ProductSpace`.
         self._hits: list[Hit] = []
 
     @property

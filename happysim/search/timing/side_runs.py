@@ -55,6 +55,7 @@ class SideRuns(Search):
         self.work, self.runs, steps = self.jobs.work, self.runs + runs, self.explored.steps + steps
         self.explored = Exploration(steps, steps, max(self.explored.depth, depth))
         self.suspicion = shortest(self.suspicion, run.suspicion)
+        self.seen_marks |= run.seen_marks
         self._hits = [([*asked, no_raise][at], start, found) for at, start, found in run.found]
 
 
@@ -74,4 +75,5 @@ def _series(
                 raise
         counts = kind.runs - runs, kind.explored.steps - steps, kind.explored.depth
         hits = [(asked.index(prop), start, found) for prop, start, found in kind.new_hits()]
-        yield SideRun(max(1, kind.work - work), counts, (*hits,), kind.suspicion)
+        work = max(1, kind.work - work)
+        yield SideRun(work, counts, (*hits,), kind.suspicion, seen_marks=kind.seen_marks)

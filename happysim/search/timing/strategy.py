@@ -29,6 +29,7 @@ from happysim.model.note import info
 from happysim.search.checked_search import CheckedSearch, Progress
 from happysim.search.engines import TIMED_RUNS
 from happysim.search.liveness.stalls import Violation, shortest
+from happysim.search.liveness.temporal_search import unwaited_warnings
 from happysim.search.liveness.walk import Lasso
 from happysim.search.property_checker import Finding
 from happysim.search.runs.work import SECOND
@@ -50,8 +51,9 @@ from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.search_size import Unit
 from happysim.spec.stop_reason import HANDLER_RAISED, OTHERS_DECIDED, after_runs
+from happysim.spec.suite import is_of_suite
 from happysim.spec.verdict import Broken, Course, Unknown, Verdict, found_after
-from happysim.spec.witness import is_companion
+from happysim.spec.witness import in_runs, is_companion
 
 # The work of all runs if nothing else limits them, and the number of a random strategy's runs.
 _WORK_OF_RUNS, _RUNS = 100 * SECOND, 2000
@@ -150,8 +152,22 @@ class TimedCheck(TurnLoop):
         }
         warnings = [e.warning(p.name) for p, e in self._suspicions.items() if e and p in undecided]
         warnings += [_NOT_REPLAYED.format(e.name) for e in undecided if e in self._unconfirmed]
+        if not is_of_suite(self.search.scenario):
+            for prop in self.search.properties:
+                if prop.is_of_liveness and not verdicts[prop].broken:
+                    warnings += self._unwaited(prop)
         report = self.search.report(explored, verdicts, warnings)
         return replace(report, runs=self.runs, handlers=handlers)
+
+    def _unwaited(self, prop: Property) -> list[str]:
+        """Return the warnings that the liveness property `prop` has had nothing to wait for."""
+        has_trigger = prop.liveness.when is not None or prop.sort is Sort.MONITOR
+        if has_trigger and self.runs and self.stopped in ("runs", "budget"):
+            marks = 0
+            for runs in self._all_runs:
+                marks |= runs.seen_marks
+            return unwaited_warnings(prop, marks, in_runs(self.runs))
+        return [note for note in self.untimed.vacuity if note.subject == prop.name]
 
     def counts(self) -> Exploration:
         every = [each.explored for each in (*self.proofs, *self._all_runs)]

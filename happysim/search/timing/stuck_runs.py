@@ -76,6 +76,8 @@ class Stuck(Search):
         except CutShort:
             self.work = max(self.work, work + self.prober.limit.spent)
         count_run(self.search.bounds, self.prober.seen)
+        for stalls in self._stalls.values():
+            self.seen_marks |= stalls.space.seen_marks
 
     def _is_rare(self, steps: Steps, moment: Moment) -> bool:
         """Draw whether to probe `moment`: with a chance of 1/n after the nth step of its kind."""

@@ -10,7 +10,7 @@ from typing import Any
 from happysim.errors import DeterminismError, HappysimError
 from happysim.kernel.contract import Exploration
 from happysim.model.faults import unlimited
-from happysim.model.note import Note, info
+from happysim.model.note import Note, NoteKind, info
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.liveness.stuck_search import has_timers
 from happysim.search.runs import work as prices
@@ -49,6 +49,7 @@ class Untimed(Search):
         self._policy = policy
         self._is_alone = is_alone
         self.impossible: dict[Property, Verdict] = {}
+        self.vacuity: list[Note] = []
         self.notes: dict[Property, Sequence[Note]] = {}
 
     @property
@@ -75,6 +76,7 @@ class Untimed(Search):
         if report.stopped == "interrupt":
             raise KeyboardInterrupt
         self.report = report
+        self.vacuity = [note for note in report.notes if note.kind is NoteKind.VACUOUS]
         self.is_over = True
         self.is_complete = report.complete
         depth = self.explored.depth if report.counts_sets else report.depth

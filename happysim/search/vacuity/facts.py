@@ -1,40 +1,18 @@
-"""What a check has exercised, and what a bound leaves out of that."""
+"""The facts that a bound leaves out, and the handler of a step; see `spec/evidence_rule.py`."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import NamedTuple
 
 from happysim.model.choice import Choice, Kind
 from happysim.spec.coverage.goals import home_of_handler
+from happysim.spec.evidence_rule import Facts, Handler
 from happysim.spec.property import Property
 from happysim.spec.witness import witness_of
 from happysim.step.local_step import Event
 from happysim.step.process import NodeProcess
 from happysim.worlds.tables.rows import NOWHERE
 from happysim.worlds.tables.tables import Tables
-
-
-class Handler(NamedTuple):
-    """A handler of messages, timers or actions. Its `title` is as in `Report.handlers`."""
-
-    title: str
-    is_of_message: bool
-
-
-@dataclass(frozen=True)
-class Facts:
-    """What has happened in some runs, or inside a bound.
-
-    Attributes:
-        handlers: The handlers that ran.
-        faults: The names of the fault budgets that were used.
-        witnesses: The companions that were reached. Each has the name of its property.
-    """
-
-    handlers: frozenset[Handler] = frozenset()
-    faults: frozenset[str] = frozenset()
-    witnesses: frozenset[Property] = frozenset()
 
 
 class Lack(NamedTuple):

@@ -25,6 +25,7 @@ from happysim.search.vacuity.sources import (
     unused_parameters,
 )
 from happysim.search.vacuity.unused_methods import unused_in_monitor, unused_in_node
+from happysim.spec.evidence_rule import nothing_to_check
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.report import Report
@@ -150,7 +151,7 @@ def _dropped_in_scripts(starts: list[World]) -> Iterator[Note]:
 
 def _of_property(prop: Property, report: Report, starts: list[World]) -> Iterator[Note]:
     def note(lack: str, advice: str = "", detail: object = None) -> Note:
-        return vacuous(f"{prop.name} is vacuous: {lack}{advice}", lack, prop.name, detail)
+        return nothing_to_check(prop.name, lack, advice, detail)
 
     yield from unused_in_monitor(prop)
     if prop.declaration is not None and (late := prop.declaration.late_binding):

@@ -22,9 +22,10 @@ from happysim.sandbox.watchdog import AbandonedCall, abandoning_calls
 from happysim.search.property_checker import bound
 from happysim.search.runs import work as prices
 from happysim.search.runs.lazy_walk import delivery_moves
-from happysim.search.vacuity.facts import Facts, Handler, handler_of
+from happysim.search.vacuity.facts import handler_of
 from happysim.search.vacuity.witnesses import companion_of
 from happysim.spec.constraint import Predicate
+from happysim.spec.evidence_rule import Facts, Handler
 from happysim.spec.property import Property, Sort
 from happysim.spec.property_marks import PARTS
 from happysim.spec.scenario import Scenario

@@ -13,9 +13,10 @@ from dataclasses import replace
 from typing import Any
 
 from happysim.content.prng import Random
-from happysim.model.note import Note, NoteKind, as_notes, info, vacuous
+from happysim.model.note import Note, NoteKind, as_notes, info
 from happysim.sandbox.watchdog import cause_of
 from happysim.spec.evidence import Evidence
+from happysim.spec.evidence_rule import nothing_to_check
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property
 from happysim.spec.report import Report
@@ -52,9 +53,7 @@ def with_work_required(report: Report) -> Report:
     names = [name for name in names if name in evidence.counts]  # The others are incidental.
     lack = f"there were no {' or '.join(names)} before the faults ended"
     warnings = [
-        vacuous(
-            f"{e.name} is vacuous: {lack}; is timeout= too short?", lack, e.name, Missing(names[0])
-        )
+        nothing_to_check(e.name, lack, "; is timeout= too short?", Missing(names[0]))
         for e, verdict in report.verdicts.items()
         if e.is_of_liveness and verdict.unknown and cause_of(report.stopped) != "interrupt"
     ]

@@ -12,7 +12,7 @@ correct protocol, and is not vacuous for that.
 from __future__ import annotations
 
 import ast
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from copy import deepcopy
 from functools import lru_cache, partial
 from types import CellType, CodeType, FunctionType
@@ -75,13 +75,42 @@ def trigger_witness(function: object) -> Witness | None:
     return Witness(partial(_fires, copy), lack, is_inferred=True)
 
 
-def _fires(copy: FunctionType, world: World) -> bool:
-    """Return whether an invariant checks anything in `world`, by calling its instrumented `copy`.
+def step_trigger_witness(function: object) -> Witness | None:
+    """Like `trigger_witness`, for the `function` of a step, which gets one state as both its own.
+
+    Return None if anything before a trigger may compare the two states.
+    """
+    witness = trigger_witness(function)
+    if witness is None or not is_users(function):
+        return None
+    definition = definition_of(function.__code__, function.__code__.co_filename)
+    assert definition is not None
+    triggers = _of_block(_body(definition)) or []
+    end = max((each.node.end_lineno, each.node.end_col_offset) for each in triggers)
+    for node in (node for statement in _body(definition) for node in ast.walk(statement)):
+        is_earlier = isinstance(node, ast.expr) and (node.lineno, node.col_offset) < end
+        if is_earlier and _may_compare(node):
+            return None
+    fires: Callable[..., bool] = witness.holds
+    return witness._replace(holds=lambda world: fires(world, world))
+
+
+def _may_compare(node: ast.AST) -> bool:
+    match node:
+        case ast.Call(ast.Name("zip") | ast.Attribute(attr="nodes" | "items" | "keys" | "values")):
+            return False
+        case ast.Compare():
+            return not _is_simple(node)
+    return isinstance(node, ast.Call | ast.BinOp | ast.Slice)
+
+
+def _fires(copy: FunctionType, *worlds: World) -> bool:
+    """Return whether a property checks anything in `worlds`, by calling its instrumented `copy`.
 
     That is so if a condition that guards a check holds, or if the invariant does not pass.
     """
     try:
-        said = copy(world)
+        said = copy(*worlds)
     except (_Fired, Exception):  # The property itself reports its errors.
         return True
     return not (said is True or said is None)

@@ -7,15 +7,18 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from happysim.model.note import Note, hint, info, unexplored, vacuous
+from happysim.content.plain_text import count_of
+from happysim.model.note import Note, info, unexplored
 from happysim.model.program_node import members_of
 from happysim.sandbox.watchdog import limit_reached
 from happysim.search.checked_search import FilteredProgress
 from happysim.search.vacuity.ended_programs import ended_program_witnesses
 from happysim.search.vacuity.sources import is_users
-from happysim.search.vacuity.triggers import trigger_witness
-from happysim.spec.evidence import Evidence
-from happysim.spec.judging.quiescence import DIVERGENCE
+from happysim.search.vacuity.triggers import step_trigger_witness, trigger_witness
+from happysim.spec.deadlock import lack_of_ends
+from happysim.spec.evidence import Evidence, is_true
+from happysim.spec.evidence_rule import Facts, evidence_notes
+from happysim.spec.judging.quiescence import DIVERGENCE, FINDS_DEADLOCKS
 from happysim.spec.liveness.divergence import ONLY_QUIESCENT
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, PropertyError, Sort
@@ -27,7 +30,6 @@ from happysim.spec.witness import (
     IS_COMPANION,
     IS_REQUIRED,
     SOUGHT,
-    Missing,
     Witness,
     in_runs,
     witnesses_of,
@@ -46,6 +48,7 @@ class Witnesses:
     def __init__(self, scenario: Scenario, properties: Sequence[Property], bounds: Bounds) -> None:
         can, by = capabilities(bounds.by), bounds.by
         self._is_constrained = bounds.within is not None
+        self._max_depth = bounds.max_depth
         # A replay follows one run, and a solver looks for witnesses only after its proofs.
         needs_companions = (can.uses_tables or can.is_simulated) and not can.checks_vacuity
         owners = properties if needs_companions else ()
@@ -53,15 +56,16 @@ class Witnesses:
             (prop, witness, _companions(prop, witness))
             for prop in owners
             if not prop.must_break
-            for witness in (*_declared(prop, bounds), *_inferred(prop, scenario, by))
+            for witness in (*_declared(prop, bounds), *_inferred(prop, scenario, bounds))
         ]
         for _, witness, (companion, *_) in self._checks:
             IS_REQUIRED.put(companion.function, bool(witness.name))
         self.companions = dict.fromkeys(each for _, _, own in self._checks for each in own)
         # A complete search knows whether a state was quiescent, but a sample needs a companion.
-        self._of_quiescence = [each for each in owners if bounds.budget and _needs_quiescence(each)]
-        self._no_quiescence = [*map(_no_quiescence, self._of_quiescence[:1])]
-        self.companions |= dict.fromkeys(self._no_quiescence)
+        is_sampled = bounds.budget or _has_plain_runs(scenario, by)
+        of_ends = (_never_ends(prop, scenario, bounds) for prop in owners if is_sampled)
+        self._of_ends = [companion for companion in of_ends if companion is not None]
+        self.companions |= dict.fromkeys(self._of_ends)
         # A simulation knows by itself whether values have settled.
         converging = [e for e in owners if e.divergence and not (e.must_break or can.is_simulated)]
         self._checkpointed = converging if _has_checkpoint(by) else []
@@ -88,30 +92,26 @@ class Witnesses:
         is_cut_short = is_ctrl_c or (
             not report.complete and any(each.broken for each in verdicts.values())
         )
-        is_sample = report.stopped in ("runs", "budget") and report.runs > 0
-        within = " within the state constraint" if self._is_constrained else ""
-        scope = in_runs(report.runs) if is_sample else within
         has_raised = any(p.sort is Sort.NO_RAISE and v.broken for p, v in verdicts.items())
-        is_whole = (report.complete or is_sample) and not has_raised
-        warnings = [
-            _lack_of(witness, prop, scope)
+        scope = None if has_raised else self._scope(report)
+        expected = [
+            companion
             for prop, witness, (companion, *conditions) in self._checks
-            if not (is_cut_short or report[companion].holds or report[prop].broken)
-            if companion not in undecided
-            if is_whole or not witness.is_inferred
+            if not (is_cut_short or report[prop].broken or companion in undecided)
+            if scope is not None or not witness.is_inferred
             if all(report[each].holds for each in conditions)
         ]
+        reached = {companion for companion in expected if report[companion].holds}
+        if report.stopped == "budget" or (report.stopped == "runs" and not is_cut_short):
+            expected += self._of_ends
+            reached.update(companion for companion in self._of_ends if report[companion].broken)
+        in_order = dict.fromkeys(expected).keys()
+        warnings = evidence_notes(Facts(witnesses=reached), Facts(witnesses=in_order), scope or "")
         warnings += [
             info(f"it was not determined whether {prop.name} is vacuous", "", prop.name)
             for prop, _, (companion, *conditions) in self._checks
             if not report[companion].holds and any(e in undecided for e in (companion, *conditions))
         ]
-        if report.stopped == "budget" and not any(report[e].broken for e in self._no_quiescence):
-            lack, missing = "no state was quiescent", Missing("quiescent states")
-            for prop in self._of_quiescence:
-                warnings.append(
-                    vacuous(f"{prop.name} is vacuous: {lack}", lack, prop.name, missing)
-                )
         if not is_cut_short:
             warnings += self._of_convergence(report, undecided)
         found = (*dict.fromkeys(warnings), *report.warnings)
@@ -122,6 +122,19 @@ class Witnesses:
             least = {name: 1 for name in names if not evidence.counts.get(name)}
             report = replace(report, evidence=evidence + Evidence(counts=least))
         return replace(report, verdicts=verdicts, warnings=found)
+
+    def _scope(self, report: Report) -> str | None:
+        """Return the text that qualifies "never", or None if `report` is too short for a pass."""
+        if report.stopped in ("runs", "budget") and report.runs:
+            return in_runs(report.runs)
+        if report.complete:
+            return " within the state constraint" if self._is_constrained else ""
+        if report.stopped is None and self._max_depth is not None:
+            return f" within depth {self._max_depth}"
+        is_accepted = report.scenario.bounds.unknown_passes and not is_of_suite(report.scenario)
+        if report.stopped == "budget" or (report.stopped == "worlds" and is_accepted):
+            return f" in {count_of(report.worlds, 'state')}"
+        return None
 
     def _of_convergence(self, report: Report, undecided: Collection[Property]) -> Iterator[Note]:
         """Yield a warning for each `converges` that no state of `report` could have violated."""
@@ -138,14 +151,14 @@ class Witnesses:
                 yield unexplored(ONLY_QUIESCENT, "", prop.name)
 
 
-def _lack_of(witness: Witness, prop: Property, scope: str) -> Note:
-    """Return the note that no state has satisfied the `witness` of `prop`, within `scope`."""
-    missing = Missing(witness.name) if witness.name else None
-    if witness.is_optional:
-        text = f"other scenarios must test this invariant, because {witness.lack}"
-        return hint(text, witness.lack, prop.name, missing)
-    text = f"{prop.name} is vacuous: {witness.lack}{scope if witness.is_inferred else ''}"
-    return vacuous(text, witness.lack, prop.name, missing)
+def is_tested_along(prop: Property, worlds: Sequence[World], by: Policy) -> bool:
+    """Return whether the run through `worlds` has each witness that `by` would seek for `prop`."""
+    bounds = Bounds(by=by)
+    witnesses = (*_declared(prop, bounds), *_inferred(prop, prop.scenario, bounds))
+    conditions = [witness.holds for witness in witnesses]
+    if prop.liveness.when is not None:
+        conditions.append(prop.liveness.when)
+    return all(any(is_true(holds, world) for world in reversed(worlds)) for holds in conditions)
 
 
 def _declared(prop: Property, bounds: Bounds) -> Iterator[Witness]:
@@ -155,13 +168,13 @@ def _declared(prop: Property, bounds: Bounds) -> Iterator[Witness]:
         yield witness._replace(name=witness.name or witness.lack) if is_required else witness
 
 
-def _inferred(prop: Property, scenario: Scenario, by: Policy) -> Iterator[Witness]:
+def _inferred(prop: Property, scenario: Scenario, bounds: Bounds) -> Iterator[Witness]:
     """Yield the conditions that some state must meet if `prop` is not to pass vacuously.
 
     They are inferred from the kind of `prop`, or from its source.
     """
-    can = capabilities(by)
-    if is_of_suite(scenario) or _has_checkpoint(by):
+    can = capabilities(bounds.by)
+    if is_of_suite(scenario) or _has_checkpoint(bounds.by):
         return
     if not can.is_simulated:
         tables = scenario.tables
@@ -181,7 +194,11 @@ def _inferred(prop: Property, scenario: Scenario, by: Policy) -> Iterator[Witnes
     elif prop.sort in (Sort.ALWAYS, Sort.QUIESCENT):
         parts = PARTS.of(prop.function) or (prop,)
         yield from filter(None, (trigger_witness(each.function) for each in parts))
-    elif prop.sort.is_of_clients and (can.is_simulated or can.is_sampling):
+    elif prop.sort is Sort.STEP_ALWAYS:
+        yield from filter(None, [step_trigger_witness(prop.function)])
+    elif prop.sort.is_of_clients and (
+        can.is_simulated or can.is_sampling or (bounds.budget and scenario.tables.declared.timing)
+    ):
         yield Witness(_has_response, "no client was ever answered", is_inferred=True)
 
 
@@ -201,20 +218,36 @@ def _never_settled(prop: Property) -> Property:
     return Property(Sort.QUIESCENT, prop.scenario, is_never_checked, prop.name)
 
 
-def _needs_quiescence(prop: Property) -> bool:
-    """Return whether `prop` checks nothing unless some state is quiescent."""
-    is_plain = not (prop.divergence or prop.is_of_deadlock or prop.must_break)
-    return prop.sort is Sort.QUIESCENT and is_plain
+def _has_plain_runs(scenario: Scenario, by: Policy) -> bool:
+    """Return whether `by` only makes random runs of the user's nodes, without virtual time."""
+    can = capabilities(by)
+    if not (can.is_sampling and can.uses_tables) or can.is_simulated or is_of_suite(scenario):
+        return False
+    return not scenario.tables.has_programs
 
 
-def _no_quiescence(prop: Property) -> Property:
-    """Return a companion of `prop` that the first quiescent state violates."""
+def _never_ends(prop: Property, scenario: Scenario, bounds: Bounds) -> Property | None:
+    """Return a companion that the first end of a run violates, if `prop` is only checked there."""
+    if prop.sort is not Sort.QUIESCENT or prop.divergence or prop.must_break:
+        return None
 
     def is_never_checked(world: World) -> bool:
         return False
 
+    if prop.is_of_deadlock:
+        # A simulation knows this by itself, and a checkpoint lists the properties of its search.
+        is_wanted = not (capabilities(bounds.by).is_simulated or _has_checkpoint(bounds.by))
+        if not (is_wanted and (lack := lack_of_ends(prop, scenario.tables))):
+            return None
+        witness = Witness(prop.applies_to, lack)
+    elif bounds.budget:
+        witness = Witness(prop.applies_to, "no state was quiescent", name="quiescent states")
+    else:
+        witness = Witness(prop.applies_to, "no state was quiescent", is_inferred=True)
     IS_COMPANION.put(is_never_checked, True)
-    IS_REQUIRED.put(is_never_checked, True)
+    IS_REQUIRED.put(is_never_checked, bool(witness.name))
+    SOUGHT.put(is_never_checked, witness)
+    FINDS_DEADLOCKS.put(is_never_checked, prop.is_of_deadlock)
     return Property(Sort.QUIESCENT, prop.scenario, is_never_checked, prop.name)
 
 

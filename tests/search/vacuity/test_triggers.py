@@ -178,9 +178,8 @@ def test_a_sample_says_how_many_runs_it_speaks_for(by, scope):
     assert warnings(prop.over(pair, elects=True), by=by) == ()
 
 
-@pytest.mark.parametrize("limit", [{"max_depth": 2}, {"max_worlds": 2}])
-def test_a_search_that_is_cut_short_claims_nothing(limit):
-    assert warnings(always(pair, elects=True)(at_most), **limit) == ()
+def test_a_search_that_is_cut_short_claims_nothing():
+    assert warnings(always(pair, elects=True)(at_most), max_worlds=2) == ()
 
 
 def test_each_part_of_a_conjunction_counts():

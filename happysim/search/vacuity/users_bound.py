@@ -1,0 +1,144 @@
+"""Compares the handlers that run inside the user's `within` or `max_depth` with those beyond it.
+
+Nothing here goes beyond `assuming`, which says what cannot happen.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import deque
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from happysim.model.note import Note, NoteKind, as_notes
+from happysim.search.property_checker import bound
+from happysim.search.runs.lazy_walk import delivery_moves
+from happysim.search.vacuity.facts import handler_of
+from happysim.search.vacuity.idle_handlers import Idle
+from happysim.search.vacuity.probe import Probe
+from happysim.spec.constraint import Predicate
+from happysim.spec.evidence_rule import Facts, Handler, evidence_notes
+from happysim.spec.liveness.recovery_search import recoveries_in
+from happysim.spec.property import Property
+from happysim.spec.report import Report
+from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.suite import is_of_suite
+from happysim.spec.verdict import Holds
+from happysim.worlds.tables.rows import Move
+from happysim.worlds.world import World
+
+# The most states in which a first message is looked for. A timeout takes one per tick and node.
+_STATES_MAX = 2000
+
+
+def bounded_passes(report: Report, properties: Sequence[Property]) -> list[Holds]:
+    """Return the verdicts on `properties` that the user's bound limits, if nodes are checked."""
+    # `recovers` follows runs of its own from each state, also beyond the bound.
+    limited = (prop for prop in properties if not (prop.must_break or any(recoveries_in(prop))))
+    verdicts = (report[prop] for prop in limited)
+    passes = [verdict for verdict in verdicts if isinstance(verdict, Holds) and verdict.bounds]
+    if not passes or is_of_suite(report.scenario):
+        return []
+    tables = report.scenario.tables
+    return [] if tables.has_programs or tables.externals else passes
+
+
+def with_excluded_handlers(report: Report, passes: Sequence[Holds], bounds: Bounds) -> Report:
+    """Return `report` with a warning, or a note on `passes`, if `bounds` exclude some handlers."""
+    scenario = report.scenario
+    first_inside = _first_messages(scenario, bounds.within, bounds.max_depth or math.inf)
+    is_silent = first_inside == frozenset() and _has_receivers(scenario)
+    if not is_silent and all(report.handlers.values()):
+        return report
+    outside = Probe(scenario, [], bounds.assumption).run()
+    if is_silent and not outside.has_message:
+        first_outside = _first_messages(scenario, bounds.assumption, math.inf) or frozenset()
+        outside = Facts(handlers=outside.handlers | first_outside)
+    if is_silent and outside.has_message and bounds.max_depth is None:
+        is_silent = not Probe(scenario, [], bounds.within).run().has_message
+
+    # The search also calls handlers in steps that it does not take, so only its "never" is exact.
+    inside = {handler for handler in outside.handlers if report.handlers.get(handler.title, True)}
+    if is_silent:
+        inside = {handler for handler in inside if not handler.is_of_message}
+    reached = Facts(handlers=frozenset(inside).union(first_inside or ()))
+    notes = evidence_notes(reached, Facts(outside.handlers), f" within {passes[0].bounds}")
+
+    earlier = as_notes(report.warnings, NoteKind.WARNING)
+    warnings = [note for note in earlier if not _is_explained(note, outside)]
+    warnings += (note for note in notes if note.fails_strict)
+    remarks = [note for note in notes if not note.fails_strict]
+    return with_notes(replace(report, warnings=tuple(warnings)), passes, remarks)
+
+
+def with_notes(report: Report, passes: Sequence[Holds], notes: Sequence[Note]) -> Report:
+    """Return `report` with `notes` on those of its verdicts that are among `passes`."""
+    verdicts = dict(report.verdicts)
+    for prop, verdict in report.verdicts.items():
+        if any(verdict is passed for passed in passes):
+            verdicts[prop] = replace(verdict, notes=(*verdict.notes, *notes))
+    return replace(report, verdicts=verdicts)
+
+
+def _has_receivers(scenario: Scenario) -> bool:
+    return any(node.kind.happysim_handlers.messages for node in scenario.tables.nodes)
+
+
+def _is_explained(warning: Note, outside: Facts) -> bool:
+    """Return whether `warning` is of a handler that never ran, but that runs `outside`."""
+    if not isinstance(warning.detail, Idle):
+        return False
+    return any(handler.title in warning.detail.handlers for handler in outside.handlers)
+
+
+def _first_messages(
+    scenario: Scenario, constraint: Predicate | None, max_depth: float
+) -> frozenset[Handler] | None:
+    """Search breadth first for a state in which messages have an effect, and return their handlers.
+
+    Return none if there is no such state, and None if the search is too large. Until then the nodes
+    are independent, so a state counts as new only if it is new for one of them.
+    """
+    if not _has_receivers(scenario):
+        return frozenset()
+    exclusion = bound(constraint or (lambda _: True))
+    starts = scenario.with_new_tables().worlds.values()
+    queue = deque((start, 1) for start in starts if exclusion(start) is None)
+    seen: set[object] = set()
+    for _ in range(_STATES_MAX):
+        if not queue or queue[0][1] >= max_depth:
+            return frozenset()
+        world, depth = queue.popleft()
+        if found := {handler for handler, after in _deliveries(world) if exclusion(after) is None}:
+            return frozenset(found)
+        for choice, slot, move in world.enabled():
+            if isinstance(move, Move) and move.raised is None:
+                after = world.take(choice, slot, move)
+                parts = _parts_of(after)
+                if not parts <= seen and exclusion(after) is None:
+                    seen |= parts
+                    queue.append((after, depth + 1))
+    return None
+
+
+def _parts_of(world: World) -> set[object]:
+    """Return the local state of each process, alone and with each message that it can receive."""
+    parts: set[object] = set()
+    for slot, cell in enumerate(world.cells):
+        state, inbox = world.tables.cells[slot].values[cell]
+        parts.update((slot, state, each) for each in (None, *world.tables.network.heads(inbox)))
+    return parts
+
+
+def _deliveries(world: World) -> Iterator[tuple[Handler, World]]:
+    """Yield the handler of each delivery to a node that has an effect, and the next state."""
+    tables = world.tables
+    for slot, cell in enumerate(world.cells):
+        state, inbox = tables.cells[slot].values[cell]
+        for envelope in tables.network.heads(inbox) if tables.receives(slot, state) else ():
+            effects = tables.delivery_effects(slot, state, envelope)
+            moves = delivery_moves(tables, slot, state, inbox, envelope)
+            for effect, move in zip(effects, moves, strict=False):
+                handler = handler_of(tables, slot, state, envelope, move.choice)
+                if handler and not (effect.idle or effect.cost or effect.raised is not None):
+                    yield handler, world.take(move.choice, slot, move)

@@ -1,0 +1,96 @@
+"""The rule of evidence: a pass is compared with the facts that were expected of it.
+
+The expected facts are the declared faults, the witnesses of the properties, and whatever runs have
+reached beyond a bound. Engines only collect `Facts`. This module decides which lack is a warning.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Set
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from happysim.model.choice import BUDGETS
+from happysim.model.faults import Faults, budget_text
+from happysim.model.note import EXCLUDED_HANDLERS, UNUSED_BUDGET, Note, hint, info, vacuous
+from happysim.spec.property import Property
+from happysim.spec.witness import Missing, witness_of
+
+
+class Handler(NamedTuple):
+    """A handler of messages, timers or actions. Its `title` is as in `Report.handlers`."""
+
+    title: str
+    is_of_message: bool
+
+
+@dataclass(frozen=True)
+class Facts:
+    """What has happened in some runs, or inside a bound.
+
+    Attributes:
+        handlers: The handlers that ran.
+        faults: The names of the fault budgets that were used.
+        witnesses: The companions that were reached. Each has the name of its property.
+    """
+
+    handlers: frozenset[Handler] = frozenset()
+    faults: Set[str] = frozenset()
+    witnesses: Set[Property] = frozenset()
+
+    @property
+    def has_message(self) -> bool:
+        """Whether a message was handled."""
+        return any(handler.is_of_message for handler in self.handlers)
+
+
+def evidence_notes(
+    reached: Facts, expected: Facts, scope: str = "", declared: Faults | None = None
+) -> list[Note]:
+    """Return the warnings and notes on the `expected` facts that a check has not `reached`.
+
+    `scope` qualifies "never", as in " within depth 3". `declared` has the expected faults' budgets.
+    """
+    notes = [*_on_witnesses(reached, expected, scope)]
+    for name, size in zip(BUDGETS, declared.budgets if declared else (), strict=False):
+        if size and name in expected.faults - reached.faults:
+            notes.append(never_injected(name, size, scope))
+    notes += _on_handlers(reached, expected, scope)
+    return [*dict.fromkeys(notes)]
+
+
+def nothing_to_check(name: str, lack: str, scope: str = "", detail: object = None) -> Note:
+    """Return the warning that the property `name` could not have failed, because of `lack`."""
+    return vacuous(f"{name} is vacuous: {lack}{scope}", lack, name, detail)
+
+
+def never_injected(budget: str, size: float, scope: str = "") -> Note:
+    """Return the warning that no run has used the fault budget of that name and `size`."""
+    lack = f"{budget_text(budget, size)} was never injected"
+    return vacuous(lack + scope, lack, detail=UNUSED_BUDGET)
+
+
+def _on_witnesses(reached: Facts, expected: Facts, scope: str) -> Iterator[Note]:
+    for companion in expected.witnesses:
+        if companion in reached.witnesses:
+            continue
+        witness = witness_of(companion)
+        missing = Missing(witness.name) if witness.name else None
+        if witness.is_optional:
+            text = f"other scenarios must test this invariant, because {witness.lack}"
+            yield hint(text, witness.lack, companion.name, missing)
+        else:
+            own_scope = scope if witness.is_inferred else ""
+            yield nothing_to_check(companion.name, witness.lack, own_scope, missing)
+
+
+def _on_handlers(reached: Facts, expected: Facts, scope: str) -> Iterator[Note]:
+    excluded = expected.handlers - reached.handlers
+    if not excluded:
+        return
+    titles = ", ".join(sorted({handler.title for handler in excluded}))
+    if expected.has_message and not reached.has_message:
+        lack = "no message is handled"
+        yield vacuous(f"{lack}{scope}, but runs beyond it reach {titles}; widen the bound", lack)
+    else:
+        yield info(f"{titles} never ran{scope}, only beyond it", detail=EXCLUDED_HANDLERS)

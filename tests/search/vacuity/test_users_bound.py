@@ -1,0 +1,95 @@
+"""A pass within the user's bound says which handlers run only beyond it."""
+
+from __future__ import annotations
+
+import pytest
+
+from happysim import Node, World, action, always, bfs, check, dfs, on
+from happysim.model.note import EXCLUDED_HANDLERS
+from happysim.proofs import state_sets
+from tests.models.ticking import TICKS, Campaign, Ticker, at_most, tickers
+
+
+@pytest.fixture(autouse=True)
+def without_the_sample_for_violations(monkeypatch):
+    monkeypatch.setattr("happysim.search.beyond_bound._needs_sample", lambda *_: False)
+
+
+def has_no_negative_term(world):
+    return world["a"].term >= 0
+
+
+def checked(kind=Ticker, **options):
+    verdict = check(always(tickers, kind=kind)(has_no_negative_term), **options)
+    assert verdict.holds
+    return verdict
+
+
+def warnings_of(verdict):
+    return [note.brief for note in verdict.notes if note.fails_strict]
+
+
+@pytest.mark.parametrize("by", [None, bfs(), dfs(), state_sets()], ids=str)
+def test_a_bound_without_any_message_is_a_warning(by):
+    assert warnings_of(checked(by=by, within=at_most(ticks=2))) == ["no message is handled"]
+    assert not warnings_of(checked(by=by, within=at_most(term=1)))
+
+
+def test_a_message_whose_delivery_leaves_the_bound_is_not_handled_inside():
+    verdict = checked(within=lambda world: world["a"].term <= 1 and world["b"].term == 0)
+    assert warnings_of(verdict) == ["no message is handled"]
+
+
+def test_a_depth_is_a_bound_too():
+    assert not warnings_of(checked(max_depth=1))
+    assert warnings_of(checked(max_depth=TICKS + 1)) == ["no message is handled"]
+    verdict = checked(max_depth=TICKS + 2)
+    assert not warnings_of(verdict)
+    assert f"Ticker.win never ran within depth {TICKS + 2}, only beyond it" in verdict.notes
+
+
+def test_a_depth_that_leaves_an_invariant_nothing_to_check_is_a_warning():
+    @always(tickers)
+    def leaders_have_terms(world):
+        return all(node.term > 0 for node in world.nodes() if node.leads)
+
+    verdict = check(leaders_have_terms, max_depth=TICKS + 2)
+    assert warnings_of(verdict) == ["`node.leads` was never true"]
+
+
+def test_nothing_is_expected_beyond_an_assumption():
+    assert not warnings_of(checked(assuming=at_most(ticks=2), within=at_most(ticks=1)))
+
+
+class Counter(Node):
+    term: int = 0
+
+    @action
+    def count(self, host):
+        self.term += 1
+
+    @action(when=lambda self: self.term > 3)
+    def wrap(self, host):
+        self.term = 0
+
+
+@pytest.mark.parametrize("by", [bfs(), state_sets()], ids=str)
+def test_another_excluded_handler_is_only_a_note(by):
+    prop = always(lambda: World.of(Counter("a")))(has_no_negative_term)
+    verdict = check(prop, by=by, within=at_most(term=2))
+    assert not warnings_of(verdict)
+    (note,) = (note for note in verdict.notes if note.detail == EXCLUDED_HANDLERS)
+    assert note.startswith("Counter.wrap never ran")
+
+
+class Hanging(Ticker):
+    @on(Campaign)
+    def support(self, host, sender, campaign):
+        while True:
+            pass
+
+
+@pytest.mark.slow
+def test_a_hang_beyond_the_bound_leaves_the_verdict():
+    verdict = checked(Hanging, within=at_most(ticks=2))
+    assert any("was not determined" in note for note in verdict.notes)
