@@ -94,7 +94,7 @@ ORDERS = {
         "annotations function_marks itertools_state own_definitions",
         "class_cache clock_log cpython descriptors determinism elf_imports entropy_log forking "
         "log_text other_tools ownership poll_listeners uninterrupted",
-        "loaded_sources name_uses",
+        "exits loaded_sources name_uses",
         "footprint",
         "older_threads",
         "patching waits",

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from happysim.errors import SearchRestart
+from happysim.sandbox import exits
 from happysim.sandbox.debugger import DebuggerQuit
 from happysim.sandbox.watchdog import Limits, OutOfBudget, Watchdog, interruptible
 
@@ -33,7 +34,7 @@ def work(
     with Watchdog(*limits) as watch:
         try:
             for number in numbers:
-                with interruptible(_JOB_PATIENCE):
+                with exits.guarding(), interruptible(_JOB_PATIENCE):
                     made = job(number)
                 send(made)
         except OutOfBudget:

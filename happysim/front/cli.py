@@ -22,6 +22,7 @@ from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.json_output import Document, reserved_stdout
 from happysim.front.reporting.plain_console import PlainConsole
 from happysim.front.reporting.results import ResultStatus
+from happysim.sandbox import exits
 from happysim.sandbox.debugger import DebuggerQuit
 from happysim.sandbox.intercept import log_clocks
 from happysim.sandbox.signals import sigterm_as_ctrl_c
@@ -66,6 +67,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     if arguments is None and sys.__stderr__ is not None:
         faulthandler.enable(sys.__stderr__, all_threads=False)  # Checked code may crash Python.
     if arguments is None:
+        exits.guard_until_exit()
         atexit.register(gc.freeze)  # Python's last collection would take a tenth of a short check.
     document = options.document = Document(getattr(options, "documented", ""))
     is_json = getattr(options, "json", False)

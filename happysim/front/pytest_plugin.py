@@ -154,6 +154,7 @@ def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(_loaded("plugin.unchecked"))
     config.pluginmanager.register(_loaded("plugin.leftover_patches"))
     config.pluginmanager.register(_loaded("plugin.ctrl_c"))
+    config.pluginmanager.register(_loaded("plugin.quiet_exits"))
     config.pluginmanager.register(_loaded("plugin.verified_rows"))
     config.stash[BEGAN] = time.perf_counter()
     if config.args_source is pytest.Config.ArgsSource.TESTPATHS:

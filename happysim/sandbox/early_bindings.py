@@ -22,9 +22,9 @@ from happysim.sandbox.annotations import is_annotation_code
 from happysim.sandbox.cpython import ATOMS, dict_of, is_in_c, names_in, slot_values
 from happysim.sandbox.intercept import (
     DEFINITIONS,
+    EARLY_CALLS,
     FUNCTIONS,
     INTERCEPTORS,
-    LOGGED,
     is_exempt,
     watch,
 )
@@ -307,7 +307,7 @@ def _converted(convert: Callable[[Any], Any], value: Any) -> Any:
 def _level_of(ours: Any) -> int:
     held = ours if type(ours) is tuple else [ours]
     calls = (dict_of(each).get("_reach") for each in held)
-    return CLOCKS if any(each and each.name in LOGGED for each in calls) else CALLS
+    return CLOCKS if any(each and each.name in EARLY_CALLS for each in calls) else CALLS
 
 
 def intercepted(value: Any) -> Any:

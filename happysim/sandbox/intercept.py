@@ -24,7 +24,8 @@ from functools import cache, lru_cache, partial, reduce, update_wrapper, wraps
 from types import ModuleType
 from typing import Any, NamedTuple, Protocol, TypeVar
 
-from happysim.sandbox import clock_log, entropy_log, other_tools
+from happysim.errors import HappysimError
+from happysim.sandbox import clock_log, entropy_log, exits, other_tools
 from happysim.sandbox.descriptors import is_real_file
 from happysim.sandbox.patching import CALLS, CLOCKS, PATCHES, Replacement, register
 
@@ -87,6 +88,9 @@ class Sandbox:
     def block(self, wait: str) -> None:
         """Raise if the code may not block in the call that is named `wait`; see `waits.py`."""
 
+    def abort(self, error: HappysimError) -> None:
+        """Record `error`, which is about to be raised, in case the code catches it."""
+
     def note_set_order(self) -> None:
         """Record that the code iterates over a set whose order happysim has chosen."""
 
@@ -123,7 +127,7 @@ FUNCTIONS: dict[str, dict[str, str]] = {
     },
     "os": {
         "chance": "urandom getrandom",
-        "processes": "getpid getppid times getloadavg",
+        "processes": "getpid getppid times getloadavg _exit",
         "files": "write pwrite writev pwritev posix_fallocate sendfile copy_file_range splice "
         "mkfifo mknod",
     },
@@ -178,6 +182,8 @@ EVENTS: dict[str, str] = {
 }
 # The calls whose results are logged outside of runs.
 LOGGED = clock_log.CLOCKS | {entropy_log.CALL}
+# The calls that are intercepted from the level `CLOCKS` on, and so while user code is imported.
+EARLY_CALLS = LOGGED | {exits.EXIT}
 # By audit event: a function that is called first, with the sandbox and the event's arguments.
 LISTENERS: dict[str, Callable[[Sandbox, tuple[Any, ...]], None]] = {}
 # Called before Python's sockets send anything or look a name up. They may raise.
@@ -264,6 +270,25 @@ class _Interceptor:
         return by_name(self.__module__, self._reach.name.rpartition(".")[2])
 
 
+class _ExitInterceptor(_Interceptor):
+    """Intercepts `os._exit`, whatever a sandbox allows."""
+
+    def __call__(self, /, status: int) -> Any:
+        # Outside a sandbox, a tool such as pytest-timeout may end the process with a failure.
+        if here.sandbox is not None or exits.is_success(status):
+            _reject_exit(exits.EXIT)
+        return self._real(status)
+
+
+def _reject_exit(call: str) -> None:
+    """Raise `ProtocolError` if `call` would end or replace the process of a check."""
+    error = exits.objection(call, sys._getframe())
+    if error is not None:
+        if here.sandbox is not None:
+            here.sandbox.abort(error)
+        raise error
+
+
 def _is_about_file(args: tuple[Any, ...]) -> bool:
     """Return whether a function of `os` has got a path, or a file's descriptor, in `args`."""
     if args and type(args[0]) is not int:
@@ -328,9 +353,24 @@ def patched() -> Iterator[None]:
     watch()
     try:
         PATCHES.begin_check()
-        yield
+        with exits.guarding():
+            yield
     finally:
         PATCHES.end_check()
+
+
+@contextmanager
+def guarding_exits() -> Iterator[None]:
+    """Intercept only the calls that end the process, while this block imports checked code."""
+    watch()
+    patch = DEFINITIONS[exits.EXIT]
+    patch.apply()
+    try:
+        with exits.guarding(may_skip=True):
+            yield
+    finally:
+        if not PATCHES.level:
+            patch.undo()
 
 
 def apply_patches(level: int = CALLS) -> None:
@@ -416,7 +456,7 @@ def _add_patches(title: str, module: ModuleType | None) -> None:
 
 
 def _define(call: str, owner: Any, name: str, make: Callable[[Any], Any], real: Any = None) -> None:
-    level = CLOCKS if call in LOGGED else CALLS
+    level = CLOCKS if call in EARLY_CALLS else CALLS
     patch = DEFINITIONS[call] = Replacement(level, owner, name, make)
     if call.startswith(("datetime.", "SimpleQueue.")):  # These classes are written in C.
         cpython = importlib.import_module("happysim.sandbox.cpython")
@@ -427,7 +467,8 @@ def _define(call: str, owner: Any, name: str, make: Callable[[Any], Any], real: 
 
 
 def _function_interceptor(module: str, kind: str, real: Any) -> _Interceptor:
-    made = INTERCEPTORS[id(real)] = _Interceptor(real, module, kind)
+    make = _ExitInterceptor if f"{module}.{real.__name__}" == exits.EXIT else _Interceptor
+    made = INTERCEPTORS[id(real)] = make(real, module, kind)
     register(real, made)
     return made
 
@@ -479,6 +520,8 @@ def _audit_hook(
 def _permit(event: str, args: tuple[Any, ...]) -> None:
     """Raise if the call behind `event`, one of `EVENTS`, is not allowed now."""
     kind = EVENTS[event]
+    if event == "os.exec":
+        _reject_exit(event)
     if kind == "network" and event not in _LOCAL_EVENTS:
         for each in BEFORE_NETWORK:
             each()

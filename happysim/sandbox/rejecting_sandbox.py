@@ -109,6 +109,9 @@ class RejectingSandbox(Sandbox):
         )
         raise self.aborted_by
 
+    def abort(self, error: HappysimError) -> None:
+        self.aborted_by = error
+
     @property
     def guards_files(self) -> bool:
         return "files" not in self.allows

@@ -19,6 +19,7 @@ from happysim.front.discovery.marks import Expectation, expectation_of
 from happysim.front.discovery.property_cases import cases_of, fixtures_of
 from happysim.front.discovery.source_files import DECORATORS, FOLDER, files_of
 from happysim.front.reporting.errors_as_text import short_path
+from happysim.sandbox import exits
 from happysim.sandbox.intercept import log_clocks
 from happysim.spec.declarations.discovery import Unnamed, unnamed_in
 from happysim.spec.property import Property
@@ -57,6 +58,7 @@ def parse_target(text: str) -> Target:
 # -- importing and collecting --------------------------------------------------------------------
 
 
+@exits.guarding(may_skip=True)
 def import_file(path: Path, root: Path) -> ModuleType:
     """Import `path`, by its dotted name if it is below `root`. Raises `CollectError`."""
     path, root = path.resolve(), root.resolve()

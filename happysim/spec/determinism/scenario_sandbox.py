@@ -7,6 +7,7 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from typing import Any
 
+from happysim.sandbox import exits
 from happysim.sandbox.intercept import LISTENERS, InterceptedCall, Sandbox, sandboxed
 
 # The packages of the drivers that `redis_server` and `postgres_server` support.
@@ -27,7 +28,7 @@ class ScenarioSandbox(Sandbox):
 
     def run(self, arguments: dict[str, Any]) -> Any:
         """Call the function. Raises `ServerError` if a driver has tried to reach a real server."""
-        with self._stack:
+        with self._stack, exits.guarding(may_skip=True):
             if sys.modules.keys() & DRIVERS:
                 self.guard_drivers()
             return sandboxed(self, lambda: self._function(**arguments))

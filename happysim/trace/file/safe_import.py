@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from types import ModuleType
 
+from happysim.sandbox import exits
 from happysim.trace.file.format import TraceError
 from happysim.trace.file.project_settings import RENAME_ADVICE
 from happysim.trace.file.siblings import allow_siblings
@@ -24,6 +25,7 @@ def allow_folders(folders: Iterable[Path]) -> None:
     _ALLOWED.update(dict.fromkeys(map(str, folders)))
 
 
+@exits.guarding(may_skip=True)
 def import_below(root: Path, module_name: str, where: str, name: str = "") -> ModuleType:
     """Import `module_name`, if it is already imported or is a property file below `root`.
 
