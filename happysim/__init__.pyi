@@ -141,6 +141,7 @@ from happysim.smt.margin import Margin, NoMargin, margin
 from happysim.smt.prove import prove, smt
 from happysim.smt.realise import Realised, Undecided, Unrealisable, realise, realise_schedule
 from happysim.smt.solver import SolverMissingError
+from happysim.spec.bounded import bounded
 from happysim.spec.consistency.checker import Consistency, consistency, consistent
 from happysim.spec.deadlock import no_deadlock
 from happysim.spec.hazard import Hazard
@@ -191,7 +192,7 @@ from happysim.spec.property_decorators import (
 )
 from happysim.spec.queue_and_lock import Acquire, Dequeue, Enqueue, Lock, Queue, Release
 from happysim.spec.report import Report
-from happysim.spec.scenario import Bounds, Scenario, bounded
+from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.transactions.isolated import Aborted, Transact, isolated
 from happysim.spec.transactions.isolation import Isolation, isolation
 from happysim.spec.transactions.transaction import Transaction

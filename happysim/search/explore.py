@@ -15,7 +15,7 @@ from typing import Any
 
 from happysim.search.checked_search import Progress
 from happysim.search.stages.after_memory import continued_with_runs
-from happysim.search.stages.bounds import validated_bounds, with_history_variables
+from happysim.search.stages.bounds import validated_bounds, with_history_variables, with_lost_bounds
 from happysim.search.stages.exceptions import ExceptionStage
 from happysim.search.stages.follow_ups import sampled_beyond_bound
 from happysim.search.stages.notes import annotated_report, with_notes_on_options
@@ -23,8 +23,9 @@ from happysim.search.stages.user_call import checking, warn_if_violation_dropped
 from happysim.search.stages.users_may_stop import with_endless_actions
 from happysim.search.stages.watched import EndedSearch, search_under_watchdog
 from happysim.spec.budget import Budget
+from happysim.spec.declared_bounds import under
 from happysim.spec.policy import Policy
-from happysim.spec.property import Property, check_property
+from happysim.spec.property import Property, check_property, shared_bounds
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario, scenario_of
 from happysim.worlds.world import World
@@ -91,7 +92,9 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     """
     for prop in properties:
         check_property(prop)
-    scenario = with_history_variables(scenario_of(scenario), properties)
+    scenario = scenario_of(scenario)
+    scenario = under(scenario, shared_bounds(scenario, properties))
+    scenario = with_history_variables(scenario, properties)
 
     # 1. Gather the limits. The scenario's own fill in for those that are None.
     given = Bounds(
@@ -135,6 +138,7 @@ def _complete_report(search: EndedSearch, beyond_bound: bool) -> Report:
     if beyond_bound:
         report = sampled_beyond_bound(report, search)
         report = with_endless_actions(report, search.bounds)
+    report = with_lost_bounds(report, search.scenario, search.bounds)
     return with_notes_on_options(report, search.bounds)
 
 

@@ -26,7 +26,7 @@ The base class `Traits` tells the engines where and how a property is checked.
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from importlib import import_module
 from typing import Any, Final, NoReturn
@@ -37,6 +37,7 @@ from happysim.spec.assertions.detection import checks_by_asserting, only_asserts
 from happysim.spec.assertions.explanation import explain
 from happysim.spec.declarations.call_sites import guarded_truth
 from happysim.spec.declarations.records import Declaration, declare_property
+from happysim.spec.declared_bounds import stacked, under
 from happysim.spec.judging.errors import (
     PropertyError,
     ambiguous_goal_error,
@@ -49,7 +50,7 @@ from happysim.spec.judging.sort import Sort
 from happysim.spec.judging.traits import Traits
 from happysim.spec.judging.violations import unless_skipped
 from happysim.spec.liveness.fairness import Fairness, Liveness, Strength
-from happysim.spec.scenario import Scenario, ScenarioLike, scenario_of
+from happysim.spec.scenario import BOUNDS, Bounds, Scenario, ScenarioLike, scenario_of
 from happysim.worlds.views.nodes_by_name import NodesByName
 from happysim.worlds.world import World
 
@@ -108,8 +109,12 @@ class Property(Traits):
     is_in_suite: bool = field(default=False, repr=False)
     # Set if a module has created it, so that a warning can say if nothing ever checks it.
     declaration: Declaration | None = field(default=None, repr=False)
+    # The options of a `@bounded` on the property itself. Its `scenario` has them too.
+    own_bounds: Bounds | None = field(default=None, repr=False)
 
     def __post_init__(self) -> None:
+        if self.own_bounds is None and (bounds := BOUNDS.of(self.function)):
+            self.add_bounds(bounds)
         self.name = self.name or getattr(self.function, "__name__", "property")
         self.__doc__ = self.function.__doc__
         # The states must hold all that the function reads, such as its history variables.
@@ -118,6 +123,11 @@ class Property(Traits):
         self._prepared_in: object = None  # `_THIS_PROCESS` after `prepare`
         self._is_known_to_assert = False
         self.declaration = declare_property(self, self.declaration)
+
+    def add_bounds(self, bounds: Bounds) -> None:
+        """For the engine: apply the options of a `@bounded` to this property alone."""
+        self.own_bounds = stacked(self.own_bounds or Bounds(), bounds)
+        self.scenario = under(self.scenario, self.own_bounds)
 
     # -- evaluating it: the table at the top of this file ----------------------------------------
 
@@ -206,6 +216,8 @@ class Property(Traits):
     def over(self, scenario: ScenarioLike, name: str = "", **arguments: Any) -> Property:
         """Return the same property over another scenario, such as one with a buggy variant.
 
+        It has neither the bounds of the old scenario, nor `must_break`, nor pytest's marks.
+
         Args:
             scenario: The other scenario.
             name: The name of the new property, by default the same.
@@ -213,11 +225,12 @@ class Property(Traits):
         """
         return Property(
             sort=self.sort,
-            scenario=scenario_of(scenario, arguments),
+            scenario=under(scenario_of(scenario, arguments), self.own_bounds),
             function=self.function,
             name=name or self.name,
             liveness=self.liveness,
             declaration=self.declaration,
+            own_bounds=self.own_bounds,
         )
 
     def assuming(self, *fair: Fairness | Strength) -> Property:
@@ -265,6 +278,23 @@ def check_property(prop: object) -> Property:
         )
     _mark_used(prop)
     return prop
+
+
+def shared_bounds(scenario: Scenario, properties: Sequence[Property]) -> Bounds | None:
+    """Return the `own_bounds` that one search of `scenario` for all `properties` must add, if any.
+
+    Raises `PropertyError` if they differ, because no property may get the bounds of another.
+    """
+    for prop in properties:
+        if under(scenario, prop.own_bounds) is scenario:
+            continue
+        if any(other.own_bounds != prop.own_bounds for other in properties):
+            raise PropertyError(
+                f"{prop.name} has a @bounded of its own, so it cannot share a search with "
+                "properties that lack it; check it alone, or move @bounded to the scenario"
+            )
+        return prop.own_bounds
+    return None
 
 
 def _mark_used(prop: Property) -> None:

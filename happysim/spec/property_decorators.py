@@ -10,9 +10,16 @@ from typing import Any
 from happysim.sandbox.annotations import signature
 from happysim.spec.declarations.call_sites import warn_if_dropped
 from happysim.spec.liveness.fairness import Liveness
-from happysim.spec.property import Answer, Property, PropertyError, Sort, check_property
+from happysim.spec.property import (
+    Answer,
+    Property,
+    PropertyError,
+    Sort,
+    check_property,
+    shared_bounds,
+)
 from happysim.spec.property_marks import PARTS
-from happysim.spec.scenario import ScenarioLike, scenario_of
+from happysim.spec.scenario import BOUNDS, ScenarioLike, scenario_of
 from happysim.spec.witness import WITNESSES, witnesses_of
 from happysim.worlds.past import pasts_of
 from happysim.worlds.world import World
@@ -200,6 +207,8 @@ def together(
 
     made = scenario_of(scenario, arguments)
     hold_together.__doc__ = f"Each of {', '.join(each.name for each in props)}."
+    if bounds := shared_bounds(made, props):
+        BOUNDS.put(hold_together, bounds)
     PARTS.put(hold_together, props)
     for past in (past for each in map(check_property, props) for past in pasts_of(each.function)):
         past.reader(hold_together)

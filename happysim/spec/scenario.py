@@ -7,7 +7,8 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import Any, Protocol, TypeVar
+from types import CodeType
+from typing import Any
 
 from happysim.errors import HappysimError, ScenarioError
 from happysim.model.external_control import one_scenario
@@ -19,6 +20,7 @@ from happysim.sandbox.function_marks import FunctionMark
 from happysim.sandbox.intercept import watch
 from happysim.spec.constraint import combined, parts_of
 from happysim.spec.determinism.scenario_sandbox import ScenarioSandbox
+from happysim.worlds.builders import builders_of
 from happysim.worlds.past import Past
 from happysim.worlds.program_forms import in_form, with_endless_daemons
 from happysim.worlds.tables.renumber import (
@@ -30,15 +32,6 @@ from happysim.worlds.tables.renumber import (
 )
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
-
-_F = TypeVar("_F", bound=Callable[..., Any])
-
-
-class _Policy(Protocol):
-    """Stands for `Policy`, whose module imports this one."""
-
-    @property
-    def explore(self) -> Callable[..., Any]: ...
 
 
 class Turn(float):
@@ -122,54 +115,6 @@ class Bounds:
 BOUNDS: FunctionMark[Bounds | None] = FunctionMark("happysim_bounds", default=None)
 
 
-def bounded(  # noqa: PLR0913 - each is a keyword that a user sets alone
-    *,
-    by: _Policy | None = None,
-    max_depth: int | None = None,
-    max_worlds: int | None = None,
-    seconds: float | None = None,
-    memory_mib: float | None = None,
-    within: Callable[[World], bool] | None = None,
-    unknown_passes: bool = False,
-    assuming: Callable[[World], bool] | None = None,
-) -> Callable[[_F], _F]:
-    """Set a scenario's default search strategy and bounds, for all properties over it.
-
-    Example::
-
-        @bounded(within=lambda world: world["n1"].term <= 3)
-        def cluster() -> World: ...
-
-    Under pytest and the command, `by`, `max_depth`, `max_worlds` and `seconds` replace the default
-    budget. If nothing is found, `max_depth` and `within` give a `Holds` verdict that names the
-    bound. A limit that is reached, or a random strategy, gives `Unknown`.
-
-    Args:
-        by: The search strategy, such as `bfs()` or `uniform()`. The default is `portfolio()`.
-        max_depth: The depth bound. The initial state has depth 1.
-        max_worlds: The budget of distinct states.
-        seconds: The time budget. It also stops a handler or a property that never returns.
-        memory_mib: The memory budget, in MiB.
-        within: A state constraint. States for which it returns False are neither counted nor
-            expanded. After a `Holds`, a short sample of runs goes beyond it, and a violation there
-            is a warning.
-        unknown_passes: If True, an `Unknown` verdict does not fail a test, unless no state was
-            visited.
-        assuming: An assumption, such as that no live node is suspected. States for which it
-            returns False are taken to be impossible: no search or sample enters one, and a
-            violation there is not reported. Simulations cannot obey it, and say so in a note.
-    """
-    bounds = Bounds(
-        max_depth, max_worlds, seconds, memory_mib, within, by, unknown_passes, assuming=assuming
-    )
-
-    def mark(function: _F) -> _F:
-        BOUNDS.put(function, bounds)
-        return function
-
-    return mark
-
-
 @dataclass(frozen=True)
 class Scenario:
     """A function that creates the initial state, together with its arguments.
@@ -245,7 +190,9 @@ class Scenario:
 
     def __getstate__(self) -> dict[str, Any]:
         """Pickle without the worlds, because another process creates its own."""
-        return {name: each for name, each in vars(self).items() if name != "worlds"}
+        return {
+            name: each for name, each in vars(self).items() if name not in ("worlds", "builders")
+        }
 
     def afresh(self) -> Scenario:
         """Return a copy of the scenario without cached states and steps."""
@@ -305,6 +252,11 @@ class Scenario:
         """True if the function used unseeded randomness to create the initial states."""
         return False
 
+    @cached_property
+    def builders(self) -> tuple[CodeType, ...]:
+        """For the engine: the functions that have built the first of `worlds`, once it exists."""
+        return ()
+
     def _in_form(self, world: World) -> World:
         form = self.form or (TIMED if self.loose else "")
         if self.is_endless and not self.loose:
@@ -343,6 +295,7 @@ class Scenario:
                 )
         if not worlds:
             raise ScenarioError(f"{self} returned no worlds; return at least one")
+        vars(self)["builders"] = builders_of(next(iter(worlds.values())).tables)
         worlds = {name: self._in_form(each) for name, each in worlds.items()}
         for world in worlds.values():
             if self.has_old_draws and world.tables.programs is not None:

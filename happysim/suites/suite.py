@@ -8,10 +8,11 @@ from dataclasses import KW_ONLY, dataclass, field, replace
 from typing import Literal, get_args
 
 from happysim.errors import ScenarioError
+from happysim.spec.bounded import bounded
 from happysim.spec.evidence import SOMETIMES, Sometimes
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property
-from happysim.spec.scenario import Scenario, bounded
+from happysim.spec.scenario import Scenario
 from happysim.spec.suite import DURATION, LEFT_OUT, PREFLIGHT, SEED, STARTUP, Startup, Suite
 from happysim.worlds.world import World
 

@@ -27,6 +27,7 @@ from happysim.sandbox.intercept import KINDS
 from happysim.step.node_fields import freeze_fields
 from happysim.step.process import NodeProcess, Process
 from happysim.step.script_process import ScriptProcess
+from happysim.worlds.builders import record_builders
 from happysim.worlds.tables.causal_tables import CausalTables
 from happysim.worlds.tables.joint_tables import JointProcess, JointTables
 from happysim.worlds.tables.tables import Tables
@@ -97,6 +98,7 @@ def tables_of(
         timing = _implied_timing(joins) if is_implied else timing
     if timing is not None:
         _declare_timing(tables, timing)
+    record_builders(tables)
     return tables
 
 

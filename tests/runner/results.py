@@ -7,7 +7,7 @@ from typing import Any
 from happysim import Broken, Choice, Kind, Node, Property, Report, Verdict, World, action, always
 from happysim.runner.seeded_jobs import JobResult, Part, failures_in
 from happysim.runner.worker_searches import Search
-from happysim.spec.scenario import bounded
+from happysim.spec.bounded import bounded
 
 UP = Choice(Kind.ACT, "a", what="up")
 

@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 
 from happysim import Faults, Host, Node, ScenarioError, World, action, durable, explore, on, ordered
-from happysim.spec.scenario import Scenario, bounded, load, scenario_of
+from happysim.spec.bounded import bounded
+from happysim.spec.scenario import Scenario, load, scenario_of
 from tests.support.nodes import Counter, Ping, chain
 
 

@@ -79,7 +79,14 @@ def _why_unchecked(item: pytest.Item) -> str:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    """In strict mode, fail a property that cannot be checked."""
+    """Fail a test that has `@bounded`, and in strict mode a property that cannot be checked."""
+    scenarios = sys.modules.get("happysim.spec.scenario")
+    if scenarios and type(item) is pytest.Function and scenarios.BOUNDS.is_on(item.obj):
+        pytest.fail(
+            f"@bounded has no effect on the test {item.name}; put it on the scenario, or pass its "
+            "options to check() or to the mark every_order",
+            pytrace=False,
+        )
     if (why := _why_unchecked(item)) and item.config.getoption("happysim_strict"):
         pytest.fail(f"{item.name} was not checked: {why}", pytrace=False)
 

@@ -8,12 +8,15 @@ from dataclasses import replace
 from typing import TypeVar
 
 from happysim.search.option_checks import check_bounds, check_policy, reject_unsupported
+from happysim.search.option_notes import ignored
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.spec.constraint import combined, parts_of
+from happysim.spec.declared_bounds import lost_options
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property
+from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
-from happysim.spec.suite import with_own_seed
+from happysim.spec.suite import is_of_suite, with_own_seed
 
 _T = TypeVar("_T")
 
@@ -52,6 +55,25 @@ def validated_bounds(given: Bounds, scenario: Scenario, properties: Sequence[Pro
         bounds = replace(bounds, seconds=min(seconds_max, bounds.seconds or math.inf))
     reject_unsupported(properties, policy)
     return bounds
+
+
+def with_lost_bounds(report: Report, scenario: Scenario, bounds: Bounds) -> Report:
+    """Return `report` with a note for each option of a function that `scenario` only calls."""
+    if is_of_suite(scenario):
+        return report
+    within, _ = parts_of(bounds.within)
+    chosen = None if isinstance(bounds.by, Portfolio) else bounds.by
+    notes = [
+        ignored(option, f"because {scenario} does not inherit the @bounded of {function}")
+        for option, function in lost_options(scenario, replace(bounds, within=within, by=chosen))
+    ]
+    if not notes:
+        return report
+    verdicts = {
+        prop: replace(verdict, notes=tuple(dict.fromkeys([*verdict.notes, *notes])))
+        for prop, verdict in report.verdicts.items()
+    }
+    return replace(report, verdicts=verdicts)
 
 
 def _given_or(given: _T | None, declared: _T) -> _T:

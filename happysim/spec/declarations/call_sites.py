@@ -105,3 +105,20 @@ def is_operand(code: CodeType, offset: int) -> bool:
         next(later)
     name, argument = next(later, ("RETURN_VALUE", 0))
     return not ((name, argument) == ("CALL", 0) or name.startswith(_ENDS_EXPRESSION))
+
+
+def applies_decorator(frame: FrameType) -> bool:
+    """Return whether the current call of `frame`, which passes one argument, is an `@` line."""
+    raw = frame.f_code.co_code
+    offset = frame.f_lasti
+    while dis.opname[raw[offset]] == "CACHE":
+        offset -= 2
+    # Python passes the decorated object in the place of `self`, which it does not count.
+    return dis.opname[raw[offset]] in ("CALL", "PRECALL") and raw[offset + 1] == 0
+
+
+def discards_result(frame: FrameType) -> bool:
+    """Return whether the current call of `frame` is a statement of its own."""
+    following = next(filter(None, frame.f_code.co_code[frame.f_lasti + 2 :: 2]), 0)
+    # The last two print the result at an interactive prompt.
+    return dis.opname[following] in ("POP_TOP", "PRINT_EXPR", "CALL_INTRINSIC_1")

@@ -36,10 +36,11 @@ from happysim.programs.servers.relay import relay_of
 from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible
 from happysim.search.programs.until_raised import until_raised
 from happysim.search.schedule import initial_world
+from happysim.spec.bounded import bounded
 from happysim.spec.budget import SECONDS, Awaited, Budget, Overrun
 from happysim.spec.property import no_handler_raises
 from happysim.spec.report import Report
-from happysim.spec.scenario import bounded, scenario_of
+from happysim.spec.scenario import scenario_of
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 from happysim.worlds.world import World
 
