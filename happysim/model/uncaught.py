@@ -25,12 +25,12 @@ LIKELY_BUGS = (
 )
 
 
-def set_aside(text: str, error: BaseException | None = None) -> Note:
+def set_aside(text: str, error: BaseException | None = None, *, is_suspect: bool = False) -> Note:
     """Return the note `text` on an exception that is not a violation. It is shown without -v.
 
-    It is a warning if `error` can only be a bug.
+    It is a warning if it `is_suspect`, or if `error` can only be a bug.
     """
-    kind = NoteKind.UNHANDLED if type(error) in _TYPOS else NoteKind.INFO
+    kind = NoteKind.UNHANDLED if is_suspect or type(error) in _TYPOS else NoteKind.INFO
     return Note(kind, text, detail=SET_ASIDE)
 
 

@@ -133,16 +133,6 @@ def test_a_scenario_that_only_calls_a_bounded_one_gets_a_note():
     assert not ignored(patient_queue)
 
 
-def test_a_trace_replays_under_the_bounds_of_its_property(project):
-    source = "\n@bounded(assuming=lambda w: w['a'].n < {})\n@always(counting)\n"
-    source += "def small(world):\n    return world['a'].n < 2\n"
-    project.count("model.py", source.format(3))
-    trace = project.trace_of("model.py::small")
-    assert project.run("replay", str(trace)).code == 1
-    project.count("model.py", source.format("1 + 1"))
-    assert project.run("replay", str(trace)).code == 0
-
-
 def test_it_is_rejected_where_it_has_no_effect():
     for target in (queue(), Queue, Queue.put, Suite("suite", [always(queue)(fits)])):
         with pytest.raises(HappysimError, match="@bounded has no effect"):

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections import UserDict
+from collections.abc import Callable, Iterable, Iterator, MutableMapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cache, lru_cache, partial
 from string import ascii_lowercase
@@ -14,6 +15,7 @@ from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import FreezeError, HappysimError, ProtocolError
 from happysim.model.adopted import Called, Saved
 from happysim.sandbox.cpython import EXACT_ATOMS
+from happysim.suites.crdts.rejections import Origin, Rejection, add_precondition
 
 _T = TypeVar("_T")
 # Picks one of several labels, as `Host.choose` does.
@@ -56,6 +58,7 @@ class Definition:
     repeats: int = 1
     are_replicas_given: bool = False
     are_operations_given: bool = False
+    rejects: tuple[type[Exception], ...] = ()
 
     @property
     def title(self) -> str:
@@ -84,15 +87,24 @@ class Conventions:
     merges_states: bool = False
     preconditions: frozenset[tuple[int, type]] = frozenset()
 
+    def is_precondition(self, definition: Definition, index: int, error: Exception) -> bool:
+        """Return whether `error` says that the update number `index` does not apply."""
+        if isinstance(error, definition.rejects) and not isinstance(error, HappysimError):
+            return True
+        return (index, type(error)) in self.preconditions
+
 
 class DataType:
     """A user's CRDT, wrapped so that each operation takes and returns immutable replicas.
 
-    In each call, `seconds` is the time on the replica's clock.
+    In each call, `seconds` is the time on the replica's clock. `rejections` has the exceptions
+    with which `update` has skipped a call.
     """
 
     def __init__(self, definition: Definition, conventions: Conventions) -> None:
         self.definition, self.conventions = definition, conventions
+        # Handlers add to it. Unlike a dict, it is opaque to the check for hidden state.
+        self.rejections: MutableMapping[Origin, Rejection] = UserDict()
         # For properties. Handlers call the functions themselves, so that the search can repeat a
         # call to test that it is deterministic.
         self.merged = snapshot_cache(self._merged)
@@ -134,7 +146,8 @@ class DataType:
         try:
             called = self.call_update(replica, index, seconds, pick)
         except Exception as error:
-            if (index, type(error)) in self.conventions.preconditions:
+            if self.conventions.is_precondition(self.definition, index, error):
+                add_precondition(self.rejections, index, error)
                 return None
             raise
         if self.definition.is_state_based:

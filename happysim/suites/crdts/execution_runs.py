@@ -22,6 +22,7 @@ from happysim.suites.crdts.data_type import (
 )
 from happysim.suites.crdts.executions import Choices, Step
 from happysim.suites.crdts.laws import Law
+from happysim.suites.crdts.rejections import Origin, Rejection, Rejections, add_precondition
 from happysim.suites.crdts.replicas import ReplicaHost
 
 # Returned for an update that does not apply, and kept for a state that cannot be copied.
@@ -35,15 +36,16 @@ class Subject:
     Attributes:
         new: The new replicas.
         assumed: The assumptions of the calls so far, such as a fixed value for each UUID.
-        rejections: By the index of an update function, the first exception with which it has
-            rejected a call, apart from its known preconditions.
+        rejections: The exceptions with which updates were skipped.
+        sought: The origin of one that fails a run instead, so that its run can be shrunk.
     """
 
     definition: Definition
     conventions: Conventions
     new: Sequence[Saved]
     assumed: set[str] = field(default_factory=set)
-    rejections: dict[int, str] = field(default_factory=dict)
+    rejections: Rejections = field(default_factory=dict)
+    sought: Origin | None = None
 
     def __post_init__(self) -> None:
         self.choices = Choices()
@@ -127,11 +129,15 @@ class Run:
         except HappysimError:
             raise
         except Exception as error:
-            if (step.update, type(error)) in subject.conventions.preconditions:
+            if subject.conventions.is_precondition(self._definition, step.update, error):
+                add_precondition(subject.rejections, step.update, error)
                 return False
-            if not _is_deliberate(error):
+            origin = Origin.of(step.update, error)
+            if not _is_deliberate(error) or origin == subject.sought:
                 raise
-            subject.rejections.setdefault(step.update, f"{type(error).__name__}: {error}")
+            if origin not in subject.rejections:
+                steps = self.steps[: self.steps.index(step) + 1]
+                subject.rejections[origin] = Rejection(str(error), tuple(steps))
             return False
         if operation is NOTHING:
             return False
@@ -218,6 +224,7 @@ class ExactRun(Run):
         super().__init__(subject, steps)
         self.replicas, self.effective = [*subject.new], set[int]()
         self._data_type = DataType(subject.definition, subject.conventions)
+        self._data_type.rejections = subject.rejections
         self._earlier = subject.new[0]
         # For each replica: the updates that it had seen when it last sent its state, and that.
         self._sent: dict[int, tuple[int, Snapshot]] = {}

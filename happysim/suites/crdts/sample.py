@@ -5,13 +5,16 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Collection
 from contextlib import closing
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
+from happysim.content.overriding import overriding
 from happysim.suites.crdts.data_type import DataType
-from happysim.suites.crdts.execution_runs import ExactRun, Run
+from happysim.suites.crdts.execution_runs import ExactRun, Run, Subject
 from happysim.suites.crdts.executions import Step, with_all_delivered
 from happysim.suites.crdts.laws import Law
+from happysim.suites.crdts.rejections import Origin, Rejections
 from happysim.suites.crdts.sampler import Batch, Mode, Sampler, in_sandbox
 from happysim.suites.crdts.shrinking import Shrinker, only, replicas_in
 
@@ -49,7 +52,8 @@ class Sample:
         self.violations: dict[Law, list[Step]] = {}
         self.runs: Counter[frozenset[str]] = Counter()
         self.steps, self.effective = 0, set[int]()
-        self.assumed, self.rejections = set[str](), dict[int, str]()
+        self.assumed: set[str] = set()
+        self.rejections: Rejections = {}
         self._laws = [law for law in Law if law in laws]
         self._make_sampler = partial(Sampler.of, data_type, seed, self._laws)
         self.sampler = self._make_sampler(may_grow=True)
@@ -124,6 +128,24 @@ class Sample:
 
     # -- failures ----------------------------------------------------------------------------------
 
+    def run_to(self, origin: Origin) -> tuple[Subject, list[Step]] | None:
+        """Return a subject that the rejection of `origin` fails, and a small execution that does.
+
+        Return None if it may be due to the sample itself: to its live runs, or its further names.
+        """
+        subject = replace(self.sampler.subject, rejections={}, sought=origin)
+        steps = list(self.rejections[origin].steps)
+        with overriding(self, "sampler", replace(self.sampler, subject=subject)):
+            shrunk = in_sandbox(partial(self._shrunk, steps, Law.NO_EXCEPTION, is_thorough=True))
+        if shrunk is None or self._needs_other_names(shrunk):
+            return None
+        return subject, shrunk
+
+    def _needs_other_names(self, steps: list[Step]) -> bool:
+        """Return whether the shrunk `steps` use a further replica, although they need no more."""
+        used = replicas_in(steps)
+        return len(used) <= self.sampler.shape.replicas[0] <= used[-1]
+
     def _examine(self, steps: list[Step]) -> None:
         """Shrink the `steps` of a suspect run, and record the laws that exact runs violate."""
         sampler = self.sampler
@@ -136,8 +158,7 @@ class Sample:
                 break
         else:
             return
-        used = replicas_in(shrunk)
-        if len(used) <= sampler.shape.replicas[0] <= used[-1]:
+        if self._needs_other_names(shrunk):
             raise _NeedsOwnNames
         # One bug usually breaks several laws, along the same steps or a few more.
         longer = with_all_delivered(shrunk, sampler.world_size(shrunk), sampler.shape)

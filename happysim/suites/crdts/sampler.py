@@ -15,6 +15,7 @@ from happysim.suites.crdts.execution_runs import ExactRun, Run, Subject
 from happysim.suites.crdts.executions import Draws, Shape, Step, random_execution
 from happysim.suites.crdts.laws import Law
 from happysim.suites.crdts.live_run import LiveRun
+from happysim.suites.crdts.rejections import Rejections
 from happysim.suites.crdts.shrinking import only, updates_in
 
 _T = TypeVar("_T")
@@ -55,7 +56,7 @@ class Batch:
     steps: int = 0
     effective: set[int] = field(default_factory=set)
     assumed: set[str] = field(default_factory=set)
-    rejections: dict[int, str] = field(default_factory=dict)
+    rejections: Rejections = field(default_factory=dict)
     is_suspect: bool = False
 
 

@@ -17,7 +17,9 @@ from typing import Any, ClassVar
 
 from happysim.content.plain_text import count_of
 from happysim.kernel.contract import Exploration
+from happysim.model.choice import Choice
 from happysim.model.note import CAPPED_RUNS, Note, NoteKind, SampledBeyondBound, hint, info, vacuous
+from happysim.model.uncaught import set_aside
 from happysim.sandbox.watchdog import interruptible
 from happysim.search.beyond_bound import warning_beyond_bound
 from happysim.search.checked_search import CheckedSearch
@@ -36,6 +38,7 @@ from happysim.suites.crdts.closure import Closure
 from happysim.suites.crdts.counterexamples import counterexample
 from happysim.suites.crdts.executions import UPDATES_MAX
 from happysim.suites.crdts.laws import Law, law_of
+from happysim.suites.crdts.rejections import Origin, Rejection
 from happysim.suites.crdts.replicas import data_type_of, few_operations
 from happysim.suites.crdts.sample import RUNS, Sample
 from happysim.suites.crdts.sampler import in_sandbox
@@ -111,6 +114,7 @@ class _Search(TurnLoop):
         self._verdicts: dict[Property, Verdict] = {}
         self._warnings: list[str] = []
         self._beyond_bound: dict[Property, Note] = {}
+        self._runs_to: dict[Origin, Sequence[Choice]] = {}
         self._assumed: set[str] = set()
         # The latest report of a breadth-first search, and the other two parts once they have begun.
         self._searched: Report | None = None
@@ -275,6 +279,16 @@ class _Search(TurnLoop):
                 found = counterexample(searched, sample.sampler.subject, sample.violations[law])
                 if found is not None:
                     self._record(prop, found_after(found, sample.runs.total() + 1, Unit.RUNS))
+        if not self._has_violation:
+            self._find_runs_to_rejections(sample)
+
+    def _find_runs_to_rejections(self, sample: Sample) -> None:
+        """Find a short run to each exception that only `sample` has seen, and has skipped."""
+        for origin, rejection in sample.rejections.items():
+            if rejection.steps and (shrunk := sample.run_to(origin)):
+                found = counterexample(self._no_raise, *shrunk)
+                if found is not None:
+                    self._runs_to[origin] = found.schedule
 
     def _record(self, prop: Property, broken: Broken) -> None:
         """Take the violation of `prop` as its verdict, or as a warning if the user rules it out."""
@@ -295,15 +309,30 @@ class _Search(TurnLoop):
             self.take_findings()
 
     def _sample_warnings(self) -> list[str]:
-        if self._sample is None:
-            return []
-        warnings: list[str] = sorted(self._sample.assumed)
-        for index, error in sorted(self._sample.rejections.items()):
-            label = self._data_type.definition.updates[index].label
-            text = f"{label} raised {error} in a long run, which skipped it"
-            remedy = "if that is a precondition, guard the update with a condition"
-            warnings.append(info(f"{text}; {remedy}"))
+        warnings: list[str] = []
+        rejections = dict(self._data_type.rejections)
+        if self._sample is not None:
+            warnings += sorted(self._sample.assumed)
+            rejections |= self._sample.rejections
+        for origin in sorted(rejections):
+            warnings.append(self._note_on(origin, rejections[origin]))
         return warnings
+
+    def _note_on(self, origin: Origin, rejection: Rejection) -> Note:
+        """Return the note on an exception with which an update was skipped."""
+        text = f"{self._data_type.definition.updates[origin.update].label} raised {origin.kind}"
+        if rejection.message:
+            text += f": {rejection.message.splitlines()[0]}"
+        if origin.place:
+            text += f" ({origin.place})"
+        if not rejection.steps:
+            return set_aside(f"{text}; that counts as a precondition, so such calls were skipped")
+        remedy = f"if that is a precondition, pass rejects={origin.kind}"
+        schedule = self._runs_to.get(origin)
+        if schedule is None:
+            return set_aside(f"{text} in a long run, which skipped it; {remedy}")
+        run = f"a run of {count_of(len(schedule), 'step')}: {'; '.join(map(str, schedule))}"
+        return set_aside(f"{text}; {remedy}. It ends {run}", is_suspect=True)
 
     def _vacuity_warnings(self) -> list[str]:
         """Warn of each update function that has changed no replica, in any part of the search."""

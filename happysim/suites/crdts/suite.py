@@ -12,7 +12,7 @@ from happysim.model.adopted import Saved
 from happysim.spec.property_decorators import always, step_always
 from happysim.spec.witness import WITNESSES, Witness
 from happysim.suites.crdts import arguments, laws
-from happysim.suites.crdts.arguments import Accessor, Updates
+from happysim.suites.crdts.arguments import Accessor, Rejects, Updates
 from happysim.suites.crdts.data_type import DataType, Definition
 from happysim.suites.crdts.probe import probed
 from happysim.suites.crdts.replicas import DELIVERIES, can_update, few_operations, replicas_world
@@ -92,7 +92,7 @@ class CrdtSuite(Suite):
 
 
 @_marking_defaults
-def state_crdt(
+def state_crdt(  # noqa: PLR0913 - each is a keyword that a user sets alone
     kind: Callable[[Any], Any],
     *,
     updates: Updates,
@@ -101,6 +101,7 @@ def state_crdt(
     state: Accessor | None = None,
     replicas: int | Sequence[str | int] = 3,
     operations: int = 3,
+    rejects: Rejects = (),
 ) -> CrdtSuite:
     """Return the suite for a state-based CRDT (a CvRDT).
 
@@ -130,12 +131,15 @@ def state_crdt(
             you give it, no execution has more.
         operations: The most updates in one execution of the exhaustive search, over all replicas.
             If you give it, a violation that needs more is only a warning.
+        rejects: The class, or a tuple of classes, of the exceptions with which an update says that
+            its precondition is false. Such a call is skipped.
 
     Raises:
         ScenarioError: If an argument is invalid. Errors that appear only when the functions are
             called are raised when the suite is checked.
     """
     definition = _definition(kind, updates, ("merge", merge), value, state, replicas, operations)
+    definition = replace(definition, rejects=arguments.exception_classes("state_crdt", rejects))
     of_merge = laws.commutative, laws.associative, laws.idempotent, laws.inflationary
     return CrdtSuite(definition, [*of_merge, *_CONSISTENCY])
 
@@ -152,6 +156,7 @@ def op_crdt(  # noqa: PLR0913 - each is a keyword that a user sets alone
     replicas: int | Sequence[str | int] = 3,
     operations: int = 3,
     apply_locally: bool = False,
+    rejects: Rejects = (),
 ) -> CrdtSuite:
     """Return the suite for an operation-based CRDT (a CmRDT).
 
@@ -181,6 +186,7 @@ def op_crdt(  # noqa: PLR0913 - each is a keyword that a user sets alone
         operations: As for `state_crdt`.
         apply_locally: If True, an update only prepares its operation, and `apply` is then called on
             its own replica too.
+        rejects: As for `state_crdt`.
 
     Raises:
         ScenarioError: As for `state_crdt`.
@@ -189,6 +195,7 @@ def op_crdt(  # noqa: PLR0913 - each is a keyword that a user sets alone
         known = ", ".join(map(repr, DELIVERIES))
         raise ScenarioError(f"op_crdt: delivery={delivery!r}; choose from {known}")
     definition = _definition(kind, updates, ("apply", apply), value, state, replicas, operations)
+    definition = replace(definition, rejects=arguments.exception_classes("op_crdt", rejects))
     checked = list(_CONSISTENCY)
     if len(definition.ids) > 2 or delivery not in ("causal", "fifo"):
         checked.insert(0, laws.concurrent_operations_commute)

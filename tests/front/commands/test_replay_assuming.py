@@ -12,3 +12,14 @@ def test_a_saved_trace_passes_once_an_assumption_rules_it_out(project) -> None:
     said = project.run("replay", str(trace))
     assert said.code == 0
     assert "ruled out by assuming=: act a go" in said.flat
+
+
+def test_a_trace_replays_under_the_bounds_of_its_property(project):
+    source = "\n@bounded(assuming=lambda w: w['a'].n < {})\n@always(counting)\n"
+    source += "def small(world):\n    return world['a'].n < 2\n"
+    project.count("model.py", source.format(3))
+    assert project.run("check", "model.py").code == 1
+    (trace,) = project.root.rglob("*.trace")
+    assert project.run("replay", str(trace)).code == 1
+    project.count("model.py", source.format("1 + 1"))
+    assert project.run("replay", str(trace)).code == 0

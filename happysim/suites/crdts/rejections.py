@@ -1,0 +1,52 @@
+"""The exceptions with which a CRDT's updates are skipped, each of which a verdict shows."""
+
+from __future__ import annotations
+
+from collections.abc import MutableMapping
+from pathlib import Path
+from traceback import walk_tb
+from typing import NamedTuple
+
+from happysim.sandbox.ownership import Owner, owner_of_file
+from happysim.suites.crdts.executions import Step
+
+
+class Origin(NamedTuple):
+    """Identifies an exception: the index of its `update`, its class's name, and its line."""
+
+    update: int
+    kind: str
+    place: str
+
+    @classmethod
+    def of(cls, update: int, error: Exception) -> Origin:
+        """Return the origin of `error`, which the update function number `update` has raised."""
+        file = ""
+        line = 0
+        for frame, number in walk_tb(error.__traceback__):
+            if owner_of_file(frame.f_code.co_filename) not in (Owner.ENGINE, Owner.PYTHON):
+                file = frame.f_code.co_filename
+                line = number
+        return cls(update, type(error).__name__, file and f"{Path(file).name}, line {line}")
+
+
+class Rejection(NamedTuple):
+    """The first exception of one `Origin`.
+
+    Attributes:
+        message: Its text.
+        steps: An execution that ends with it, or nothing if it states a known precondition.
+    """
+
+    message: str
+    steps: tuple[Step, ...] = ()
+
+
+Rejections = dict[Origin, Rejection]
+
+
+def add_precondition(
+    rejections: MutableMapping[Origin, Rejection], update: int, error: Exception
+) -> None:
+    """Record in `rejections` that `error` has stated a precondition of that `update`."""
+    rejections.setdefault(Origin.of(update, error), Rejection(str(error)))

@@ -1,0 +1,72 @@
+"""Each exception with which a CRDT's update is skipped is shown."""
+
+from __future__ import annotations
+
+import pytest
+
+from happysim import HappysimError, check, suites
+from happysim.model.note import SET_ASIDE
+from happysim.suites.crdts.strategy import CrdtSearch
+
+
+class Full(Exception):
+    pass
+
+
+def counter(most, **options):
+    class Counter:
+        def __init__(self, name):
+            self.value = 0
+
+        def add(self):
+            if self.value == most:
+                raise Full("no room")
+            return self.apply(1)
+
+        def double(self):
+            if self.value == 0:
+                raise ValueError("nothing to double")
+            if self.value > 5:
+                raise ValueError("too large")
+            return self.apply(self.value)
+
+        def apply(self, amount):
+            self.value += amount
+            return amount
+
+    updates = [Counter.add] if most else [Counter.add, Counter.double]
+    return suites.op_crdt(Counter, updates=updates, replicas=2, **options)
+
+
+def notes_of(suite):
+    first, *_ = suite
+    verdict = check(first, by=CrdtSearch(runs=50, workers=1))
+    assert verdict.holds
+    return [note for note in verdict.notes if note.detail == SET_ASIDE]
+
+
+def test_an_exception_that_first_appears_in_the_sample_is_a_warning_with_its_run():
+    (note,) = notes_of(counter(most=5))
+    assert note.kind.fails_strict
+    assert "Full: no room" in note
+    assert "pass rejects=Full. It ends a run of 6 steps: " in note
+
+
+@pytest.mark.parametrize("most", [1, 5])
+def test_a_declared_exception_is_only_a_note(most):
+    (note,) = notes_of(counter(most, rejects=Full))
+    assert not note.kind.fails_strict
+    assert "Full: no room" in note
+
+
+def test_each_line_that_raises_the_class_of_a_precondition_is_shown():
+    empty, large = notes_of(counter(most=None))
+    assert "nothing to double" in empty
+    assert "too large" in large
+    assert not empty.kind.fails_strict
+    assert not large.kind.fails_strict
+
+
+def test_rejects_takes_classes():
+    with pytest.raises(HappysimError, match="give a class of exceptions"):
+        counter(5, rejects="Full")
