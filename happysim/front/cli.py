@@ -52,6 +52,13 @@ _COMMANDS = {
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the command in `arguments`, by default that of this process. Return the exit code."""
+    code = _main(arguments)
+    if code and arguments is None:
+        exits.guard_until_exit()
+    return code
+
+
+def _main(arguments: Sequence[str] | None) -> int:
     words = sys.argv[1:] if arguments is None else list(arguments)
     wants_help = any(each.startswith(("-h", "--h")) for each in words)
     top = parser([each for each in words if each in _COMMANDS][:1], wants_help)
@@ -67,7 +74,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
     if arguments is None and sys.__stderr__ is not None:
         faulthandler.enable(sys.__stderr__, all_threads=False)  # Checked code may crash Python.
     if arguments is None:
-        exits.guard_until_exit()
         atexit.register(gc.freeze)  # Python's last collection would take a tenth of a short check.
     document = options.document = Document(getattr(options, "documented", ""))
     is_json = getattr(options, "json", False)
@@ -118,7 +124,7 @@ def _run(options: argparse.Namespace, document: Document) -> int:
         console = _Console(highlight=False, width=_WIDTH_OF_FILES)
     log_clocks()  # A module may read a clock before it imports the emulation of programs.
     try:
-        with sigterm_as_ctrl_c():
+        with sigterm_as_ctrl_c(), exits.guarding():
             _add_pythonpath(options)
             code: int = options.run(options, console)
     except KeyboardInterrupt:

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import dataclasses
+import sys
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
+from traceback import walk_stack
 from typing import TYPE_CHECKING, Any, ClassVar, TypeVar, overload
 
 from happysim.errors import ProtocolError
@@ -132,10 +134,23 @@ def action(method: Any = None, *, when: Any = None, over: Any = None) -> Any:
 
 def _marker(kind: str, what: tuple[Any, ...]) -> Callable[[_F], _F]:
     def mark(method: _F) -> _F:
+        if kind == "action" and _is_stacked_action(method):
+            raise ProtocolError(
+                f"{method.__qualname__} has @action twice, and the options of the lower one would "
+                "be lost; combine them"
+            )
         HANDLES.put(method, [*HANDLES.of(method), (kind, what)])
         return method
 
     return mark
+
+
+def _is_stacked_action(method: Any) -> bool:
+    """Return whether `method` is an action already, and not one that a subclass declares again."""
+    if all(kind != "action" for kind, _ in HANDLES.of(method)) or hasattr(method, "__wrapped__"):
+        return False
+    home = method.__qualname__.rpartition(".")[0]
+    return any(frame.f_code.co_qualname == home for frame, _ in walk_stack(sys._getframe()))
 
 
 @dataclass(frozen=True)

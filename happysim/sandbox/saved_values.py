@@ -4,16 +4,18 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
+from dataclasses import dataclass
 from functools import partial
 from operator import is_
-from typing import Any, NamedTuple
+from typing import Any
 
 from happysim.sandbox.cpython import attributes_of
 
 Undo = Callable[[], None]
 
 
-class Global(NamedTuple):
+@dataclass(eq=False)
+class Global:
     """Reads the variable `name` of the module whose globals are `space`."""
 
     space: dict[str, Any]
@@ -29,7 +31,8 @@ class Global(NamedTuple):
         return partial(self.space.pop, self.name, None)
 
 
-class Attribute(NamedTuple):
+@dataclass(eq=False)
+class Attribute:
     """Reads the attribute `name` of `owner`, such as a class or the cell of a closure."""
 
     owner: Any

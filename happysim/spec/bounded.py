@@ -86,6 +86,8 @@ def bounded(  # noqa: PLR0913 - each is a keyword that a user sets alone
 
 
 def _check_target(target: object) -> None:
+    if isinstance(target, staticmethod | classmethod):
+        raise ScenarioError(f"put @bounded below @{type(target).__name__}, or it has no effect")
     if not callable(target):
         what = f"a {type(target).__name__}"
     elif isinstance(target, type) and issubclass(target, Node):

@@ -63,7 +63,7 @@ def under(scenario: Scenario, bounds: Bounds | None) -> Scenario:
 
 def copy_with(function: Callable[..., Any], bounds: Bounds) -> Callable[..., Any]:
     """Return a copy of a scenario's `function` that has `bounds`."""
-    copy: Any
+    copy: Callable[..., Any]
     if isinstance(function, FunctionType):
         # Not a wrapper, because traces and the cache of passes inspect the function's code.
         copy = FunctionType(function.__code__, function.__globals__, closure=function.__closure__)

@@ -361,3 +361,12 @@ def test_a_renamed_action_keeps_its_values() -> None:
     assert declared.named("go") is declared
     assert declared.named("walk").constant == (("walk(1)", (1,)),)
     assert not declared.reads_state
+
+
+def test_a_second_action_decorator_is_rejected():
+    with pytest.raises(ProtocolError, match="has @action twice"):
+
+        class Twice(Node):
+            @action
+            @action(when=lambda self: False)
+            def go(self, host): ...

@@ -134,6 +134,12 @@ def test_a_scenario_that_only_calls_a_bounded_one_gets_a_note():
 
 
 def test_it_is_rejected_where_it_has_no_effect():
-    for target in (queue(), Queue, Queue.put, Suite("suite", [always(queue)(fits)])):
-        with pytest.raises(HappysimError, match="@bounded has no effect"):
+    for target in (
+        queue(),
+        Queue,
+        Queue.put,
+        staticmethod(queue),
+        Suite("suite", [always(queue)(fits)]),
+    ):
+        with pytest.raises(HappysimError, match="has no effect"):
             bounded(max_depth=3)(target)

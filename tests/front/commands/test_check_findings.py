@@ -159,7 +159,8 @@ def test_a_property_without_a_message_is_named(project):
 
 @pytest.mark.skipif(sys.platform != "linux", reason="needs forked workers")
 def test_a_job_that_dies_is_a_finding_with_its_command(project):
-    said, document = night(project, verdict="a >= 0", hook="self.count < 6 or os._exit(1)")
+    dies = "self.count < 6 or __import__('signal').raise_signal(9)"
+    said, document = night(project, verdict="a >= 0", hook=dies)
     (finding,) = document["findings"]
     assert said.code == 3
     assert finding["outcome"] == "died"
