@@ -52,9 +52,9 @@ def guard_until_exit() -> None:
     _GUARDS.add(object())
 
 
-def objection(call: str, caller: FrameType) -> ProtocolError | None:
+def objection(call: str, caller: FrameType, is_sandboxed: bool) -> ProtocolError | None:
     """Return the error for the `call` by `caller` that ends this process, or None if it may."""
-    if not _GUARDS:
+    if not (_GUARDS or is_sandboxed):
         return None
     return _error(call, _place_in(walk_stack(caller)))
 

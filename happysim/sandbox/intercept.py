@@ -97,6 +97,8 @@ class Sandbox:
 
 class _Here(threading.local):
     sandbox: Sandbox | None = None
+    # In a child process: the sandbox of the code that has forked it.
+    forked_in: Sandbox | None = None
 
 
 here = _Here()
@@ -282,7 +284,8 @@ class _ExitInterceptor(_Interceptor):
 
 def _reject_exit(call: str) -> None:
     """Raise `ProtocolError` if `call` would end or replace the process of a check."""
-    error = exits.objection(call, sys._getframe())
+    is_sandboxed = here.sandbox is not None and here.sandbox is not here.forked_in
+    error = exits.objection(call, sys._getframe(), is_sandboxed)
     if error is not None:
         if here.sandbox is not None:
             here.sandbox.abort(error)
@@ -416,9 +419,15 @@ def watch() -> None:
 def _start() -> None:
     PATCHES.finders.insert(0, lambda level: watch())
     sys.addaudithook(_audit_hook)
+    if hasattr(os, "register_at_fork"):
+        os.register_at_fork(after_in_child=_note_fork)
     waits = importlib.import_module("happysim.sandbox.waits")  # The plugin does not need it.
     for owner, name, make in waits.replacements(_rejects_waits, _block):
         _define(f"{owner.__name__}.{name}", owner, name, make)
+
+
+def _note_fork() -> None:
+    here.forked_in = here.sandbox
 
 
 def _rejects_waits() -> bool:

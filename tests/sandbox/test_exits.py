@@ -163,6 +163,11 @@ def test_a_scenario_may_skip_its_test_but_not_exit():
     assert outcome(in_scenario(exits)) == "failed"
 
 
+def test_a_step_by_hand_cannot_end_the_process():
+    with pytest.raises(HappysimError, match="would end the check"):
+        counter(exits_at_once).step("act a add")
+
+
 def test_a_handler_cannot_swallow_the_error():
     def swallows():
         with pytest.raises(HappysimError):
