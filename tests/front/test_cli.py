@@ -660,7 +660,7 @@ def test_a_scenario_that_exits_does_not_pass(project: Project) -> None:
     project.write("leaves.py", text)
     said = project.run("check", "leaves.py")
     assert said.code == 2
-    assert "SystemExit" in said.err
+    assert "calls sys.exit()" in said.err
 
 
 @pytest.mark.slow_except("by0")

@@ -25,6 +25,7 @@ from happysim import (
     together,
     uniform,
 )
+from happysim.errors import ProtocolError
 
 
 class Lamp(Node):
@@ -144,7 +145,7 @@ def test_a_forgotten_return_is_still_reported(function):
 
 def test_pytest_fail_is_a_violation_and_pytest_skip_is_not():
     assert check(always(lamps)(lambda world: pytest.fail("too dark"))).reason == "too dark"
-    with pytest.raises(pytest.skip.Exception):
+    with pytest.raises(ProtocolError, match="would end the check"):
         check(always(lamps)(lambda world: pytest.skip("later")))
 
 
