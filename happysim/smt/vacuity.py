@@ -118,7 +118,6 @@ class _VacuityCheck:
             verdicts={**report.verdicts, **verdicts},
             warnings=(*report.warnings, *warnings),
             handlers=handlers,
-            # Like a search, a proof up to some depth reports only the declared witnesses.
             complete=search.complete or self.bounds.max_depth is None,
         )
         return replace(self.witnesses.applied(extended, undecided), complete=report.complete)

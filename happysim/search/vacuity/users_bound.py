@@ -19,7 +19,7 @@ from happysim.search.vacuity.probe import Probe
 from happysim.spec.constraint import Predicate
 from happysim.spec.evidence_rule import Facts, Handler, evidence_notes
 from happysim.spec.liveness.recovery_search import recoveries_in
-from happysim.spec.property import Property
+from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.suite import is_of_suite
@@ -33,9 +33,7 @@ _STATES_MAX = 2000
 
 def bounded_passes(report: Report, properties: Sequence[Property]) -> list[Holds]:
     """Return the verdicts on `properties` that the user's bound limits, if nodes are checked."""
-    # `recovers` follows runs of its own from each state, also beyond the bound.
-    limited = (prop for prop in properties if not (prop.must_break or any(recoveries_in(prop))))
-    verdicts = (report[prop] for prop in limited)
+    verdicts = (report[prop] for prop in properties if not prop.must_break)
     passes = [verdict for verdict in verdicts if isinstance(verdict, Holds) and verdict.bounds]
     if not passes or is_of_suite(report.scenario):
         return []
@@ -49,6 +47,8 @@ def with_excluded_handlers(report: Report, passes: Sequence[Holds], bounds: Boun
     first_inside = _first_messages(scenario, bounds.within, bounds.max_depth or math.inf)
     is_silent = first_inside == frozenset() and _has_receivers(scenario)
     if not is_silent and all(report.handlers.values()):
+        return report
+    if all(_takes_steps(passed.of, scenario) for passed in passes):
         return report
     outside = Probe(scenario, [], bounds.assumption).run()
     if is_silent and not outside.has_message:
@@ -78,6 +78,16 @@ def with_notes(report: Report, passes: Sequence[Holds], notes: Sequence[Note]) -
         if any(verdict is passed for passed in passes):
             verdicts[prop] = replace(verdict, notes=(*verdict.notes, *notes))
     return replace(report, verdicts=verdicts)
+
+
+def _takes_steps(prop: Property, scenario: Scenario) -> bool:
+    """Return whether `prop` follows runs of its own from a state, which the bound does not cut."""
+    if any(recoveries_in(prop)):
+        return True
+    taken = scenario.tables.taken
+    if prop.sort is Sort.ALWAYS:
+        prop.judge(next(iter(scenario.worlds.values())))
+    return scenario.tables.taken > taken
 
 
 def _has_receivers(scenario: Scenario) -> bool:

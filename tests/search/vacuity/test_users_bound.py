@@ -57,6 +57,14 @@ def test_a_depth_that_leaves_an_invariant_nothing_to_check_is_a_warning():
     assert warnings_of(verdict) == ["`node.leads` was never true"]
 
 
+def test_an_invariant_that_takes_steps_of_its_own_is_not_limited_by_the_bound():
+    @always(tickers)
+    def can_tick(world):
+        return world.step("fire a tick")["a"].ticks > 0
+
+    assert not warnings_of(check(can_tick, max_depth=2))
+
+
 def test_nothing_is_expected_beyond_an_assumption():
     assert not warnings_of(checked(assuming=at_most(ticks=2), within=at_most(ticks=1)))
 
