@@ -127,14 +127,16 @@ def test_a_proof_has_the_warnings_of_a_search(
 
 
 @pytest.mark.parametrize("is_large", [False, True])
-@pytest.mark.parametrize(("prop", "count"), [(one_leader, 1), (leaders_have_votes, 0)])
-def test_a_proof_up_to_a_depth_reports_only_declared_witnesses(
-    prop: Property, count: int, is_large: bool, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("prop", [one_leader, leaders_have_votes])
+def test_a_proof_up_to_a_depth_warns_of_what_lies_deeper(
+    prop: Property, is_large: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if is_large:
         stop_the_searches_early(monkeypatch)
     for by in (bfs(), smt(search=False)):
-        assert len(warnings_of(explore(election, prop, by=by, max_depth=2))) == count
+        warnings = warnings_of(explore(election, prop, by=by, max_depth=2))
+        assert any(f"{prop.name} is vacuous" in warning for warning in warnings)
+        assert any("no message is handled" in warning for warning in warnings)
 
 
 def test_a_witness_that_z3_does_not_decide_gets_no_warning(monkeypatch: pytest.MonkeyPatch) -> None:
