@@ -7,6 +7,9 @@ from typing import NamedTuple
 from happysim.model.note import Note, NoteKind
 from happysim.spec.verdict import Verdict
 
+# The `Note.detail` that says why no bound is offered as a hint.
+NO_PROOF = "no proof"
+
 
 class BoundedProof(NamedTuple):
     """The `Note.detail` that says which runs were all explored: those within some limits.
@@ -27,7 +30,15 @@ class BoundedProof(NamedTuple):
         return Note(NoteKind.INFO, f"proved while {self.text}", detail=self)
 
 
+def no_proof(text: str, brief: str) -> Note:
+    """Return the note that says why no bound is offered. `brief` is shown without -v."""
+    return Note(NoteKind.INFO, text, brief, detail=NO_PROOF)
+
+
 def bounded_proof_of(verdict: Verdict) -> BoundedProof | None:
-    """Return the bound under which the `Unknown` `verdict` was proved, if it has one."""
+    """Return the bound under which the `Unknown` `verdict` was proved, if it has one.
+
+    If that bound excludes a timer or an action, its `text` ends by naming them.
+    """
     details = (note.detail for note in verdict.notes if verdict.unknown)
     return next((each for each in details if isinstance(each, BoundedProof)), None)

@@ -17,7 +17,7 @@ from happysim.front.reporting.state_count import StateCount
 from happysim.front.reporting.state_growth import proved_bound_in
 from happysim.front.reporting.totals import Outcome
 from happysim.model.note import Note, NoteKind, as_notes, hint, info
-from happysim.spec.bounded_proof import BoundedProof, bounded_proof_of
+from happysim.spec.bounded_proof import NO_PROOF, BoundedProof, bounded_proof_of
 from happysim.spec.budget import BudgetSample, budget_sample_of
 from happysim.spec.cached_pass import cached_pass_of
 from happysim.spec.evidence import is_raised
@@ -47,6 +47,7 @@ class Row:
         sample: The evidence of its search, which is shown for its whole scenario or suite.
         may_be_finite: Whether the default budget has stopped a search that might end with a proof.
         proved_while: For a sample, the bound within which its property was proved, or "".
+        no_proof: For a sample, a short reason why the prover offers no such bound, or "".
         is_cached: Whether it is the pass of an earlier pytest session.
         short_reason: What stands for the first of `details` without -v, or "".
     """
@@ -64,6 +65,7 @@ class Row:
     proved_while: str = ""
     is_cached: bool = False
     short_reason: str = ""
+    no_proof: str = ""
 
     @property
     def has_warning(self) -> bool:
@@ -134,6 +136,7 @@ def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -
         row = replace(row, may_be_finite=budgeted.may_be_finite and not prop.is_in_suite)
         if stop_in(verdict.reason) is not None:
             row = replace(row, short_reason=_short_reason(report, budgeted))
+            row = replace(row, no_proof=_why_no_proof(result))
     if result.status is not ResultStatus.PASSED and place:
         details.append(f"property: {place}")
     notes = [each for each in report.notes_on(prop) if not is_raised(each)]
@@ -145,6 +148,13 @@ def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -
     own = (*_qualifications(verdict), *unshown, *(note for note in notes if note.subject))
     shared = (note for note in notes if not note.subject and note not in own)
     return replace(row, details=tuple(details), own=own, shared=tuple(dict.fromkeys(shared)))
+
+
+def _why_no_proof(result: PropertyResult) -> str:
+    """Return the prover's short reason, or "". A user cannot bound the scenario of a suite."""
+    if result.prop.is_in_suite or bounded_proof_of(result.verdict):
+        return ""
+    return next((note.brief for note in result.verdict.notes if note.detail == NO_PROOF), "")
 
 
 def all_runs(report: Report) -> int:

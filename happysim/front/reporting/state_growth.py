@@ -11,7 +11,7 @@ from happysim.model.timer import DataTimer
 from happysim.search.dict_order import dict_order_hint
 from happysim.search.outlook import unbounded_sends
 from happysim.search.state_sets.obstacles import obstacle_of
-from happysim.spec.bounded_proof import bounded_proof_of
+from happysim.spec.bounded_proof import NO_PROOF, bounded_proof_of
 from happysim.spec.budget import budget_sample_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
@@ -43,6 +43,8 @@ def proved_bound_in(report: Report) -> str:
     """
     proofs = [bounded_proof_of(report[prop]) for prop in report.undecided]
     if not proofs or proofs[0] is None or None in proofs or is_of_suite(report.scenario):
+        return ""
+    if any(note.detail == NO_PROOF for prop in report.undecided for note in report[prop].notes):
         return ""
     advice = _advice(report.scenario, proofs[0].condition)
     text = f"for a verdict of Holds, {advice}"

@@ -40,7 +40,8 @@ def verdict_lines(rows: Sequence[Row], screen: Screen, is_verbose: bool = False)
 def _shortened(row: Row) -> Row:
     if not row.short_reason:
         return row
-    return replace(row, details=(row.short_reason, *row.details[1:]))
+    details = (row.short_reason, *row.details[1:], row.no_proof)
+    return replace(row, details=tuple(filter(None, details)))
 
 
 def _without_repeated_details(rows: Sequence[Row]) -> Iterator[Row]:
@@ -79,11 +80,14 @@ def unfinished_lines(rows: Sequence[Row], screen: Screen, option: str) -> list[s
 
 
 def proved_lines(rows: Sequence[Row], screen: Screen) -> Iterator[str]:
-    """Yield a note for each file and bound within which some of the sampled `rows` were proved."""
-    proved = [row for row in rows if row.proved_while]
-    for home, bound in dict.fromkeys((row.home, row.proved_while) for row in proved):
-        names = [row.name for row in proved if (row.home, row.proved_while) == (home, bound)]
-        yield from screen.wrapped(f"note: {home}: {', '.join(names)} proved while {bound}")
+    """Yield for each file the bounds within which sampled `rows` were proved, or why none was."""
+    names: dict[tuple[str, str], list[str]] = {}
+    for row in rows:
+        text = f"proved while {row.proved_while}" if row.proved_while else row.no_proof
+        if text:
+            names.setdefault((row.home, text), []).append(row.name)
+    for (home, text), own in names.items():
+        yield from screen.wrapped(f"note: {home}: {', '.join(own)} {text}")
 
 
 def endless_action_lines(rows: Sequence[Row], screen: Screen) -> Iterator[str]:

@@ -167,9 +167,9 @@ class Interleaving(TurnLoop):
 
     @cached_property
     def longest_growth(self) -> int:
-        from happysim.search.state_sets import prover  # noqa: PLC0415 - for a quick start
+        from happysim.search.state_sets import endless_growth  # noqa: PLC0415 - for a quick start
 
-        return prover.longest_growth(self.search)
+        return endless_growth.longest_growth(self.search)
 
     def turns_without_search(self) -> Turns:
         """Stop the search, and give the others the turns that they would have had beside it."""

@@ -10,11 +10,12 @@ from happysim.search.exhaustive import Exhaustive
 from happysim.search.interleaved.shares import Spent
 from happysim.search.runs.work import SECOND
 from happysim.search.state_sets.obstacles import obstacle_note
+from happysim.spec.bounded_proof import no_proof
 from happysim.spec.budget import SECONDS, Outlook
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.suite import is_of_suite
-from happysim.spec.verdict import Holds, Verdict
+from happysim.spec.verdict import Unknown, Verdict
 from happysim.spec.witness import is_companion
 
 if TYPE_CHECKING:
@@ -37,11 +38,12 @@ _WAIT_MIN, _WAIT_PART = SECOND // 5, 1 / 8
 _STATES_MIN, _WORK_PER_STATE, _LAST_WORK_MAX = 10_000, 10, 2 * SECOND
 # After so many budgets, a scenario whose fields still grow counts as endless.
 _BUDGETS_TO_STOP_GROWING = 6
-# A bound that lets each field grow by this much is wide enough, unless a wider one is cheap.
-_LEVEL_ENOUGH = 8
 # Its share on ordered links, where a false alarm may end it at any time. This comes on top of the
 # budget, so that the other searches lose no work.
 _SHARE_IF_ORDERED = 0.1
+# A bound whose limits were all raised so often is wide enough, unless a wider one is cheap.
+_RAISES_ENOUGH = 8
+_NO_RUN = "no run has reached it"
 
 
 class ProofTurns:
@@ -74,7 +76,7 @@ class ProofTurns:
     @property
     def found(self) -> Mapping[Property, Verdict]:
         """The verdicts on the properties that it has violated or reached."""
-        return self._prover.findings.verdicts if self._prover else {}
+        return self._prover.found if self._prover else {}
 
     @property
     def budget_work(self) -> int:
@@ -85,6 +87,11 @@ class ProofTurns:
     def proved(self) -> Mapping[Property, Verdict]:
         """The verdicts on the properties that it has shown no run to violate or reach."""
         return self._prover.proved if self._prover else {}
+
+    @property
+    def _limit(self) -> float:
+        budget = self._search.bounds.budget
+        return float(budget.limit if budget else SECONDS * SECOND)
 
     # -- turns -----------------------------------------------------------------------------------
 
@@ -116,11 +123,13 @@ class ProofTurns:
 
     def _is_worth_widening(self, prover: Prover) -> bool:
         """Return whether its next bound is needed, and is likely to be finished in the budget."""
-        limit = self._search.bounds.budget.limit
+        limit = self._limit
         # Its first share is for bugs, which it also finds in an attempt that it cannot finish.
-        if prover.work < _FIRST_SHARE_FOR_BOUNDS * limit or not prover.work_by_level:
+        if prover.work < _FIRST_SHARE_FOR_BOUNDS * limit or not prover.has_bounded_proof:
             return True
-        if max(prover.work_by_level) >= _LEVEL_ENOUGH:
+        if prover.lacks_evidence:
+            return True
+        if prover.least_raises >= _RAISES_ENOUGH:
             return False
         share = _SHARE_IF_ORDERED if self._is_ordered else _SHARE_FOR_BOUNDS
         return bool(prover.work_for_next_bound() <= share * limit)
@@ -159,7 +168,7 @@ class ProofTurns:
 
     def _share(self, prover: Prover, spent: Spent, other_work: int) -> float:
         bounds = self._search.bounds
-        limit = bounds.budget.limit if bounds.budget else SECONDS * SECOND
+        limit = self._limit
         for_bounds = min(_SHARE_FOR_BOUNDS, _FIRST_SHARE_FOR_BOUNDS + other_work / limit)
         if self._is_ordered and not (bounds.has_size_bound and prover.has_resend):
             return _SHARE_IF_ORDERED
@@ -201,19 +210,19 @@ class ProofTurns:
     def _give_up_witnesses(self, prover: Prover, work: int) -> None:
         """Stop looking for evidence against vacuity, if a proof has long waited only for that.
 
-        The loose mode has reached such evidence by a run that does not replay. It may be reachable,
-        so it gets no warning.
+        An attempt has reached such evidence by a run that does not replay. The other searches get
+        a whole budget to find a real one. After that it is missing, as it would be in a sample.
         """
         left = self._undecided(prover)
         if not (prover.proved and left and all(map(is_companion, left))):
             return
         if self._work_at_proof is None:
             self._work_at_proof = work
-        if work >= 2 * self._work_at_proof:
-            prover.proved |= {each: Holds(each) for each in left}
+        if work >= max(2 * self._work_at_proof, self._limit):
+            prover.proved |= {witness: Unknown(witness, reason=_NO_RUN) for witness in left}
 
     def _undecided(self, prover: Prover) -> list[Property]:
-        decided = prover.findings.decided | prover.proved.keys()
+        decided = prover.decided | prover.proved.keys()
         return [each for each in prover.properties[:-1] if each not in decided]
 
     def outlook(self, of_states: Outlook, budgets_used: float) -> Outlook:
@@ -248,7 +257,10 @@ class ProofTurns:
                 continue
             notes = [*verdicts[prop].notes, *prover.notes_on(prop, report.verdicts)]
             if obstacle := prover.obstacle(prop):
-                notes.append(obstacle_note(obstacle))
+                note = obstacle_note(obstacle)
+                if prover.has_tried(prop):
+                    note = no_proof(note.text, f"not proved, because {obstacle}")
+                notes.append(note)
             verdicts[prop] = replace(verdicts[prop], notes=(*notes,))
         if is_decided and prover.proved:
             own = prover.report(prover.explored(None), verdicts)

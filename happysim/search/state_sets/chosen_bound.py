@@ -2,25 +2,48 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 from happysim.content.plain_text import count_of
 from happysim.model.node import Node
+from happysim.model.note import Note
+from happysim.search.state_sets.bound_evidence import is_essential
 from happysim.search.state_sets.growth import Growth
-from happysim.search.state_sets.sizes import COLLECTION, INTEGER, ITEMS, MAPPING, VALUES, Quantity
-from happysim.spec.bounded_proof import BoundedProof
+from happysim.search.state_sets.sizes import (
+    COLLECTION,
+    ENUM,
+    INTEGER,
+    ITEMS,
+    MAPPING,
+    VALUES,
+    Quantity,
+)
+from happysim.search.vacuity.facts import Lack
+from happysim.spec.bounded_proof import BoundedProof, no_proof
 from happysim.spec.scenario import Scenario
 
 
 def bounded_proof(scenario: Scenario, growth: Growth, cuts: Iterable[Quantity]) -> BoundedProof:
     """Describe a proof within `growth`, in which only the quantities `cuts` were cut."""
-    ordered = sorted(cuts, key=lambda each: (len(each.path), each.kind.__name__, each[1:]))
+    ordered = sorted(cuts, key=Quantity.sort_key)
     *others, last = [_in_words(scenario, growth, each) for each in ordered]
     return BoundedProof(
         text=f"{', '.join(others)} and {last}" if others else last,
         condition=" and ".join(_as_code(scenario, growth, each) for each in ordered),
     )
+
+
+def notes_on_bound(proof: BoundedProof, lacks: Sequence[Lack]) -> tuple[Note, ...]:
+    """Return the notes on `proof`. If it `lacks` evidence, they say so and rule out the hint."""
+    if not lacks:
+        return (proof.note,)
+    missing = " and ".join(lack.text for lack in lacks)
+    if any(map(is_essential, lacks)):
+        start = f"proved only for a bound that is too small ({proof.text}), in which "
+        return (no_proof(start + missing, start + lacks[0].text),)
+    proof = proof._replace(text=f"{proof.text}, but {missing} within that bound")
+    return proof.note, no_proof("that bound is not offered, because it excludes a handler", "")
 
 
 def _in_words(scenario: Scenario, growth: Growth, quantity: Quantity) -> str:
@@ -69,6 +92,8 @@ def _as_code(scenario: Scenario, growth: Growth, quantity: Quantity) -> str:
     else:
         if is_mixed or forms[kind, path] != {INTEGER}:
             clauses.append(f"if isinstance({value}, int)")
+        if ENUM in forms[kind, path]:  # An `IntEnum` is not measured.
+            clauses.append(f"and not hasattr({value}, 'name')")
         size = f"abs({value})" if quantity in growth.sizes.negative else value
     return f"all({size} <= {growth.limit(quantity)} {' '.join(clauses)})"
 

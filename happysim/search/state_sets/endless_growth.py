@@ -10,10 +10,14 @@ from collections import Counter, deque
 from collections.abc import Iterable
 
 from happysim.kernel.state_sets.contract import NONE
+from happysim.search.checked_search import CheckedSearch
+from happysim.search.property_checker import bound
 from happysim.search.runs.work import SECOND
-from happysim.search.state_sets.local_graph import Transition
-from happysim.search.state_sets.region import Region
+from happysim.search.state_sets.local_graph import LocalGraph, Transition
+from happysim.search.state_sets.modes import declining_hangs
+from happysim.search.state_sets.region import Declined, Region
 from happysim.search.state_sets.sizes import Quantity, Sizes
+from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.worlds.world import World
 
 # The rounds of a run that seems endless, and those without a step after which a run has ended.
@@ -92,3 +96,24 @@ class GreedyRun:
             inbox = self._inboxes[self._graph.target(message)]
             if message not in inbox:
                 inbox.appendleft(message)
+
+
+def longest_growth(search: CheckedSearch) -> int:
+    """Return the most steps in which one field grows, in a run of `search` that heads for growth.
+
+    It is a guess, for which any network is taken to be unordered.
+    """
+    tables = search.tables
+    if tables.has_programs or tables.externals or search.bounds.coverage:
+        return 0
+    # Its steps may be impossible, so they must not count as coverage.
+    search = CheckedSearch(search.scenario.with_new_tables(), [], search.bounds)
+    start = next(iter(search.starts.values()))
+    within = search.bounds.within
+    constraint = within and MemoizedProperty("within", bound(within))
+    try:
+        with declining_hangs():
+            region = Region(LocalGraph(search, [start]), constraint, None)
+            return GreedyRun(region, start, repeat=False).longest_growth()
+    except Declined:
+        return 0

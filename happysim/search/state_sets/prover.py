@@ -13,8 +13,10 @@ from happysim.model.note import Note, info
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.option_notes import symmetry_notes
 from happysim.search.property_checker import bound
+from happysim.search.runs.work import SECOND
 from happysim.search.state_sets.attempt import Attempt, Findings
-from happysim.search.state_sets.chosen_bound import bounded_proof
+from happysim.search.state_sets.bound_evidence import BoundEvidence, Limits
+from happysim.search.state_sets.chosen_bound import bounded_proof, notes_on_bound
 from happysim.search.state_sets.covered import coverage_note, covered_faults
 from happysim.search.state_sets.endless_growth import GreedyRun
 from happysim.search.state_sets.growth import Growth
@@ -22,9 +24,10 @@ from happysim.search.state_sets.local_graph import LocalGraph
 from happysim.search.state_sets.modes import Modes, RegionSearch, declining_hangs
 from happysim.search.state_sets.obstacles import obstacle_in, obstacle_of
 from happysim.search.state_sets.region import NOT_PER_NODE, Declined, Region
-from happysim.search.state_sets.sizes import Sizes
-from happysim.search.state_sets.widening import next_bound
-from happysim.spec.bounded_proof import BoundedProof
+from happysim.search.state_sets.run_sizes import exceeded
+from happysim.search.state_sets.sizes import Quantity, Sizes
+from happysim.search.state_sets.widening import Widening
+from happysim.spec.bounded_proof import BoundedProof, no_proof
 from happysim.spec.determinism.hidden_state import check_hidden_state
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, Sort
@@ -36,6 +39,13 @@ from happysim.spec.witness import is_companion
 
 # The search of the widest bound gets this many turns for each of a narrower one.
 _TURNS_OF_WIDEST = 3
+# The runs that look for evidence wait for this much work, because a small
+# proof may end without them.
+_WORK_BEFORE_PROBE = SECOND // 32
+# While evidence is missing, they get at most this much work, and this part of all work.
+_WORK_FOR_PROBES = SECOND // 3
+_PART_FOR_PROBES = 1 / 8
+_UNFINISHED = "not proved, because even the smallest bound takes longer"
 _UNBOUNDED = (
     "it needs more time, unless something grows that it cannot bound: a string, a float, a timer's "
     "data, a client's calls, or a number that only messages carry"
@@ -43,11 +53,10 @@ _UNBOUNDED = (
 
 
 class _Bounded(NamedTuple):
-    """A `proof` within the bound of this `level`, and the properties that nothing decided there."""
+    """A `proof`, and the `limits` of the quantities that its bound has cut."""
 
-    level: int
     proof: BoundedProof
-    open: Collection[Property]
+    limits: Limits
 
 
 class Prover(CheckedSearch):
@@ -56,9 +65,9 @@ class Prover(CheckedSearch):
     If it runs beside another search, `no_raise` is the `no_handler_raises` of that one.
 
     Attributes:
-        findings: The violations and witnesses.
+        found: The verdict on each property that it has violated or reached first.
+        decided: The properties that have a run, from this search or another.
         proved: The verdict on each property for which a finished search has found no run.
-        work_by_level: For each level of its own bound, all its work until that was finished.
     """
 
     def __init__(
@@ -72,11 +81,12 @@ class Prover(CheckedSearch):
         self.properties[-1] = no_raise or self.properties[-1]
         self.findings = Findings()
         self.proved: dict[Property, Verdict] = {}
-        self.work_by_level: dict[int, int] = {}
+        self.found: dict[Property, Verdict] = {}
+        self.decided: set[Property] = set()
         self._bounded: dict[Property, _Bounded] = {}
         self._modes: Modes | None = None
         # The widest bound is the first.
-        self._searches: list[RegionSearch] = []
+        self._widenings: list[Widening] = []
         self._turns = 0
         self._is_outside = False
         self._graph: LocalGraph | None = None
@@ -114,21 +124,35 @@ class Prover(CheckedSearch):
         self._modes = Modes(self, self._names, graph, self._functions, self.findings)
         growth = None if self.bounds.has_size_bound else Growth.uniform(Sizes(graph), starts)
         wanted = [prop for prop in self._asked if not self._obstacles[prop]]
-        self._searches.append(self._search_within(growth, wanted))
+        self._evidence = BoundEvidence(self, graph)
+        search = self._search_within(growth, wanted)
+        self._widenings.append(Widening(search, wanted, self._search_within))
 
     def _search_within(self, growth: Growth | None, wanted: Sequence[Property]) -> RegionSearch:
         assert self._graph is not None
         assert self._modes is not None
         region = Region(self._graph, self._constraint, growth)
-        watched = [prop for prop in self._functions if self._is_evidence(prop)]
-        return RegionSearch(self._modes, region, wanted, watched)
+        goals = [goal for prop in wanted for goal in self._goals_beyond(prop)]
+        return RegionSearch(self._modes, region, [*wanted, *dict.fromkeys(goals)])
+
+    def _goals_beyond(self, prop: Property) -> list[Property]:
+        """Return the reached goals and witnesses that have no run inside the proof of `prop`."""
+        if prop not in self._bounded:
+            return []
+        limits = self._bounded[prop].limits
+        goals = (goal for goal in self._functions if goal in self.decided and _needs_run(goal))
+        return [goal for goal in goals if not self._evidence.is_inside(goal, limits)]
 
     # -- searching -------------------------------------------------------------------------------
 
     @property
     def work(self) -> int:
         """The work so far."""
-        return self._modes.work if self._modes else 0
+        return self._modes.work + self._evidence.work if self._modes else 0
+
+    @property
+    def _searches(self) -> list[RegionSearch]:
+        return [search for widening in self._widenings for search in widening.searches]
 
     @property
     def _last(self) -> Counts:
@@ -137,7 +161,7 @@ class Prover(CheckedSearch):
     @property
     def is_active(self) -> bool:
         """Whether more work may decide a property."""
-        return not self.is_full and any(search.is_active for search in self._searches)
+        return not self.is_full and any(widening.is_active for widening in self._widenings)
 
     @property
     def is_full(self) -> bool:
@@ -158,7 +182,7 @@ class Prover(CheckedSearch):
     @property
     def has_cut(self) -> bool:
         """Whether its own bound has cut a state, so that only a later attempt can be a proof."""
-        return bool(self.work_by_level) or any(search.has_cut for search in self._searches)
+        return self.has_bounded_proof or any(search.has_cut for search in self._searches)
 
     @property
     def has_resend(self) -> bool:
@@ -177,81 +201,131 @@ class Prover(CheckedSearch):
         except Declined:
             return True
 
+    @property
+    def has_bounded_proof(self) -> bool:
+        """Whether it has finished a bound of its own."""
+        return bool(self._bounded)
+
+    @property
+    def lacks_evidence(self) -> bool:
+        """Whether the bound of an undecided property is known to lack evidence."""
+        wanted = (prop for widening in self._widenings for prop in widening.wanted)
+        bounded = (prop for prop in wanted if prop in self._bounded)
+        return any(self._evidence.lacks(prop, self._bounded[prop].limits) for prop in bounded)
+
+    @property
+    def least_raises(self) -> int:
+        """How often it has raised each limit of its widest bound, at least."""
+        return max((widening.least_raises for widening in self._widenings), default=0)
+
     def work_for_next_bound(self) -> float:
         """Estimate all its work until it has finished a wider bound than those that it has."""
-        *earlier, last = self.work_by_level.values()
-        if earlier:
-            return last * last / earlier[-1]
-        left = (search.estimated_work() - search.work for search in self._searches)
-        return self.work + min(left, default=0)
+        return self.work + min((widening.work_left() for widening in self._widenings), default=0)
 
     def stop_widening(self) -> None:
         """Free the states of its attempts. Do not call `advance` again."""
-        self._searches.clear()
+        self._widenings.clear()
 
     def mark_decided(self, properties: Collection[Property]) -> None:
         """Stop looking for a run for `properties`, because one is known."""
-        self.findings.decided.update(properties)
-        for search in self._searches:
-            search.close(properties)
+        new = [prop for prop in properties if prop not in self.decided]
+        self.decided.update(new)
+        # A later attempt may look for a goal again, to test its own bound.
+        self.findings.decided.update(prop for prop in new if not _needs_run(prop))
+        self._close(new)
 
-    def _is_evidence(self, prop: Property) -> bool:
-        """Return whether each attempt looks for a run for `prop` again, to test its own bound."""
-        needs_run = prop.sort is Sort.REACHABLE or prop.must_break
-        return needs_run and not self.bounds.has_size_bound
+    def _close(self, properties: Collection[Property]) -> None:
+        if properties:
+            for widening in self._widenings:
+                widening.close(properties)
 
     def advance(self, work: float) -> Iterator[None]:
         """Search until all its work so far is at least `work`. Yield after each small part."""
         while self.work < work and self.is_active:
-            search = self._next_search()
-            attempt = search.take_turn()
-            self.mark_decided(self.findings.verdicts)
+            widening = self._next_widening()
+            attempt = widening.take_turn()
+            self._take_findings(widening.search)
             if attempt is not None and not self.is_full:
-                self._conclude(search, attempt)
+                self._conclude(widening, attempt)
+            self._close([prop for prop in widening.wanted if self.obstacle(prop)])
             yield
         check_hidden_state(self.scenario, self.tables)  # Before another search is misled.
 
-    def _next_search(self) -> RegionSearch:
+    def _next_widening(self) -> Widening:
         """Drop the searches that a wider one has overtaken, and return the one whose turn it is."""
-        kept: list[RegionSearch] = []
-        for search in self._searches:
-            if not search.may_be_whole:
-                search.close([prop for wider in kept for prop in wider.wanted])
-            if search.is_active:
-                kept.append(search)
-        self._searches = kept
+        kept: list[Widening] = []
+        for widening in self._widenings:
+            if kept and not widening.search.may_be_whole:
+                widening.close([prop for wider in kept for prop in wider.wanted])
+            if widening.is_active:
+                kept.append(widening)
+        self._widenings = kept
         self._turns += 1
         if self._turns % (_TURNS_OF_WIDEST + 1):
             return kept[0]
         return kept[-1]
 
-    def _conclude(self, search: RegionSearch, attempt: Attempt) -> None:
-        """Record what the finished `attempt` of `search` has shown, and go on to a wider bound."""
-        growth = search.region.growth
+    def _take_findings(self, search: RegionSearch) -> None:
+        """Move the verdicts of the last turn, which was of `search`, to `found`."""
+        verdicts = self.findings.verdicts
+        for prop, verdict in verdicts.items():
+            if prop not in self.decided:
+                self.found[prop] = verdict
+            if _needs_run(prop) and search.region.growth is not None:
+                self._evidence.add_run(prop, verdict)
+                self.findings.decided.discard(prop)
+                search.close([prop])
+        self.mark_decided(verdicts)
+        verdicts.clear()
+
+    def _conclude(self, widening: Widening, attempt: Attempt) -> None:
+        """Record what the finished `attempt` has shown, and let `widening` go on from there."""
+        growth = widening.search.region.growth
         cuts = attempt.constraint.cuts
         left = [e for e in self.properties if e in attempt.open or e.sort is Sort.NO_RAISE]
-        left = [each for each in left if each not in self.findings.decided]
+        left = [each for each in left if each not in self.decided]
         if growth is None or not cuts:
             self._is_outside = attempt.constraint.has_cut or len(self._names) < len(self.starts)
             self.proved |= {each: self._verdict_without_run(each) for each in left}
-            for other in self._searches:
-                other.close(left)
+            self._close(left)
             return
-        proof = _Bounded(growth.level, bounded_proof(self.scenario, growth, cuts), attempt.open)
+        ordered = sorted(cuts, key=Quantity.sort_key)
+        bounded = _Bounded(bounded_proof(self.scenario, growth, cuts), growth.limits(ordered))
         for prop in left:
-            if prop not in self._bounded or self._bounded[prop].level < growth.level:
-                self._bounded[prop] = proof
-        self.work_by_level.setdefault(growth.level, self.work)
-        wanted = [prop for prop in search.wanted if prop in left]
-        wider = self._search_within(next_bound(growth, cuts), wanted)
-        self._searches.insert(self._searches.index(search), wider)
+            if not exceeded(self._bounded.get(prop, bounded).limits, bounded.limits):
+                self._bounded[prop] = bounded
+        self._widen(widening, left, cuts, bounded.limits)
+
+    def _widen(
+        self, widening: Widening, proved: Collection[Property], cuts: Limits, limits: Limits
+    ) -> None:
+        """Go on to a wider bound with the properties that are `proved` within `limits`."""
+        # A witness goes along with the invariants.
+        main = [prop for prop in widening.wanted if not is_companion(prop)] or widening.wanted
+        if not any(prop in proved for prop in main):
+            return
+        # The other modes stay at this bound if they may still show more there.
+        behind = Widening(widening.search, widening.wanted, self._search_within)
+        self._widenings.insert(self._widenings.index(widening) + 1, behind)
+        widening.wanted = [prop for prop in widening.wanted if prop in proved or prop not in main]
+        evidence = self._evidence
+        if self.work >= _WORK_BEFORE_PROBE:
+            self._probe()
+        work_max = _WORK_FOR_PROBES + _PART_FOR_PROBES * self.work
+        widening.widen(cuts, evidence.needed(widening.wanted, limits, work_max), evidence.ceilings)
+
+    def _probe(self) -> None:
+        """Find out what runs reach without a bound, and let later attempts look for it too."""
+        for companion in self._evidence.probe():
+            self._functions[companion] = _parts_of(MemoizedProperty.of(companion))
+            self.decided.add(companion)
 
     # -- results ---------------------------------------------------------------------------------
 
     @property
     def has_raised(self) -> bool:
         """Whether a handler is known to raise, which leaves the states after that unexplored."""
-        return any(each.sort is Sort.NO_RAISE for each in self.findings.decided)
+        return any(each.sort is Sort.NO_RAISE for each in self.decided)
 
     def _verdict_without_run(self, prop: Property) -> Verdict:
         if self.has_raised:
@@ -295,22 +369,34 @@ class Prover(CheckedSearch):
             return self._obstacles[prop]
         return self._modes.obstacle(prop)
 
+    def has_tried(self, prop: Property) -> bool:
+        """Return whether `prop` and its scenario are of a kind that it can prove."""
+        return not self._obstacles[prop]
+
     def notes_on(self, prop: Property, verdicts: Mapping[Property, Verdict]) -> tuple[Note, ...]:
         """Return the bound under which the undecided `prop` was proved, or why there is none.
 
-        A bound does not count if a witness for `prop` that `verdicts` has reached is outside it.
+        A bound is offered only if it contains the evidence that runs have reached without it,
+        those of `verdicts` included.
         """
         if self.has_raised or self.obstacle(prop) or prop.sort in (Sort.REACHABLE, Sort.NO_RAISE):
             return ()
-        bounded = self._bounded.get(prop)
-        if bounded is None:
+        if is_companion(prop):
+            return ()
+        if prop not in self._bounded:
             text = f"the search over sets of local states had no proof after {self.size_text}"
-            return (info(text if self.bounds.has_size_bound else f"{text}; {_UNBOUNDED}"),)
-        beyond = [e for e in bounded.open if self._is_evidence(e) and not verdicts[e].unknown]
-        if any(is_companion(each) and each.name == prop.name for each in beyond):
-            return (info(f"it has nothing to check while {bounded.proof.text}"),)
-        names = [each.name for each in beyond if not is_companion(each)]
-        return (bounded.proof._replace(beyond=(*names,)).note,)
+            if self.bounds.has_size_bound:
+                return (info(text),)
+            return (no_proof(f"{text}; {_UNBOUNDED}", _UNFINISHED),)
+        proof, limits = self._bounded[prop]
+        self._probe()
+        goals = [goal for goal in verdicts if _needs_run(goal) and not verdicts[goal].unknown]
+        for goal in goals:
+            if not self._evidence.is_inside(goal, limits):
+                self._evidence.add_run(goal, verdicts[goal])
+        self._evidence.probe_within(limits, self._bounded)
+        names = [goal.name for goal in self._goals_beyond(prop) if not is_companion(goal)]
+        return notes_on_bound(proof._replace(beyond=(*names,)), self._evidence.lacks(prop, limits))
 
     def cut_off_warnings(self, verdicts: Mapping[Property, Verdict]) -> list[Note]:
         """Return the warnings of violations just outside `within`, unless `verdicts` has one."""
@@ -338,25 +424,9 @@ class Prover(CheckedSearch):
         return replace(report, evaluations=evaluations)
 
 
-def longest_growth(search: CheckedSearch) -> int:
-    """Return the most steps in which one field grows, in a run of `search` that heads for growth.
-
-    It is a guess, for which any network is taken to be unordered.
-    """
-    tables = search.tables
-    if tables.has_programs or tables.externals or search.bounds.coverage:
-        return 0
-    # Its steps may be impossible, so they must not count as coverage.
-    search = CheckedSearch(search.scenario.with_new_tables(), [], search.bounds)
-    start = next(iter(search.starts.values()))
-    within = search.bounds.within
-    constraint = within and MemoizedProperty("within", bound(within))
-    try:
-        with declining_hangs():
-            region = Region(LocalGraph(search, [start]), constraint, None)
-            return GreedyRun(region, start, repeat=False).longest_growth()
-    except Declined:
-        return 0
+def _needs_run(prop: Property) -> bool:
+    """Return whether `prop` passes only if some run decides it."""
+    return prop.sort is Sort.REACHABLE or prop.must_break
 
 
 def _parts_of(function: MemoizedProperty) -> list[MemoizedProperty]:

@@ -5,17 +5,19 @@ from __future__ import annotations
 import dataclasses
 import enum
 from collections import defaultdict, deque
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 from happysim.model.node import Node
 from happysim.search.state_sets.local_graph import LocalGraph
 from happysim.worlds.views.view import views_of
+from happysim.worlds.world import World
 
 # The steps of a path that are not names of attributes.
 ITEMS, VALUES = "[items]", "[values]"
 # What a value is, if it is not an object with attributes.
 INTEGER, MAPPING, COLLECTION, OTHER = "integer", "mapping", "collection", "other"
+ENUM = "enum"
 # A value below this many steps from its field is not measured. That also ends a cycle of objects.
 _DEPTH_MAX = 4
 # The work of measuring a value.
@@ -36,6 +38,10 @@ class Quantity(NamedTuple):
         """True if it is inside a container."""
         return ITEMS in self.path or VALUES in self.path
 
+    def sort_key(self) -> tuple[Any, ...]:
+        """Return a key that puts fields before their parts, and that no hash seed changes."""
+        return len(self.path), self.kind.__name__, self.path, self.is_length
+
 
 class Sizes:
     """The sizes of the quantities in the local states of `graph`.
@@ -55,9 +61,12 @@ class Sizes:
 
     def of(self, slot: int, state: int) -> Iterator[tuple[Quantity, int]]:
         """Yield each quantity of process `slot` in `state`, with its largest size there."""
+        return self.in_world(self._graph.world_with(slot, state), slot)
+
+    def in_world(self, world: World, slot: int) -> Iterator[tuple[Quantity, int]]:
+        """Like `of`. All worlds that one `Sizes` measures must have the same tables."""
         if slot not in self._nodes:
             return
-        world = self._graph.world_with(slot, state)
         (view,) = views_of(world, (slot,))
         kind: Any = view.__class__
         for index, name in enumerate(kind.happysim_fields):
@@ -94,11 +103,9 @@ class Sizes:
 
 def _parts_of(value: Any) -> tuple[Any, list[tuple[str, Any]]]:
     """Return the form of `value`, and each value directly inside it with its step of a path."""
-    if (
-        value is None
-        or isinstance(value, bool | enum.Enum | str | bytes | float)
-        or callable(value)
-    ):
+    if isinstance(value, enum.Enum):
+        return ENUM, []
+    if value is None or isinstance(value, bool | str | bytes | float) or callable(value):
         return OTHER, []
     if isinstance(value, int):
         return INTEGER, []
@@ -115,9 +122,25 @@ def _parts_of(value: Any) -> tuple[Any, list[tuple[str, Any]]]:
     return type(value), [(name, getattr(value, name, None)) for name in names]
 
 
+def integers_in(value: Any, depth: int = _DEPTH_MAX) -> Iterator[int]:
+    """Yield the sizes of the integers in `value`, down to `depth` steps below it."""
+    form, parts = _parts_of(value)
+    if form == INTEGER:
+        yield abs(value)
+    if depth:
+        for _, part in parts:
+            yield from integers_in(part, depth - 1)
+
+
+def keep_largest(largest: dict[Quantity, int], sizes: Iterable[tuple[Quantity, int]]) -> None:
+    """Update the `largest` size of each quantity by `sizes`."""
+    for quantity, size in sizes:
+        if size > largest.get(quantity, -1):
+            largest[quantity] = size
+
+
 def _largest(sizes: Iterator[tuple[Quantity, int]]) -> dict[Quantity, int]:
     """Return the largest of `sizes` for each quantity, in an order that no hash seed changes."""
     found: dict[Quantity, int] = {}
-    for quantity, size in sizes:
-        found[quantity] = max(size, found.get(quantity, 0))
-    return dict(sorted(found.items(), key=lambda item: (len(item[0].path), item[0][1:])))
+    keep_largest(found, sizes)
+    return dict(sorted(found.items(), key=lambda item: item[0].sort_key()))

@@ -13,8 +13,9 @@ from happysim.sandbox.watchdog import interruptible
 from happysim.search.checked_search import Announcements, Progress, TablePolicy
 from happysim.search.exhaustive import OBJECTS_PER_COLLECTION
 from happysim.search.liveness.dispatch import explore_in_jobs, has_liveness
+from happysim.search.vacuity.probe import Probe
 from happysim.spec.policy import LivenessSearch, register_policy
-from happysim.spec.property import Property
+from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.stop_reason import OTHERS_DECIDED, STOPPED, Stop
@@ -67,7 +68,7 @@ class StateSets(TablePolicy):
 def _search(prover: Prover, progress: Progress | None) -> str | None:
     """Run `prover` to its end or to a limit. Return the `Report.stopped` of that."""
     deadline = prover.began + (prover.bounds.seconds or math.inf)
-    announcements, found = Announcements(progress), prover.findings.verdicts
+    announcements, found = Announcements(progress), prover.found
     for count, _ in enumerate(prover.advance(math.inf), 1):
         announcements.add(found, found.__getitem__)
         if progress is not None and count % _SLICES_PER_PROGRESS == 0:
@@ -81,16 +82,25 @@ def _search(prover: Prover, progress: Progress | None) -> str | None:
 
 
 def _verdict(prover: Prover, prop: Property, stopped: str | None) -> Verdict:
-    decided = prover.proved | prover.findings.verdicts
+    decided = prover.proved | prover.found
     if prop in decided:
         return decided[prop]
-    if is_companion(prop) and stopped == "done":
-        return Holds(prop)  # The search has not ruled this witness out, so it gets no warning.
+    if is_companion(prop) and stopped == "done" and not _is_missing(prover, prop):
+        return Holds(prop)
     if obstacle := prover.obstacle(prop):
         return Unknown(prop, reason=f"state_sets() cannot check it, because {obstacle}")
     if stopped in STOPPED:
         return Unknown(prop, reason=Stop(stopped, after=f" after {prover.size_text}").reason)
     return Unknown(prop, reason=OTHERS_DECIDED)
+
+
+def _is_missing(prover: Prover, witness: Property) -> bool:
+    """Return whether the invariant of `witness` is proved, but a few runs do not reach it."""
+    is_proved = any(prop.name == witness.name for prop in prover.proved)
+    if not is_proved or witness.sort is not Sort.REACHABLE:
+        return False
+    probe = Probe(prover.scenario, [witness], prover.bounds.within)
+    return not probe.run(lambda facts: bool(facts.witnesses)).witnesses
 
 
 @register_policy

@@ -20,6 +20,7 @@ FINE = always(chain)(lambda world: True)
 def turns_with(within=None, is_by_field=False, is_endless=False, **counts):
     bounds = Bounds(within=within, budget=Budget(seconds=1))
     search = SimpleNamespace(scenario=FINE.scenario, bounds=bounds, checkpointed=False)
+    search.tables = FINE.scenario.tables
     turns = ProofTurns(search, is_by_field)
     counts = {"work": 0, "has_cut": False, "has_resend": False, **counts}
     turns._prover = SimpleNamespace(seems_endless=lambda: is_endless, **counts)
@@ -61,16 +62,15 @@ def test_its_work_stops_counting_at_the_limit_if_the_other_search_may_end(option
     assert turns.counted_work(other_work=70, limit=100) == counted
 
 
-def test_a_proof_waits_for_its_witnesses_until_the_work_has_doubled(monkeypatch):
+def test_a_proof_waits_for_its_witnesses_for_a_budget(monkeypatch):
     witness, no_raise = always(chain)(lambda world: True), object()
     monkeypatch.setattr(proof_turns, "is_companion", lambda prop: prop is witness)
-    findings = SimpleNamespace(decided=set())
-    turns = turns_with(properties=[FINE, witness, no_raise], findings=findings, proved={})
+    turns = turns_with(properties=[FINE, witness, no_raise], decided=set(), proved={})
     prover = turns._prover
     turns._give_up_witnesses(prover, 10)
     prover.proved[FINE] = "holds"
     turns._give_up_witnesses(prover, 100)
-    turns._give_up_witnesses(prover, 199)
+    turns._give_up_witnesses(prover, SECOND - 1)
     assert witness not in prover.proved
-    turns._give_up_witnesses(prover, 200)
-    assert prover.proved[witness].holds
+    turns._give_up_witnesses(prover, SECOND)
+    assert prover.proved[witness].unknown

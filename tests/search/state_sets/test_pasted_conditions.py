@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from enum import IntEnum
 from typing import Any, NamedTuple
 
 import pytest
@@ -42,7 +43,20 @@ class Alternating(Node):
         self.value = grown if size % 2 else self.other
 
 
+class Status(IntEnum):
+    OK = 200
+
+
+class Tagged(Node):
+    value: tuple = (Status.OK, 0)
+
+    @action
+    def count(self, host: Host) -> None:
+        self.value = (Status.OK, self.value[1] + 1)
+
+
 WORLDS = {
+    "an IntEnum beside a number": lambda: World.of(Tagged("a")),
     "a subclass with another type": lambda: World.of(Counter("a"), Idle("b")),
     "a subclass with a larger value": lambda: World.of(Counter("a"), Idle("b", 10_000)),
     "text in place of a list": lambda: World.of(Alternating("a", "text", is_listed=True)),

@@ -150,19 +150,16 @@ def test_the_first_larger_size_is_allowed_and_a_nested_one_gets_one_more():
     assert [growth.excess(0, size) for size in (3, 42, 43, 4)] == [None, None, (COUNT, 43), None]
 
 
-@pytest.mark.parametrize(
-    ("allowed", "cuts", "levels", "level", "limit"),
-    [
-        (4, {COUNT: 5}, 2, 2, 5),
-        # A jump is allowed as it is, and the level does not follow it.
-        (4, {COUNT: 6}, 1, 1, 6),
-        # One level would change nothing, so it rises as far as the smallest cut needs.
-        (42, {COUNT: 43}, 1, 40, 43),
-        (42, {COUNT: 43, NESTED: 43}, 1, 39, 42),
-    ],
-)
-def test_a_raised_bound_admits_one_of_the_cuts(allowed, cuts, levels, level, limit):
+def test_a_raised_bound_keeps_the_other_cuts_and_gives_room_to_a_follower():
     growth = growth_of((3,))
-    growth.excess(0, allowed)
-    wider = growth.raised(cuts, levels)
-    assert (wider.level, wider.limit(COUNT)) == (level, limit)
+    growth.excess(0, 4)
+    assert growth.raised({COUNT: 5}, cuts=[COUNT, NESTED]).limit(NESTED) == 4
+    assert growth.raised({COUNT: 5}, cuts=[COUNT]).limit(NESTED) == 5
+    assert growth.limit(COUNT) == 4
+
+
+def test_quantities_that_only_grow_together_are_raised_together():
+    growth = growth_of((3,))
+    growth.excess(0, 4)
+    growth.excess(0, 5)
+    assert growth.groups([COUNT, NESTED]) == [{COUNT, NESTED}]

@@ -1,0 +1,103 @@
+"""Measures real runs: the bound that a run needs, and the quantities that stop growing."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import pairwise
+from typing import NamedTuple
+
+from happysim.search.state_sets.local_graph import LocalGraph
+from happysim.search.state_sets.sizes import Quantity, Sizes, integers_in, keep_largest
+from happysim.worlds.world import World
+
+
+class Ceiling(NamedTuple):
+    """The `size` at which a quantity seems to stop growing.
+
+    If it `is_data`, it is chosen or copied, as a written value is, and does not count up to there.
+    """
+
+    size: int
+    is_data: bool
+
+
+class _Rise(NamedTuple):
+    """A step from `before`, in which process `slot` has given a quantity a new largest `size`."""
+
+    size: int
+    before: World
+    slot: int
+
+
+def exceeded(sizes: Mapping[Quantity, int], limits: Mapping[Quantity, int]) -> dict[Quantity, int]:
+    """Return those of `sizes` that are above their `limits`."""
+    return {key: sizes[key] for key, limit in limits.items() if sizes.get(key, 0) > limit}
+
+
+class RunSizes:
+    """Measures states of the scenario of `graph`. They must all have the same tables."""
+
+    def __init__(self, graph: LocalGraph) -> None:
+        self._sizes = Sizes(graph)
+        self._slots = range(graph.count)
+        self._of_states: dict[tuple[int, int], dict[Quantity, int]] = {}
+
+    def _of(self, world: World, slot: int) -> dict[Quantity, int]:
+        key = slot, world.state_number(slot)
+        if key not in self._of_states:
+            self._of_states[key] = dict(self._sizes.in_world(world, slot))
+        return self._of_states[key]
+
+    def is_within(self, limits: Mapping[Quantity, int], world: World) -> bool:
+        """Return whether no quantity of `world` is above its `limits`."""
+        return not any(exceeded(self._of(world, slot), limits) for slot in self._slots)
+
+    def largest(self, run: Sequence[World]) -> dict[Quantity, int]:
+        """Return the largest size of each quantity in the states of `run`."""
+        sizes: dict[Quantity, int] = {}
+        for slot in self._slots:
+            for world in {world.state_number(slot): world for world in run}.values():
+                keep_largest(sizes, self._of(world, slot).items())
+        return sizes
+
+    def ceilings(self, runs: Iterable[Sequence[World]]) -> dict[Quantity, Ceiling]:
+        """Guess which quantities stop growing, from `runs` of very different lengths.
+
+        One that keeps growing has its largest size only in the longest run.
+        """
+        climbs: defaultdict[Quantity, list[list[_Rise]]] = defaultdict(list)
+        for run in runs:
+            for quantity, rises in self._rises_in(run).items():
+                climbs[quantity].append(rises)
+        ceilings = {}
+        for quantity, own in climbs.items():
+            size = max(rises[-1].size for rises in own)
+            highest = [rises for rises in own if rises[-1].size == size]
+            if any(len(rises) == 1 for rises in highest):
+                ceilings[quantity] = Ceiling(size, is_data=True)
+            elif len(highest) > 1:
+                copies = (self._is_copy(rise) for rises in highest for rise in rises)
+                ceilings[quantity] = Ceiling(size, not quantity.is_length and all(copies))
+        return ceilings
+
+    def _rises_in(self, run: Sequence[World]) -> dict[Quantity, list[_Rise]]:
+        largest = self.largest(run[:1])
+        rises = defaultdict(list)
+        for before, after in pairwise(run):
+            for slot in self._slots:
+                if before.state_number(slot) == after.state_number(slot):
+                    continue
+                for quantity, size in self._of(after, slot).items():
+                    if size > largest.get(quantity, 0):
+                        largest[quantity] = size
+                        rises[quantity].append(_Rise(size, before, slot))
+        return rises
+
+    def _is_copy(self, rise: _Rise) -> bool:
+        """Return whether the process had the new size already, in a field or in a message."""
+        size, world, slot = rise
+        if any(size == held and not key.is_length for key, held in self._of(world, slot).items()):
+            return True
+        inbox = world.in_flight_to(world.tables.names[slot])
+        return any(size in integers_in(sent.message) for sent in inbox)
