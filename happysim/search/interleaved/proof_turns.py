@@ -43,6 +43,10 @@ _BUDGETS_TO_STOP_GROWING = 6
 _SHARE_IF_ORDERED = 0.1
 # A bound whose limits were all raised so often is wide enough, unless a wider one is cheap.
 _RAISES_ENOUGH = 8
+# An attempt that the budget ends is wasted. So one near its end gets this part of its work early.
+_ADVANCE_PART = 1 / 3
+# Its end is estimated again whenever the work has grown by this part.
+_ADVANCE_STEP = 1 / 64
 _NO_RUN = "no run has reached it"
 
 
@@ -118,8 +122,17 @@ class ProofTurns:
             if self._has_stopped:
                 prover.stop_widening()
                 return
-            yield from prover.advance(self._due if self._is_ordered else self._due + spare)
+            due = self._due if self._is_ordered else self._due + spare
+            yield from prover.advance(due)
+            while prover.is_active and self._is_about_to_finish(prover, due):
+                yield from prover.advance(prover.work * (1 + _ADVANCE_STEP))
             self._give_up_witnesses(prover, other_work + prover.work)
+
+    def _is_about_to_finish(self, prover: Prover, due: float) -> bool:
+        """Return whether a little more than the work `due` is likely to finish a long attempt."""
+        if not prover.has_cut:
+            return False
+        return prover.work_for_next_bound() < due + _ADVANCE_PART * prover.work_on_next_bound
 
     def _is_worth_widening(self, prover: Prover) -> bool:
         """Return whether its next bound is needed, and is likely to be finished in the budget."""
@@ -201,11 +214,12 @@ class ProofTurns:
             return 0
         if self._has_stopped:
             return int(self._due)
+        work = min(prover.work, int(self._due))  # What it does early must not cost them a turn.
         if spare:
-            return min(prover.work, max(int(self._due), prover.work - spare))
-        if self._is_counted is None and other_work + prover.work >= limit:
+            return work
+        if self._is_counted is None and other_work + work >= limit:
             self._is_counted = prover.has_resend or (prover.has_cut and prover.seems_endless())
-        return 0 if self._is_counted is False else prover.work
+        return 0 if self._is_counted is False else work
 
     def _give_up_witnesses(self, prover: Prover, work: int) -> None:
         """Stop looking for evidence against vacuity, if a proof has long waited only for that.

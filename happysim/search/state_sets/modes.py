@@ -111,7 +111,6 @@ class RegionSearch:
     """Checks the properties `wanted` inside `region`. The attempts of all `modes` take turns.
 
     It can go on after an attempt has finished, with the other modes and for what is still wanted.
-    The attempts also check `watched`, whose runs are known, to show which of them are outside.
     Several searches may be under way at once, and one may be dropped at any time.
 
     Attributes:
@@ -123,12 +122,10 @@ class RegionSearch:
         modes: Modes,
         region: Region,
         wanted: Sequence[Property],
-        watched: Collection[Property] = (),
     ) -> None:
         self._modes = modes
         self.region = region
         self.wanted = list(wanted)
-        self._watched = watched
         self._attempts: dict[Mode, Attempt] = {}
         self._work: Counter[Mode] = Counter()
         self._trial_work = 0
@@ -165,14 +162,14 @@ class RegionSearch:
         """Estimate `work` at the time when the next attempt finishes."""
         # The waiting sets must be expanded, and so must their successors.
         counts = [attempt.counts for attempt in self._attempts.values()]
-        factors = [(count.stored / max(1, count.expanded)) ** 2 for count in counts]
-        return self.work * max(1, min(factors, default=1))
+        factors = [(1 + count.waiting / count.expanded) ** 2 for count in counts if count.expanded]
+        return self.work * min(factors, default=1)
 
     def close(self, properties: Collection[Property]) -> None:
         """Stop looking for a run or a proof for `properties`."""
         self.wanted = [prop for prop in self.wanted if prop not in properties]
         for attempt in self._attempts.values():
-            attempt.close([prop for prop in properties if prop not in self._watched])
+            attempt.close(properties)
 
     def take_turn(self) -> Attempt | None:
         """Give a slice of work to the mode that is next. Return its attempt if that has finished.
@@ -229,8 +226,7 @@ class RegionSearch:
     def _take_slice(self, mode: Mode) -> None:
         modes = self._modes
         if mode not in self._attempts:
-            known = [prop for prop in self._watched if prop in modes.findings.decided]
-            self._attempts[mode] = modes.attempt(mode, self.region, self._wanted_by(mode) + known)
+            self._attempts[mode] = modes.attempt(mode, self.region, self._wanted_by(mode))
         attempt = self._attempts[mode]
         work_before = attempt.own_work
         try:

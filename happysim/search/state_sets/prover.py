@@ -218,9 +218,14 @@ class Prover(CheckedSearch):
         """How often it has raised each limit of its widest bound, at least."""
         return max((widening.least_raises for widening in self._widenings), default=0)
 
+    @property
+    def work_on_next_bound(self) -> int:
+        """The work of its longest search that is under way."""
+        return max((search.work for search in self._searches), default=0)
+
     def work_for_next_bound(self) -> float:
         """Estimate all its work until it has finished a wider bound than those that it has."""
-        return self.work + min((widening.work_left() for widening in self._widenings), default=0)
+        return self.work + (self._widenings[0].work_left() if self._widenings else 0)
 
     def stop_widening(self) -> None:
         """Free the states of its attempts. Do not call `advance` again."""
