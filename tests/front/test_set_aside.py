@@ -14,6 +14,7 @@ from happysim.front.reporting.verdict_lines import omission_lines
 from happysim.model.note import SET_ASIDE
 from happysim.model.uncaught import Fate, Uncaught
 from happysim.spec.evidence import Evidence
+from happysim.suites.server_lock.contenders import until_error
 
 
 def gathering(error):
@@ -49,3 +50,12 @@ def test_a_job_that_fails_unread_in_few_runs_is_a_note():
     (note,) = evidence.hints(no_deadlock(gathering, error=OSError).scenario)
     assert note.detail == SET_ASIDE
     assert not note.fails_strict
+
+
+def test_an_error_that_the_suite_for_locks_tolerates_is_a_note():
+    async def worker():
+        raise ConnectionResetError
+
+    verdict = check(no_deadlock(lambda: World.of(program("p", until_error(worker)))))
+    (note,) = (note for note in verdict.notes if note.detail == SET_ASIDE)
+    assert note.startswith("ConnectionResetError")
