@@ -145,7 +145,7 @@ class ProofTurns:
         if prover.least_raises >= _RAISES_ENOUGH:
             return False
         share = _SHARE_IF_ORDERED if self._is_ordered else _SHARE_FOR_BOUNDS
-        return bool(prover.work_for_next_bound() <= share * limit)
+        return prover.work_for_next_bound() <= share * limit * prover.worth_of_next_bound()
 
     def prove_convergence(self, decided: Collection[Property]) -> None:
         """Go on after a complete search of states, which is not a proof under endless gossip."""

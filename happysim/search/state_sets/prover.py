@@ -227,6 +227,10 @@ class Prover(CheckedSearch):
         """Estimate all its work until it has finished a wider bound than those that it has."""
         return self.work + (self._widenings[0].work_left() if self._widenings else 0)
 
+    def worth_of_next_bound(self) -> float:
+        """See `Widening.worth`."""
+        return self._widenings[0].worth() if self._widenings else 1
+
     def stop_widening(self) -> None:
         """Free the states of its attempts. Do not call `advance` again."""
         self._widenings.clear()

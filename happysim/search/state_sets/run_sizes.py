@@ -11,6 +11,9 @@ from happysim.search.state_sets.local_graph import LocalGraph
 from happysim.search.state_sets.sizes import Quantity, Sizes, integers_in, keep_largest
 from happysim.worlds.world import World
 
+# A run is measured only until a container has so many items, because large states are costly.
+_ITEMS_MAX = 12
+
 
 class Ceiling(NamedTuple):
     """The `size` at which a quantity seems to stop growing.
@@ -76,7 +79,7 @@ class RunSizes:
             highest = [rises for rises in own if rises[-1].size == size]
             if any(len(rises) == 1 for rises in highest):
                 ceilings[quantity] = Ceiling(size, is_data=True)
-            elif len(highest) > 1:
+            elif len(highest) > 1 and not (quantity.is_length and size >= _ITEMS_MAX):
                 copies = (self._is_copy(rise) for rises in highest for rise in rises)
                 ceilings[quantity] = Ceiling(size, not quantity.is_length and all(copies))
         return ceilings
@@ -92,6 +95,8 @@ class RunSizes:
                     if size > largest.get(quantity, 0):
                         largest[quantity] = size
                         rises[quantity].append(_Rise(size, before, slot))
+                        if quantity.is_length and len(rises[quantity]) > 1 and size >= _ITEMS_MAX:
+                            return rises
         return rises
 
     def _is_copy(self, rise: _Rise) -> bool:

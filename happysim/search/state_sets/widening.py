@@ -113,6 +113,17 @@ class Widening:
         """Estimate the further work until it has finished the next bound."""
         return self._next_candidate().work_left
 
+    def worth(self) -> float:
+        """Return the part of the prover's budget that the next bound is worth.
+
+        A second term or item shows the most bugs. A later raise of one of several limits adds
+        little, and makes the others costlier.
+        """
+        raised = self._next_candidate().raised
+        if not any(self._raises[quantity] for quantity in raised):
+            return 1
+        return 1 / len(self._candidates) ** 2
+
     def take_turn(self) -> Attempt | None:
         """See `RegionSearch`."""
         candidate = self._current = self._next_candidate()
