@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
@@ -160,10 +161,11 @@ class RegionSearch:
 
     def estimated_work(self) -> float:
         """Estimate `work` at the time when the next attempt finishes."""
-        # The waiting sets must be expanded, and so must their successors.
+        # The waiting sets must be expanded, and so must their successors, of which fewer are new.
         counts = [attempt.counts for attempt in self._attempts.values()]
-        factors = [(1 + count.waiting / count.expanded) ** 2 for count in counts if count.expanded]
-        return self.work * min(factors, default=1)
+        ratios = [1 + count.waiting / count.expanded for count in counts if count.expanded]
+        ratio = min(ratios, default=1)
+        return self.work * ratio * math.sqrt(ratio)
 
     def close(self, properties: Collection[Property]) -> None:
         """Stop looking for a run or a proof for `properties`."""
