@@ -18,10 +18,10 @@ from properties.support.sizes import sized
 CRASH = Faults(crashes=1, unsynced_loss=True)
 
 
-def writing_cluster(size: int, writes: int, kind: type[RaftNode]) -> World:
+def writing_cluster(size: int, writes: int, kind: type[RaftNode], faults: Faults = CRASH) -> World:
     """Return `size` servers on a duplicating network. The first `writes` have a client each."""
     clients = writing_clients(writes)
-    return cluster(size, *clients, kind=kind, heartbeats=True, faults=CRASH, network=duplicating())
+    return cluster(size, *clients, kind=kind, heartbeats=True, faults=faults, network=duplicating())
 
 
 # -- scenarios ------------------------------------------------------------------------------------
@@ -31,6 +31,12 @@ def writing_cluster(size: int, writes: int, kind: type[RaftNode]) -> World:
 def three_terms(kind: type[RaftNode] = RaftNode) -> World:
     """Three servers and one write."""
     return writing_cluster(3, 1, kind)
+
+
+@bounded(by=state_sets(), within=max_term(4))
+def four_terms(kind: type[RaftNode] = RaftNode) -> World:
+    """Three servers and two writes, without a crash: the size of figure 8 of the Raft paper."""
+    return writing_cluster(3, 2, kind, Faults())
 
 
 @bounded(by=state_sets(), within=max_term(2))
@@ -68,6 +74,8 @@ leader_append_only = raft.leader_append_only.over(three_terms)
 terms_monotonic = raft.terms_monotonic.over(three_terms)
 one_vote_a_term = raft.one_vote_a_term.over(three_terms)
 commit_index_monotonic = raft.commit_index_monotonic.over(three_terms)
+
+safety_of_four_terms = raft.safety.over(four_terms)
 
 safety_of_three_writes = raft.safety.over(three_writes)
 leader_append_only_with_three_writes = raft.leader_append_only.over(three_writes)

@@ -208,8 +208,9 @@ def test_a_suite_says_that_it_ignores_the_budget(project):
 
 
 def test_a_search_that_is_on_course_to_end_keeps_its_proof(checked):
-    # On an ordered network, only the breadth-first search can prove it.
-    model = "prop = always(counters, count=7, most=6, network=ordered())(counted)"
+    # Only the breadth-first search can prove a property that reads the fault budgets.
+    condition = "lambda world: counted(world) and not any(world.faults_left.values())"
+    model = f"prop = always(counters, count=7, most=6, network=ordered())({condition})"
     _, (result,) = checked(model, "--budget", "0.3")
     assert (result["verdict"]["kind"], result["counts"]["states"]) == ("holds", 7**7)
     # Its transitions and states alone are more work than that budget.

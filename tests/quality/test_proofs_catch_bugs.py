@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from happysim import Property, check
+from happysim import Property, check, portfolio
 from happysim.front.discovery.property_files import properties_in
 from properties.election import proofs as election
 from properties.election.bugs import safety as election_bugs
@@ -15,6 +15,7 @@ from properties.paxos.bugs import safety as paxos_bugs
 from properties.raft import proofs as raft
 from properties.raft.bugs import safety as raft_bugs
 from properties.support.sizes import sized
+from tests.support.kernels import needs_native
 
 # A property, and a class of nodes that violates it.
 KINDS = [
@@ -61,12 +62,13 @@ BUGS = [
     *(prop.over(prop.scenario, kind=kind) for prop, kind in KINDS),
     *(prop.over(prop.scenario, strategy=strategy) for prop, strategy in STRATEGIES),
 ]
+FIGURE_8 = raft.safety_of_four_terms.over(raft.four_terms, kind=raft_bugs.CommitsByCountingAlone)
 
 
 def test_every_scenario_has_a_bug() -> None:
     modules = raft, paxos, multi_paxos, election
     scenarios = {prop.scenario.name for module in modules for prop in properties_in(module)}
-    assert scenarios == {bug.scenario.name for bug in BUGS}
+    assert scenarios == {bug.scenario.name for bug in (*BUGS, FIGURE_8)}
 
 
 @pytest.mark.slow_except("StepsDownForGood", "CountsTermsUp")
@@ -75,3 +77,12 @@ def test_the_bug_is_caught(bug: Property) -> None:
     verdict = check(bug, max_worlds=200_000)
     bug.scenario.renew()  # or this module would keep every step of the search
     assert verdict.broken, verdict
+
+
+@pytest.mark.slow
+@needs_native
+def test_the_default_strategy_finds_figure_8_within_four_terms() -> None:
+    verdict = check(FIGURE_8, by=portfolio(workers=1))
+    FIGURE_8.scenario.renew()
+    assert verdict.broken, verdict
+    assert "leads term 4" in verdict.reason

@@ -57,7 +57,7 @@ SCENARIOS = {
         "a_joint_change_and_snapshots a_late_order one_joins the_leader_leaves two_changes"
     ),
     "raft.partial_sends": "raft_at_random",
-    "raft.proofs": "five_candidates five_servers three_terms three_writes two_clients",
+    "raft.proofs": "five_candidates five_servers four_terms three_terms three_writes two_clients",
     "raft.reads": "a_new_leader_is_asked",
     "raft.regressions": (
         "a_log_is_overwritten a_raft_server_leads_again a_snapshot_is_late "

@@ -21,7 +21,8 @@ Crashes are a cost on each member of a set, and a combination counts if the budg
 
 If a cycle of several steps sends a message, its copies pile up and the search does not end. So a
 second *mode* lets every message of a node repeat. That allows more runs than the network does. Its
-proofs stand, and a violation counts only if it replays. Neither mode is always faster.
+proofs stand, and a violation counts only if it replays. Neither mode is always faster. A third
+one, in `free_messages.py`, assumes that some kinds of message are always in flight.
 
 `weaker_network.py` extends it to ordered links, and `convergence.py` to `converges`.
 

@@ -233,6 +233,7 @@ class Attempt:
         tables, start = self._search.tables, self.starts[index]
         moves = [(slot, Label(*label)) for slot, label in path]
         arcs = RunBuilder(self.model, start, repeats_all(tables)).run_to(moves, failure)
+        arcs = self.mode.completed(start, arcs)
         if not _expects_run(prop):
             self.mode.check_run(self._search.starts[self._names[index]], arcs)
         may_duplicate = bool(tables.faults.duplicates) and tables.network.kind != "duplicating"

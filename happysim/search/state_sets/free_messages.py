@@ -15,7 +15,7 @@ import math
 from collections.abc import Hashable, Mapping, Sequence
 from typing import Any
 
-from happysim.kernel.state_sets.contract import NONE, Start
+from happysim.kernel.state_sets.contract import NONE, Start, Step
 from happysim.kernel.state_sets.process import Arc
 from happysim.search.state_sets.checks import Check
 from happysim.search.state_sets.dead_fields import FieldReset, is_flag
@@ -23,6 +23,7 @@ from happysim.search.state_sets.local_graph import LocalGraph, Transition
 from happysim.search.state_sets.model import Mode
 from happysim.search.state_sets.region import Declined
 from happysim.step.local_step import is_response
+from happysim.step.script_process import ScriptProcess
 from happysim.worlds.world import World
 
 # Resetting dead fields only merges states, so it deserves most of the work even without free kinds.
@@ -113,6 +114,19 @@ class FreeMode(Mode):
             resets[slot] = reset.corrected()
         if resets != self.resets:
             raise Refuted(FreeMode(self.graph, self.is_loose, self.kinds, resets))
+
+    def completed(self, start: Start, arcs: list[Arc]) -> list[Arc]:
+        """Let each client make its first request at once, if that is free and `arcs` needs it."""
+        delivered = self.free.intersection(arc.message for arc in arcs)
+        for slot, process in enumerate(self.graph.tables.processes):
+            if not isinstance(process, ScriptProcess):
+                continue
+            for call in self.graph.transitions(slot, start.states[slot], NONE):
+                if delivered.intersection(call.sends) and not call.change:
+                    step = Step(call.after, call.sends, False, NONE, 0, False, False, call.effect)
+                    others = [arc for arc in arcs if arc.step.effect is not call.effect]
+                    arcs = [Arc(needs=0, after=NONE, message=NONE, step=step), *others]
+        return arcs
 
     def check_run(self, first: World, arcs: Sequence[Arc]) -> None:
         graph = self.graph

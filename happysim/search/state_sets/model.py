@@ -73,6 +73,10 @@ class Mode:
     def check_fields(self, checks: Sequence[Check]) -> None:
         """Raise `Declined` if it has reset a field that a step or one of `checks` reads."""
 
+    def completed(self, start: Start, arcs: list[Arc]) -> list[Arc]:
+        """Return the run `arcs` from `start`, with steps that send messages which it assumes."""
+        return arcs
+
     def check_run(self, first: World, arcs: Sequence[Arc]) -> None:
         """Raise `Declined` if the run `arcs` from `first` needs a message that it has assumed."""
 

@@ -42,11 +42,13 @@ _STEPS_GROWTH_MAX = 1.5
 _FEW_STEPS = 500
 # A trial may have the work of the known proof, which had to call the handlers, and at least this.
 _WORK_MIN = SECOND // 20
-# Trials get as much work as the other attempts, until they have had this much.
+# Trials get as much work as the other attempts, if their bound leaves out this part of the local
+# states. Otherwise it may be nearly as costly as the whole, and they get the small share.
+_PART_OUTSIDE_MIN = 1 / 4
+_SMALL_SHARE = 1 / 10
+# So they do after this much work. A new mode must then halve the boxes, because it starts over.
 _CHEAP_WORK = 3 * SECOND // 2
-# Then they get this part, because their bound may be nearly as costly as the whole. So they do
-# while it has cut nothing.
-_SMALL_SHARE = 1 / 6
+_BOXES_LEFT_IF_LATE = 0.5
 
 _NewAttempt = Callable[[Mode, Region, Collection[Property]], Attempt]
 
@@ -62,7 +64,7 @@ class Trials:
     def __init__(self, new_attempt: _NewAttempt) -> None:
         self.chosen: FreeMode | None = None
         self.work = 0
-        self._has_cut = True
+        self._is_narrow = True
         self._new_attempt = new_attempt
         self._steps: Iterator[None] | None = None
         # The boxes of a proof on which each kind is tried next. None stands for the dead fields.
@@ -76,7 +78,7 @@ class Trials:
     @property
     def share(self) -> float:
         """The work that is due to it now, for each unit of the other attempts'."""
-        return 1 if self._has_cut and self.work < _CHEAP_WORK else _SMALL_SHARE
+        return 1 if self._is_narrow and self.work < _CHEAP_WORK else _SMALL_SHARE
 
     def take_turn(self) -> None:
         """Do a slice of work. Raises `Declined`, which ends these trials."""
@@ -105,11 +107,11 @@ class Trials:
         level = 1
         while True:
             region = Region(graph, whole.region.constraint, Growth.uniform(sizes, starts, level))
+            self._is_narrow = _part_outside(whole, region) >= _PART_OUTSIDE_MIN
             proof = self._new_attempt(mode, region, whole.invariants)
             try:
                 while not proof.is_finished:
                     yield from self._take_slice(proof)
-                    self._has_cut = bool(proof.constraint.cuts)
             except Refuted as refuted:
                 mode = refuted.weaker
                 continue
@@ -140,7 +142,7 @@ class Trials:
             self.work += graph.work - work_before
             if resets:
                 mode = FreeMode(graph, is_loose, kinds, resets)
-                best = (yield from self._try(mode, proof, math.inf)) or best
+                best = (yield from self._try(mode, proof, best)) or best
         for kind in _candidates(proof):
             if kind in kinds or not self._is_due(kind, proof):
                 continue
@@ -149,17 +151,23 @@ class Trials:
             own_resets = {slot: reset.fork() for slot, reset in resets.items()}
             mode = FreeMode(graph, is_loose, more, own_resets)
             mode.learn_from(best.mode)
-            trial = yield from self._try(mode, proof, _BOXES_LEFT_MAX * best.counts.stored, kind)
+            trial = yield from self._try(mode, proof, best, kind)
             if trial is not None:
                 more[kind] = best.counts.stored / trial.counts.stored
                 kinds = more
                 best = trial
         return best.mode
 
+    def _boxes_left_max(self, kind: Hashable) -> float:
+        """Return the part of the boxes that `kind`, or else the reset of fields, may leave."""
+        if self.work >= _CHEAP_WORK:
+            return _BOXES_LEFT_IF_LATE
+        return 1 if kind is None else _BOXES_LEFT_MAX
+
     def _try(
-        self, mode: FreeMode, proof: Attempt, boxes_max: float, kind: Hashable = None
+        self, mode: FreeMode, proof: Attempt, best: Attempt, kind: Hashable = None
     ) -> Generator[None, None, Attempt | None]:
-        """Repeat `proof` in `mode`, whose new `kind` is on trial. Return None if that fails."""
+        """Repeat `proof` in `mode`, whose new `kind` is on trial. Return it if it beats `best`."""
         mode.sent(tuple(proof.model.messages))
         trial = self._new_attempt(mode, proof.region, proof.invariants)
         trial.end_at_any_alarm()
@@ -171,6 +179,7 @@ class Trials:
             except Declined:
                 self._boxes_needed[kind] = math.inf  # A wider bound has the same alarm.
                 return None
+            boxes_max = self._boxes_left_max(kind) * best.counts.stored
             if trial.counts.stored > boxes_max or len(trial.model.questions) > steps_max:
                 return None
             if self.work > work_max and not trial.is_finished:
@@ -186,6 +195,13 @@ class Trials:
         finally:
             self.work += attempt.own_work - work_before
         yield
+
+
+def _part_outside(attempt: Attempt, region: Region) -> float:
+    """Return the part of the local states of `attempt` that `region` cuts."""
+    states = dict.fromkeys(question[:2] for question in attempt.model.questions)
+    outside = [state for state in states if region.exit_of(*state)]
+    return len(outside) / max(1, len(states))
 
 
 def _kinds_in(attempt: Attempt) -> set[Hashable]:
