@@ -69,6 +69,8 @@ class FieldAccess:
         """Return the accesses of process `slot`, or None if its fields cannot be tracked."""
         if tables.network.has_connections or not can_track_steps(tables.processes[slot]):
             return None
+        if tables.hidden_state is not None and tables.hidden_state.guards_steps:
+            return None  # Only the tables undo a handler's write to a global.
         try:
             return cls(tables, slot, call_price)
         except HappysimError:  # Its calls of `type` cannot be redirected.
