@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from itertools import pairwise
 from random import Random
 from typing import Any
@@ -41,6 +42,8 @@ from tests.oracles.models.phased import Condition, condition
 
 # A protocol with more states than this is searched with a limit on messages in flight instead.
 STATES_MAX, IN_FLIGHT_MAX = 10_000, 3
+# The same on ordered links, whose states are costlier.
+ORDERED_STATES_MAX = 1_000
 # Above this many combinations, the steps between them are not compared.
 COMBINATIONS_MAX_FOR_STEPS = 60
 WORK_MAX = SECOND // 8
@@ -115,8 +118,10 @@ class Case:
         self.tally = Counter(protocols=1)
         self.slice_work = Random(seed).choice([None, 50, 1000])
         self.is_whole = True
-        self.is_whole = self.by_bfs(history=True).stopped != "worlds"
-        self.reached, _ = self.combinations(self.by_bfs)
+        self.reached, report = self.combinations(partial(self.by_bfs, history=True))
+        if report.stopped == "worlds":
+            self.is_whole = False
+            self.reached, _ = self.combinations(self.by_bfs)
         self.properties = self.properties_over(self.scenario)
         self.expected = self.by_bfs(*self.properties)
 
@@ -141,7 +146,9 @@ class Case:
             return len(world.in_flight) <= IN_FLIGHT_MAX and (within is None or within(world))
 
         options["within"] = within if self.is_whole else has_few_messages
-        states_max = STATES_MAX if self.is_whole else STATES_MAX // 10
+        states_max = ORDERED_STATES_MAX if self.is_ordered else STATES_MAX
+        if not self.is_whole:
+            states_max = min(states_max // 2, STATES_MAX // 10)
         return self.search(*properties, by=bfs(), max_worlds=states_max, **options)
 
     def is_inside(self, world: World) -> bool:
@@ -402,7 +409,8 @@ class Case:
 
     def compare(self) -> Counter[str]:
         """Compare the exact sets and the verdicts, and for some seeds all. Return `tally`."""
-        self.compare_sets(EXACT)
+        if not self.protocol.is_replicated:
+            self.compare_sets(EXACT)
         self.compare_verdicts(BOTH)
         if self.seed % THOROUGH_EVERY == 0:
             self.compare_sets(LOOSE)

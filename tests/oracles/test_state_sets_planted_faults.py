@@ -18,9 +18,11 @@ from happysim.kernel.switch import VARIABLE
 from happysim.search.message_liveness import MessageLiveness
 from happysim.search.state_sets import chosen_bound
 from happysim.search.state_sets.checks import Check, ConstraintCheck, RaiseCheck
+from happysim.search.state_sets.convergence import Gossip, SettledCheck
 from happysim.search.state_sets.model import Model
 from happysim.search.state_sets.prover import Prover
 from happysim.search.state_sets.shared_state import SharedStates
+from happysim.search.state_sets.weaker_network import OrderedSteps, TcpSteps
 from tests.oracles.state_sets_comparison import Case, Disagreement
 from tests.support.kernels import one_kernel
 
@@ -30,7 +32,7 @@ pytestmark = one_kernel
 class Fault(NamedTuple):
     """Replaces the text `right` by `wrong` in the `function` of a class or a module, its `owner`.
 
-    `seed` is that of a protocol in the full sample that shows it. Others are tried if it does not.
+    `seed` is that of a protocol of `family` that shows it. Others are tried if it does not.
     """
 
     owner: Any
@@ -38,6 +40,7 @@ class Fault(NamedTuple):
     right: str
     wrong: str
     seed: int
+    family: str = "phased"
 
     def plant(self, patch: pytest.MonkeyPatch) -> None:
         function = getattr(self.owner, self.function)
@@ -108,6 +111,45 @@ FAULTS = {
     "the condition of a bounded proof is too wide": Fault(
         chosen_bound, "_as_code", "growth.limit(quantity)", "growth.limit(quantity) + 1", seed=426
     ),
+    "ordered links skip a delivery that only sends": Fault(
+        OrderedSteps, "delivery_effects", "not effect.idle", "effect.state != state", 0, "ordered"
+    ),
+    "a connection ends without a notice": Fault(
+        TcpSteps, "messages", "message == HALF_OPEN_NOTICE", "is_notice(message)", 0, "tcp"
+    ),
+    "a close gives no notice": Fault(
+        TcpSteps, "messages", "forms.append(RESET_NOTICE)", "continue", 0, "tcp"
+    ),
+    "replies are lost with their connection": Fault(
+        TcpSteps, "messages", "else FIRST", "else _ENDED", 0, "tcp"
+    ),
+    "a declared update repairs a difference": Fault(
+        Gossip, "__init__", "prop.divergence.stopped_in(tables)", "frozenset()", 0, "gossip"
+    ),
+    "any change of a local state counts as one of its value": Fault(
+        Gossip,
+        "_can_change",
+        "self._is_change(slot, states[slot], step)",
+        "step.after != states[slot]",
+        0,
+        "gossip",
+    ),
+    "no state with a node down is quiescent": Fault(
+        Gossip,
+        "is_unsettled",
+        "any(self._own_steps(slot, part[slot]) for slot in slots)",
+        "True",
+        0,
+        "gossip",
+    ),
+    "a third replica always repairs a difference": Fault(
+        SettledCheck,
+        "evaluate",
+        "return REFINED",
+        "self._slots = self._pair; return PASSED",
+        0,
+        "gossip",
+    ),
 }
 
 
@@ -118,7 +160,7 @@ def test_a_planted_fault_is_caught(name: str, monkeypatch: pytest.MonkeyPatch) -
 
     def compare_all() -> None:
         for seed in (fault.seed, *range(2000)):
-            case = Case(seed)
+            case = Case(seed, fault.family)
             with monkeypatch.context() as patch:
                 patch.setenv(VARIABLE, "reference")
                 case.compare()

@@ -26,11 +26,14 @@ def on_ordered_links(seed: int) -> Protocol:
 
 
 def on_tcp(seed: int) -> Protocol:
-    """Return the `random_protocol` of `seed` on `tcp()`, with closes and rules for notices."""
+    """Return a small `random_protocol` on `tcp()`, with closes and rules for notices."""
     random = Random(f"tcp {seed}")
     protocol = random_protocol(seed)
+    # Connections multiply the local states.
+    while len(protocol.rules) + len(protocol.clients) > 3 or protocol.faults.crashes > 2:
+        protocol = random_protocol(random.randrange(1 << 30))
     names = [f"n{at}" for at in range(len(protocol.rules))]
-    closes = random.choice([0, 0.3])
+    closes = random.choice([0, 0.3]) if protocol.faults.crashes else 0.4
     all_rules = []
     for name, text in zip(names, protocol.rules, strict=True):
         peers = [peer for peer in names if peer != name]
@@ -44,7 +47,7 @@ def on_tcp(seed: int) -> Protocol:
                 close = f"close {random.choice(peers)}"
                 rules[at] = random.choice([f"{rule}, {close}", rule.replace(": ", f": {close}, ")])
         all_rules.append("; ".join(rules))
-    resets = random.choice([0, 0, 0, 1, 1, 2, unlimited])
+    resets = random.choice([0, 0, 0, 1] if protocol.faults.crashes else [0, 0, 0, 1, 1, 2, unlimited])
     faults = replace(protocol.faults, drops=0, duplicates=0, resets=resets)
     return protocol._replace(rules=tuple(all_rules), faults=faults, network=tcp, kind=Connected)
 
@@ -78,13 +81,19 @@ def gossip(seed: int) -> Protocol:
     random = Random(f"gossip {seed}")
     names = [f"n{at}" for at in range(random.choice([2, 2, 3]))]
     pulls = random.random() < 0.3
+    # Only the last node has a timer then, so a state without it may be quiescent.
+    has_hub = len(names) == 3 and random.random() < 0.4
     all_rules = []
     for at in range(len(names)):
         neighbour = names[at - 1]
         sends = random.choice(["tell x", f"push {neighbour} x", f"send {neighbour} y, tell x"])
         if pulls:
             sends = f"send {neighbour} y"
-        rules = {"start a": "set", "restart a": "set"}
+        if has_hub:
+            sends = "tell x, tell y"
+        rules = {}
+        if not has_hub or at == len(names) - 1:
+            rules = {"start a": "set", "restart a": "set"}
         for phase in PHASES[:3]:
             rules[f"timer {phase}"] = f"{sends}, set"
             rules[f"x {phase}"] = "merge"
@@ -110,7 +119,7 @@ def gossip(seed: int) -> Protocol:
     return Protocol(
         rules=tuple(all_rules),
         clients=((("write", names[-1]),),) * (random.random() < 0.15),
-        faults=random.choice(faults),
+        faults=random.choice(faults[-4:] if has_hub else faults),
         network=random.choice([duplicating] * 5 + [unordered] * 4 + [ordered]),
         within=random_constraint(random, names) if random.random() < 0.2 else "",
         is_replicated=True,
