@@ -27,18 +27,27 @@ from happysim import (
     together,
 )
 from happysim.errors import HandlerRaised
-from happysim.invariants import converges
+from happysim.invariants import converges, single_leader_per_term
 from happysim.objects import Register
 from happysim.proofs import bounded_proof_of, state_sets
 from happysim.search import outside_bound
 from happysim.search.interleaved.proof_turns import ProofTurns
-from happysim.search.runs.work import SECOND
-from happysim.search.state_sets import attempt, prover
-from happysim.search.state_sets import modes as modes_module
 from happysim.search.strategies.portfolio import Portfolio
+from happysim.spec.bounded_proof import BoundedProof
 from happysim.spec.property import Sort
 from tests.oracles.models.families import FAMILIES
 from tests.oracles.models.phased import Condition, condition
+from tests.oracles.state_sets_evidence import claimed_facts, facts_outside
+from tests.oracles.state_sets_modes import (
+    BOTH,
+    EXACT,
+    FREE,
+    LOOSE,
+    TRIED,
+    WORK_MAX,
+    Record,
+    limited,
+)
 
 # A protocol with more states than this is searched with a limit on messages in flight instead.
 STATES_MAX, IN_FLIGHT_MAX = 10_000, 3
@@ -46,10 +55,8 @@ STATES_MAX, IN_FLIGHT_MAX = 10_000, 3
 ORDERED_STATES_MAX = 1_000
 # Above this many combinations, the steps between them are not compared.
 COMBINATIONS_MAX_FOR_STEPS = 60
-WORK_MAX = SECOND // 8
 # One of so many protocols gets every comparison.
 THOROUGH_EVERY = 6
-EXACT, LOOSE, BOTH = "exact", "loose", "both"
 # The fields of each node, and then the history.
 Combination = tuple[Any, ...]
 _DECLINED = "state_sets() cannot check it, because "
@@ -57,39 +64,6 @@ _DECLINED = "state_sets() cannot check it, because "
 
 class Disagreement(AssertionError):
     """The search has a wrong result."""
-
-
-@contextmanager
-def limited(
-    modes: str, work_max: int = WORK_MAX, slice_work: int | None = None
-) -> Iterator[list[prover.Prover]]:
-    """Let each `Prover` use only `modes`, and stop it after `work_max`. Yield those that start.
-
-    With a small `slice_work`, the kernels pause inside a box, the modes take many turns, and dead
-    messages are tested in the middle of a pass.
-    """
-    started: list[prover.Prover] = []
-    start = prover.Prover._start
-    is_full = prover.Prover.is_full.fget
-    modes_of = modes_module._modes_of
-
-    def recording_start(self: prover.Prover) -> None:
-        started.append(self)
-        start(self)
-
-    def some_modes(graph: Any) -> list[Any]:
-        usual = modes_of(graph)
-        return [mode for mode in usual if mode.is_loose == (modes == LOOSE)] or usual
-
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(prover.Prover, "_start", recording_start)
-        if modes != BOTH:
-            patch.setattr(modes_module, "_modes_of", some_modes)
-        patch.setattr(prover.Prover, "is_full", property(lambda e: e.work > work_max or is_full(e)))
-        if slice_work is not None:
-            patch.setattr(modes_module, "SLICE", slice_work)
-            patch.setattr(attempt, "_FIRST_TEST", 2)
-        yield started
 
 
 def value_of(node: Any, field: str) -> Any:
@@ -131,6 +105,12 @@ class Case:
             raise Disagreement("\n".join(map(str, [title, self.protocol, *details])))
 
     # -- searches --------------------------------------------------------------------------------
+
+    @contextmanager
+    def limited(self, modes: str, work_max: int = WORK_MAX) -> Iterator[Record]:
+        with limited(modes, work_max, self.slice_work, self.seed) as record:
+            yield record
+        self.tally += record.tally
 
     def search(self, *properties: Property, **options: Any) -> Report:
         scenario = properties[0].scenario if properties else self.scenario
@@ -228,26 +208,29 @@ class Case:
         if self.protocol.is_replicated:
             updates = random.choice([None, "act"])
             return [chosen[0], converges(scenario, value="kept", updates=updates)]
+        if self.family == "voting" and random.random() < 0.5:
+            leads = single_leader_per_term(scenario, term="count", leads=lambda e: e.phase == "c")
+            return [leads]
         return chosen + [each for each in unusual if random.random() < 0.06]
 
     # -- comparisons -----------------------------------------------------------------------------
 
     def compare_sets(self, mode: str) -> None:
         """Compare the combinations that `mode` reaches."""
-        with limited(mode):
+        with self.limited(mode):
             found, report = self.combinations(self.search)
         if report.complete:
             self._require_covered(f"{mode} sets", found, self.reached, mode)
             if mode == EXACT and not (self.is_whole or self.is_ordered):
                 self._require_witness(found - self.reached)
 
-    def compare_steps(self) -> None:
-        """Compare the steps that the exact mode takes, if the protocol is small."""
+    def compare_steps(self, mode: str) -> None:
+        """Compare the steps that `mode` takes, if the protocol is small."""
         if len(self.reached) <= COMBINATIONS_MAX_FOR_STEPS:
-            with limited(EXACT):
+            with self.limited(mode):
                 found, report = self.steps(self.search)
             if report.complete:
-                self._require_covered("exact steps", found, self.steps(self.by_bfs)[0], EXACT)
+                self._require_covered(f"{mode} steps", found, self.steps(self.by_bfs)[0], mode)
 
     def _require_covered(self, name: str, found: set[Any], wanted: set[Any], mode: str) -> None:
         self.require(found >= wanted, f"the {name} lack", [*wanted - found][:1])
@@ -270,16 +253,18 @@ class Case:
 
     def compare_verdicts(self, modes: str) -> None:
         """Compare the verdicts of `state_sets()` with only `modes`."""
-        with limited(modes, slice_work=self.slice_work):
+        with self.limited(modes) as record:
             report = self.search(*self.properties)
         self.compare_report(report, modes)
         for verdict in report.verdicts.values():
             if verdict.unknown:
                 self._require_reason(verdict, report, modes)
+        if record.work_at_bounds and modes not in (EXACT, LOOSE):
+            self.compare_bounded_proofs(modes, Random(self.seed).choice(record.work_at_bounds))
 
     def compare_default(self) -> None:
         """Compare the verdicts of the default strategy, if all its searches begin at once."""
-        with limited(BOTH, slice_work=self.slice_work), pytest.MonkeyPatch.context() as patch:
+        with self.limited(BOTH), pytest.MonkeyPatch.context() as patch:
             if Random(self.seed).random() < 0.7:
                 # Otherwise the breadth-first search would end first on most small protocols.
                 patch.setattr(ProofTurns, "_share", lambda *_: 30)
@@ -313,7 +298,7 @@ class Case:
 
     def _count_outcome(self, verdict: Verdict, expected: Verdict, name: str) -> None:
         subject = "converges" if verdict.of.divergence else self.protocol.network().name
-        if name != BOTH:
+        if name not in (BOTH, FREE):
             return
         if _has_run(verdict):
             self.tally[f"{subject}: run replayed"] += 1
@@ -383,41 +368,46 @@ class Case:
         self.require(_is_decided_along(prop, worlds[-2:]), warning)
         self.tally["warnings"] += 1
 
-    def compare_bounded_proofs(self) -> None:
-        """Stop the search at several points, and check each note "proved while ..." by `bfs()`."""
-        if self.within is not None:
-            return
-        with limited(BOTH) as started:
-            self.search(*self.properties)
-        proofs: dict[str, dict[Property, None]] = {}
-        for share in (0.3, 0.6, 0.9) if started else ():
-            with limited(BOTH, int(share * started[-1].work)):
-                report = self.search(*self.properties)
-            for prop, verdict in report.verdicts.items():
-                if proof := bounded_proof_of(verdict):
-                    proofs.setdefault(proof.condition, {})[prop] = None
-        for expression, proved in proofs.items():
-            report = self.by_bfs(*self.properties, within=condition(expression))
+    def compare_bounded_proofs(self, modes: str, work: int) -> None:
+        """Stop the search after `work`, and check each note "proved while ..." by `bfs()`."""
+        with self.limited(modes, work) as record:
+            report = self.search(*self.properties)
+        proofs: dict[BoundedProof, list[Property]] = {}
+        for prop, verdict in report.verdicts.items():
+            if proof := bounded_proof_of(verdict):
+                proofs.setdefault(proof, []).append(prop)
+            self.tally["bounds too small"] += any("too small" in note for note in verdict.notes)
+        for proof, proved in proofs.items():
+            inside = self.by_bfs(*self.properties, within=condition(proof.condition))
             for prop in proved:
-                verdict = _verdict_like(prop, report)
-                self.require(not verdict.broken, expression, verdict)
+                verdict = _verdict_like(prop, inside)
+                self.require(not verdict.broken, proof, verdict)
                 self.tally["bounded proofs"] += 1
                 self.tally["bounded proofs on ordered links"] += self.is_ordered
                 self.tally["bounded proofs of converges"] += bool(prop.divergence)
                 is_false = _verdict_like(prop, self.expected).broken
                 self.tally["bounded proofs of false properties"] += is_false
+            claimed = claimed_facts(record.provers[-1], proof, proved)
+            missing = facts_outside(record.provers[-1], condition(proof.condition), claimed)
+            self.require(not missing, proof, "does not contain", missing)
+            self.tally["facts reached inside a bound"] += 0 if missing is None else len(claimed)
 
     def compare(self) -> Counter[str]:
-        """Compare the exact sets and the verdicts, and for some seeds all. Return `tally`."""
+        """Compare the sets and the verdicts, and for some seeds in all modes. Return `tally`."""
+        is_thorough = self.seed % THOROUGH_EVERY == 0
+        is_free = self.family == "voting" or (self.family != "phased" and self.seed % 2)
         if not self.protocol.is_replicated:
-            self.compare_sets(EXACT)
-        self.compare_verdicts(BOTH)
-        if self.seed % THOROUGH_EVERY == 0:
+            self.compare_sets(FREE if is_free else EXACT)
+        self.compare_verdicts(FREE if is_free else BOTH)
+        if self.family == "phased" and self.seed % 2:
+            self.compare_verdicts(FREE)
+        if is_thorough and self.family == "phased":
             self.compare_sets(LOOSE)
-            self.compare_steps()
             self.compare_verdicts(EXACT)
             self.compare_verdicts(LOOSE)
-            self.compare_bounded_proofs()
+        if is_thorough:
+            self.compare_steps(FREE if is_free else EXACT)
+            self.compare_verdicts(TRIED)
             self.compare_default()
             self.tally["thorough"] += 1
         self.tally["whole"] += self.is_whole
@@ -427,10 +417,10 @@ class Case:
     def outcome(self, is_fresh: bool) -> list[str]:
         """Return all that a search reports, as text. If it `is_fresh`, no step is cached yet."""
         properties = self.properties_over(self.protocol.scenario()) if is_fresh else self.properties
-        with limited(BOTH, slice_work=self.slice_work) as started:
+        with self.limited(FREE if self.seed % 2 else BOTH) as record:
             report = self.search(*properties)
         counts = report.worlds, report.steps, report.depth, report.stopped
-        lines = [f"seed {self.seed}: {counts}, work {[each.work for each in started]}"]
+        lines = [f"seed {self.seed}: {counts}, work {[each.work for each in record.provers]}"]
         for verdict in report.verdicts.values():
             lines += [str(verdict), *verdict.notes]
             if _has_run(verdict):

@@ -47,7 +47,9 @@ def on_tcp(seed: int) -> Protocol:
                 close = f"close {random.choice(peers)}"
                 rules[at] = random.choice([f"{rule}, {close}", rule.replace(": ", f": {close}, ")])
         all_rules.append("; ".join(rules))
-    resets = random.choice([0, 0, 0, 1] if protocol.faults.crashes else [0, 0, 0, 1, 1, 2, unlimited])
+    resets = random.choice(
+        [0, 0, 0, 1] if protocol.faults.crashes else [0, 0, 0, 1, 1, 2, unlimited]
+    )
     faults = replace(protocol.faults, drops=0, duplicates=0, resets=resets)
     return protocol._replace(rules=tuple(all_rules), faults=faults, network=tcp, kind=Connected)
 

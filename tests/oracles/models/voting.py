@@ -56,7 +56,7 @@ class Voter(Node):
     log: list[int] = durable([])
     votes: frozenset[str] = frozenset()
     refusals: int = 0
-    acked: bool = False
+    acked: int = 0
 
     @action(when=lambda self: f"term{self.count + 1}" in self.rules)
     def campaign(self, host: Host) -> None:
@@ -109,7 +109,7 @@ class Voter(Node):
     def note(self, host: Host, sender: str, taken: Taken) -> None:
         self._observe(taken.term)
         if self.phase == LEADER and taken.ok:
-            self.acked = True
+            self.acked = 1
         elif not taken.ok and "rolls_back" in self.rules:
             self.log = []
 
@@ -120,7 +120,7 @@ class Voter(Node):
     def _lead(self, host: Host) -> None:
         self.phase = LEADER
         if "keeps_acks" not in self.rules:
-            self.acked = False
+            self.acked = 0
         if "writes" in self.rules:
             host.send(min(self.votes), Offer(self.count))
 
