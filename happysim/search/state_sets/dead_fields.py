@@ -44,7 +44,8 @@ class DeadFields:
         self._tables = graph.tables
         self._slot = slot
         self._access = access
-        self._initial = access.process.made_with
+        # Unlike the constructor's values, these are inside every bound that the search chooses.
+        self._initial = self._value(graph.first_states[slot]).fields
         self._role_fields: list[int] = []
         # The fields that may be reset. A crash resets them too, and no disk has them.
         self._candidates = 0

@@ -72,7 +72,7 @@ class LocalGraph:
         self._repeated: dict[int, RepeatedSteps] = {}
         # The sends, the change and the crashes of effects, by the parts that decide those.
         self._labels: dict[tuple[Any, ...], tuple[tuple[int, ...], int, int]] = {}
-        self._first_states = self.states_of(starts[0])
+        self.first_states = self.states_of(starts[0])
         self._first_shared = self.shared.of_start(starts[0])
 
     @property
@@ -214,7 +214,7 @@ class LocalGraph:
 
     def world_with(self, slot: int, part: int) -> World:
         """Return the first initial state, but with `part` at `slot` of the parts of `world`."""
-        parts = [*self._first_states, self._first_shared]
+        parts = [*self.first_states, self._first_shared]
         parts[slot] = part
         return self.world(parts)
 

@@ -187,7 +187,7 @@ class Model:
         try:
             return self._graph.shared.changed(shared, change)
         except HistoryError as error:
-            if self._mode.is_loose:
+            if self._mode.is_loose or self._mode.omits_steps:
                 raise Declined("a repeated message makes the history impossible") from error
             if self._graph.network.is_weaker:
                 raise Declined("messages out of order make the history impossible") from error

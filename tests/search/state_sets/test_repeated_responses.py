@@ -7,6 +7,7 @@ import pytest
 from happysim import Host, Node, World, always, check, duplicating, message, on, unordered
 from happysim.proofs import state_sets
 from happysim.worlds.client_history.events import HistoryError
+from tests.oracles.state_sets_modes import FREE, limited
 
 
 @message
@@ -46,3 +47,9 @@ def test_a_response_that_only_the_loose_mode_repeats_is_not_an_error() -> None:
 def test_a_response_that_the_network_repeats_is_an_error() -> None:
     with pytest.raises(HistoryError, match="has no open call"):
         check(answered_at_most_once.over(call, network=duplicating), by=state_sets())
+
+
+def test_a_response_that_only_a_free_message_repeats_is_not_an_error() -> None:
+    for seed in range(12):
+        with limited(FREE, seed=seed):
+            assert check(answered_at_most_once, by=state_sets()).holds
