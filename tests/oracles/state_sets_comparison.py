@@ -55,6 +55,8 @@ STATES_MAX, IN_FLIGHT_MAX = 10_000, 3
 ORDERED_STATES_MAX = 1_000
 # Above this many combinations, the steps between them are not compared.
 COMBINATIONS_MAX_FOR_STEPS = 60
+# A light comparison has this many times fewer states, and less work.
+LIGHT_DIVISOR = 3
 # One of so many protocols gets every comparison.
 THOROUGH_EVERY = 6
 # The fields of each node, and then the history.
@@ -74,6 +76,8 @@ def value_of(node: Any, field: str) -> Any:
 class Case:
     """The protocol of `family` with this `seed`, and what `bfs()` finds out about it.
 
+    If it `is_light`, all searches are shorter, and it compares only verdicts and bounded proofs.
+
     Attributes:
         is_whole: Whether `bfs()` visits all states, and needs no limit on messages in flight.
         is_ordered: Whether the links are ordered, so that no mode is exact.
@@ -81,7 +85,8 @@ class Case:
         tally: What has been compared.
     """
 
-    def __init__(self, seed: int, family: str = "phased") -> None:
+    def __init__(self, seed: int, family: str = "phased", is_light: bool = False) -> None:
+        self.is_light = is_light
         self.seed = seed
         self.family = family
         self.protocol = FAMILIES[family](seed)
@@ -108,6 +113,8 @@ class Case:
 
     @contextmanager
     def limited(self, modes: str, work_max: int = WORK_MAX) -> Iterator[Record]:
+        if self.is_light:
+            work_max = min(work_max, WORK_MAX // LIGHT_DIVISOR)
         with limited(modes, work_max, self.slice_work, self.seed) as record:
             yield record
         self.tally += record.tally
@@ -129,6 +136,8 @@ class Case:
         states_max = ORDERED_STATES_MAX if self.is_ordered else STATES_MAX
         if not self.is_whole:
             states_max = min(states_max // 2, STATES_MAX // 10)
+        if self.is_light:
+            states_max //= LIGHT_DIVISOR
         return self.search(*properties, by=bfs(), max_worlds=states_max, **options)
 
     def is_inside(self, world: World) -> bool:
@@ -394,6 +403,11 @@ class Case:
 
     def compare(self) -> Counter[str]:
         """Compare the sets and the verdicts, and for some seeds in all modes. Return `tally`."""
+        self.tally["whole"] += self.is_whole
+        self.tally["combinations"] += len(self.reached)
+        if self.is_light:
+            self.compare_verdicts(FREE)
+            return self.tally
         is_thorough = self.seed % THOROUGH_EVERY == 0
         is_free = self.family == "voting" or (self.family != "phased" and self.seed % 2)
         if not self.protocol.is_replicated:
@@ -410,8 +424,6 @@ class Case:
             self.compare_verdicts(TRIED)
             self.compare_default()
             self.tally["thorough"] += 1
-        self.tally["whole"] += self.is_whole
-        self.tally["combinations"] += len(self.reached)
         return self.tally
 
     def outcome(self, is_fresh: bool) -> list[str]:

@@ -79,6 +79,9 @@ def limited(
         record.add(self, finished)
         conclude(self, search, finished)
 
+    def must_stop(self: Prover) -> bool:
+        return self.work > work_max or work_max in record.work_at_bounds or is_full(self)
+
     def some_modes(graph: Any) -> list[Any]:
         usual = modes_of(graph)
         return [mode for mode in usual if mode.is_loose == (name == LOOSE)] or usual
@@ -86,7 +89,7 @@ def limited(
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(Prover, "_start", recording_start)
         patch.setattr(Prover, "_conclude", recording_conclude)
-        patch.setattr(Prover, "is_full", property(lambda e: e.work > work_max or is_full(e)))
+        patch.setattr(Prover, "is_full", property(must_stop))
         if name in (EXACT, LOOSE):
             patch.setattr(modes, "_modes_of", some_modes)
         if name in (FREE, TRIED):

@@ -20,6 +20,11 @@ def main() -> int:
     parser.add_argument("protocols", type=int, help="how many; the families take turns")
     parser.add_argument("--first-seed", type=int, default=0)
     parser.add_argument("--families", nargs="+", choices=FAMILIES, default=list(FAMILIES))
+    parser.add_argument(
+        "--light",
+        action="store_true",
+        help="compare only verdicts and bounded proofs, with free messages, in shorter searches",
+    )
     options = parser.parse_args()
     protocols: Counter[str] = Counter()
     totals: Counter[str] = Counter()
@@ -29,7 +34,7 @@ def main() -> int:
         seed = options.first_seed + turn
         family = options.families[index]
         try:
-            tally = +Case(seed, family).compare()
+            tally = +Case(seed, family, options.light).compare()
         except Disagreement as disagreement:
             disagreements += 1
             sys.stdout.write(f"{disagreement}\n\n")

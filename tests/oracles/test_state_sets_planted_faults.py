@@ -17,10 +17,16 @@ from happysim.kernel.state_sets.process import Process
 from happysim.kernel.switch import VARIABLE
 from happysim.search.message_liveness import MessageLiveness
 from happysim.search.state_sets import chosen_bound
+from happysim.search.state_sets.attempt import Attempt
+from happysim.search.state_sets.bound_evidence import BoundEvidence
 from happysim.search.state_sets.checks import Check, ConstraintCheck, RaiseCheck
 from happysim.search.state_sets.convergence import Gossip, SettledCheck
+from happysim.search.state_sets.dead_fields import DeadFields
+from happysim.search.state_sets.free_messages import FreeMode
 from happysim.search.state_sets.model import Model
 from happysim.search.state_sets.prover import Prover
+from happysim.search.state_sets.repeated_steps import RepeatedSteps
+from happysim.search.state_sets.run_sizes import RunSizes
 from happysim.search.state_sets.shared_state import SharedStates
 from happysim.search.state_sets.weaker_network import OrderedSteps, TcpSteps
 from tests.oracles.state_sets_comparison import Case, Disagreement
@@ -118,10 +124,10 @@ FAULTS = {
         TcpSteps, "messages", "message == HALF_OPEN_NOTICE", "is_notice(message)", 0, "tcp"
     ),
     "a close gives no notice": Fault(
-        TcpSteps, "messages", "forms.append(RESET_NOTICE)", "continue", 0, "tcp"
+        TcpSteps, "messages", "forms.append(RESET_NOTICE)", "continue", 13, "tcp"
     ),
     "replies are lost with their connection": Fault(
-        TcpSteps, "messages", "else FIRST", "else _ENDED", 0, "tcp"
+        TcpSteps, "messages", "else FIRST", "else _ENDED", 3, "tcp"
     ),
     "a declared update repairs a difference": Fault(
         Gossip, "__init__", "prop.divergence.stopped_in(tables)", "frozenset()", 0, "gossip"
@@ -131,7 +137,7 @@ FAULTS = {
         "_can_change",
         "self._is_change(slot, states[slot], step)",
         "step.after != states[slot]",
-        0,
+        26,
         "gossip",
     ),
     "no state with a node down is quiescent": Fault(
@@ -139,7 +145,7 @@ FAULTS = {
         "is_unsettled",
         "any(self._own_steps(slot, part[slot]) for slot in slots)",
         "True",
-        0,
+        10,
         "gossip",
     ),
     "a third replica always repairs a difference": Fault(
@@ -147,8 +153,46 @@ FAULTS = {
         "evaluate",
         "return REFINED",
         "self._slots = self._pair; return PASSED",
-        0,
+        4,
         "gossip",
+    ),
+    "the reply to a dropped request is not free": Fault(
+        FreeMode, "transitions", "self.free.update(real.sends)", "pass", 0, "voting"
+    ),
+    "a pass counts although it has seen a new free message": Fault(
+        Attempt, "_advance_to", " and self.starts == self._current_starts()", "", 0, "voting"
+    ),
+    "only free messages are in flight": Fault(
+        FreeMode, "sent", "return others", "return ()", 0, "voting"
+    ),
+    "dead fields are not tested again": Fault(
+        FreeMode, "check_fields", "resets != self.resets", "False", 0, "voting"
+    ),
+    "a field is dead although a later role reads it": Fault(
+        DeadFields, "dead_in", "self._spread_backwards()", "pass", 0, "voting"
+    ),
+    "a field is dead although a guard reads it": Fault(
+        DeadFields, "note_steps", "access.of_guards(number)", "0", 0, "voting"
+    ),
+    "a field is dead although a property reads it": Fault(
+        Check, "fields_read", "return mask", "return 0", 0, "voting"
+    ),
+    "a memoized delivery forgets a write of the same value": Fault(
+        RepeatedSteps, "effects", " or not access.reads >> index & 1", "", 0, "voting"
+    ),
+    "a bound names only one of the fields that it has cut": Fault(
+        Prover,
+        "_conclude",
+        "scenario, growth, cuts)",
+        "scenario, growth, [*cuts][:1])",
+        0,
+        "ordered",
+    ),
+    "evidence outside a bound counts as inside": Fault(
+        BoundEvidence, "is_inside", "return not all(", "return True or all(", 0, "voting"
+    ),
+    "a run is inside a bound if its first state is": Fault(
+        RunSizes, "largest", "for world in run}", "for world in run[:1]}", 0, "voting"
     ),
 }
 
