@@ -157,7 +157,7 @@ FAULTS = {
         "gossip",
     ),
     "the reply to a dropped request is not free": Fault(
-        FreeMode, "transitions", "self.free.update(real.sends)", "pass", 0, "voting"
+        FreeMode, "transitions", "self.free.update(real.sends)", "pass", 7, "voting"
     ),
     "a pass counts although it has seen a new free message": Fault(
         Attempt, "_advance_to", " and self.starts == self._current_starts()", "", 0, "voting"
@@ -166,19 +166,19 @@ FAULTS = {
         FreeMode, "sent", "return others", "return ()", 0, "voting"
     ),
     "dead fields are not tested again": Fault(
-        FreeMode, "check_fields", "resets != self.resets", "False", 0, "voting"
+        FreeMode, "check_fields", "resets != self.resets", "False", 0, "ticking"
     ),
     "a field is dead although a later role reads it": Fault(
-        DeadFields, "dead_in", "self._spread_backwards()", "pass", 0, "voting"
+        DeadFields, "dead_in", "self._spread_backwards()", "pass", 0, "ticking"
     ),
     "a field is dead although a guard reads it": Fault(
-        DeadFields, "note_steps", "access.of_guards(number)", "0", 0, "voting"
+        DeadFields, "note_steps", "access.of_guards(number)", "0", 14, "voting"
     ),
     "a field is dead although a property reads it": Fault(
-        Check, "fields_read", "return mask", "return 0", 0, "voting"
+        Check, "fields_read", "return mask", "return 0", 0, "ticking"
     ),
     "a memoized delivery forgets a write of the same value": Fault(
-        RepeatedSteps, "effects", " or not access.reads >> index & 1", "", 0, "voting"
+        RepeatedSteps, "effects", " or not access.reads >> index & 1", "", 14, "voting"
     ),
     "a bound names only one of the fields that it has cut": Fault(
         Prover,
@@ -186,13 +186,13 @@ FAULTS = {
         "scenario, growth, cuts)",
         "scenario, growth, [*cuts][:1])",
         0,
-        "ordered",
+        "ticking",
     ),
     "evidence outside a bound counts as inside": Fault(
-        BoundEvidence, "is_inside", "return not all(", "return True or all(", 0, "voting"
+        BoundEvidence, "is_inside", "return not all(", "return True or all(", 0, "ticking"
     ),
     "a run is inside a bound if its first state is": Fault(
-        RunSizes, "largest", "for world in run}", "for world in run[:1]}", 0, "voting"
+        RunSizes, "largest", "for world in run}", "for world in run[:1]}", 0, "ticking"
     ),
 }
 

@@ -10,6 +10,7 @@ from random import Random
 from happysim import Faults, duplicating, ordered, unlimited, unordered
 from happysim.networks import tcp
 from tests.oracles.models.phased import (
+    COUNT_MAX,
     FIELDS,
     PHASES,
     Connected,
@@ -128,10 +129,30 @@ def gossip(seed: int) -> Protocol:
     )
 
 
+def ticking(seed: int) -> Protocol:
+    """Return two nodes that act only after some ticks, and read their `count` in few phases.
+
+    A small bound on `count` or `log` then leaves out handlers and violations.
+    """
+    random = Random(f"ticking {seed}")
+    ticks = random.randint(1, COUNT_MAX)
+    first = f"act a: count, after {ticks}, tell x, go b; y b: go c"
+    growth = random.choice(["count", "append", "append"])
+    second = f"act a: {growth}; x a: reply y, go b; act b: go c"
+    endings = ["if count, keep 1, go d", "after 2, go d", "append", "tell y, go d", "go d"]
+    unread = random.choice(["count", ""])
+    return Protocol(
+        rules=tuple(f"{rules}; act c: {random.choice(endings)}" for rules in (first, second)),
+        network=random.choice([unordered, unordered, duplicating, ordered, tcp]),
+        fields=tuple(field for field in FIELDS if field != unread),
+    )
+
+
 FAMILIES: dict[str, Callable[[int], Protocol]] = {
     "phased": random_protocol,
     "ordered": on_ordered_links,
     "tcp": on_tcp,
     "voting": voting,
     "gossip": gossip,
+    "ticking": ticking,
 }

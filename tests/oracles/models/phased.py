@@ -92,6 +92,8 @@ class Phased(Node):
         for word, *arguments in _parsed(self.rules).get(f"{cause} {self.phase}", ()):
             if word == "if" and not getattr(self, arguments[0]):
                 return
+            if word == "after" and self.count < int(arguments[0]):
+                return
             self._change_fields(host, word, arguments, value)
             self._use_host(host, word, arguments, sender)
 
