@@ -24,7 +24,7 @@ def claimed_facts(prover: Prover, proof: BoundedProof, proved: Sequence[Property
 
     def is_claimed(fact: Fact) -> bool:
         if isinstance(fact, Handler):
-            return True
+            return f"{fact.title} never ran" not in proof.text
         return fact.name in names if is_companion(fact) else fact.name not in proof.beyond
 
     return set(filter(is_claimed, prover._evidence._sizes))

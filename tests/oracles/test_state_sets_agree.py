@@ -1,6 +1,7 @@
 """On random protocols, the search over sets of local states agrees with `bfs()`.
 
 `state_sets_comparison.py` has the comparisons. With `-s`, the first test prints their counts.
+`state_sets_tally.py` is the command for larger samples.
 """
 
 from __future__ import annotations
@@ -9,12 +10,14 @@ import os
 import subprocess
 import sys
 from collections import Counter
+from itertools import cycle
 from pathlib import Path
 
 import pytest
 
 from happysim.kernel.switch import VARIABLE
 from properties.support.sizes import sized
+from tests.oracles.models.families import FAMILIES
 from tests.oracles.state_sets_comparison import Case
 from tests.support.kernels import needs_native, one_kernel
 
@@ -25,12 +28,14 @@ LARGE = {3, 6, 11, 12, 13, 17, 20, 21, 24, 25, 26, 27, 31, 36, 37, 38, 40, 48}
 # Each of these protocols shows a planted fault, and the last has bounded proofs.
 SENSITIVE = [56, 229, 269, 426]
 SMALL = [seed for seed in range(50) if seed not in LARGE]
-SEEDS = sized(SMALL + SENSITIVE, range(450))
+SEEDS = sized(SMALL, [*range(200)]) + SENSITIVE
 _PRINTS_OUTCOMES = """
 import sys
 from tests.oracles.state_sets_comparison import Case
+from tests.oracles.models.families import FAMILIES
 for seed in range(int(sys.argv[1])):
-    print(*Case(seed).outcome(is_fresh=True), sep="\\n")
+    for family in FAMILIES:
+        print(*Case(seed, family).outcome(is_fresh=True), sep="\\n")
 """
 
 
@@ -47,13 +52,30 @@ def test_verdicts_and_reachable_combinations_are_those_of_bfs() -> None:
     assert [each for each in rare if not tally[each]] == []
 
 
+@pytest.mark.parametrize(
+    ("family", "exercised"),
+    [
+        ("ordered", "ordered: proved"),
+        ("tcp", "tcp: run replayed"),
+        ("voting", "attempts finished with free messages"),
+        ("gossip", "converges: proved"),
+        ("ticking", "free Broken"),
+    ],
+)
+def test_the_other_families_agree_with_bfs(family: str, exercised: str) -> None:
+    tally: Counter[str] = Counter()
+    for seed in sized(range(1, 4), range(60)):
+        tally += Case(seed, family, is_light=sized(True, False)).compare()
+    assert tally[exercised]
+
+
 @needs_native
 def test_neither_the_kernel_nor_an_earlier_search_changes_a_result(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    for seed in sized(SMALL[:4], range(100)):
+    for seed, family in zip(sized(range(7), range(70)), cycle(["phased", *FAMILIES])):
         monkeypatch.setenv(VARIABLE, "native")
-        case = Case(seed)
+        case = Case(seed, family, is_light=sized(True, False))
         expected = case.outcome(is_fresh=True)
         assert case.outcome(is_fresh=False) == expected
         monkeypatch.setenv(VARIABLE, "reference")
@@ -63,7 +85,7 @@ def test_neither_the_kernel_nor_an_earlier_search_changes_a_result(
 @pytest.mark.slow
 def test_no_hash_seed_changes_a_result() -> None:
     def outcomes(hash_seed: str) -> list[str]:
-        command = [sys.executable, "-c", _PRINTS_OUTCOMES, str(sized(5, 40))]
+        command = [sys.executable, "-c", _PRINTS_OUTCOMES, str(sized(1, 10))]
         environment = os.environ | {"PYTHONHASHSEED": hash_seed}
         root = Path(__file__).parents[2]
         return subprocess.check_output(command, cwd=root, env=environment, text=True).splitlines()

@@ -166,16 +166,16 @@ FAULTS = {
         FreeMode, "sent", "return others", "return ()", 0, "voting"
     ),
     "dead fields are not tested again": Fault(
-        FreeMode, "check_fields", "resets != self.resets", "False", 0, "ticking"
+        FreeMode, "check_fields", "resets != self.resets", "False", 1, "ticking"
     ),
     "a field is dead although a later role reads it": Fault(
-        DeadFields, "dead_in", "self._spread_backwards()", "pass", 0, "ticking"
+        DeadFields, "dead_in", "self._spread_backwards()", "pass", 11, "ticking"
     ),
     "a field is dead although a guard reads it": Fault(
         DeadFields, "note_steps", "access.of_guards(number)", "0", 14, "voting"
     ),
     "a field is dead although a property reads it": Fault(
-        Check, "fields_read", "return mask", "return 0", 0, "ticking"
+        Check, "fields_read", "return mask", "return 0", 1, "ticking"
     ),
     "a memoized delivery forgets a write of the same value": Fault(
         RepeatedSteps, "effects", " or not access.reads >> index & 1", "", 14, "voting"
@@ -185,7 +185,7 @@ FAULTS = {
         "_conclude",
         "scenario, growth, cuts)",
         "scenario, growth, [*cuts][:1])",
-        0,
+        13,
         "ticking",
     ),
     "evidence outside a bound counts as inside": Fault(

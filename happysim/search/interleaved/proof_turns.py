@@ -269,10 +269,11 @@ class ProofTurns:
             if prop in prover.proved:
                 verdicts[prop] = prover.proved[prop]
                 continue
-            notes = [*verdicts[prop].notes, *prover.notes_on(prop, report.verdicts)]
+            on_bound = prover.notes_on(prop, report.verdicts)
+            notes = [*verdicts[prop].notes, *on_bound]
             if obstacle := prover.obstacle(prop):
                 note = obstacle_note(obstacle)
-                if prover.has_tried(prop):
+                if prover.has_tried(prop) and not on_bound:
                     note = no_proof(note.text, f"not proved, because {obstacle}")
                 notes.append(note)
             verdicts[prop] = replace(verdicts[prop], notes=(*notes,))

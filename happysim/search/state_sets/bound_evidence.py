@@ -19,7 +19,7 @@ from happysim.search.state_sets.sizes import Quantity
 from happysim.search.vacuity.facts import Lack, lacks_of
 from happysim.search.vacuity.probe import Probe
 from happysim.spec.evidence_rule import Facts, Handler
-from happysim.spec.property import Property, Sort
+from happysim.spec.property import Property
 from happysim.spec.verdict import Broken, Holds, Verdict
 from happysim.spec.witness import is_companion
 from happysim.worlds.world import World
@@ -129,7 +129,7 @@ class BoundEvidence:
 
 
 def _as_facts(reached: Collection[Handler | Property]) -> Facts:
-    goals = (fact for fact in reached if isinstance(fact, Property) and fact.sort is Sort.REACHABLE)
+    goals = (fact for fact in reached if isinstance(fact, Property))
     return Facts(
         handlers=frozenset(fact for fact in reached if isinstance(fact, Handler)),
         witnesses=frozenset(filter(is_companion, goals)),

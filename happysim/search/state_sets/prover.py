@@ -388,9 +388,9 @@ class Prover(CheckedSearch):
         A bound is offered only if it contains the evidence that runs have reached without it,
         those of `verdicts` included.
         """
-        if self.has_raised or self.obstacle(prop) or prop.sort in (Sort.REACHABLE, Sort.NO_RAISE):
+        if self.has_raised or prop.sort in (Sort.REACHABLE, Sort.NO_RAISE):
             return ()
-        if is_companion(prop):
+        if is_companion(prop) or (self.obstacle(prop) and prop not in self._bounded):
             return ()
         if prop not in self._bounded:
             text = f"the search over sets of local states had no proof after {self.size_text}"
@@ -435,7 +435,8 @@ class Prover(CheckedSearch):
 
 def _needs_run(prop: Property) -> bool:
     """Return whether `prop` passes only if some run decides it."""
-    return prop.sort is Sort.REACHABLE or prop.must_break
+    seeks_settled_state = is_companion(prop) and prop.divergence is not None
+    return prop.sort is Sort.REACHABLE or prop.must_break or seeks_settled_state
 
 
 def _parts_of(function: MemoizedProperty) -> list[MemoizedProperty]:

@@ -19,7 +19,7 @@ from happysim.spec.deadlock import lack_of_ends
 from happysim.spec.evidence import Evidence, is_true
 from happysim.spec.evidence_rule import Facts, evidence_notes
 from happysim.spec.judging.quiescence import DIVERGENCE, FINDS_DEADLOCKS
-from happysim.spec.liveness.divergence import ONLY_QUIESCENT
+from happysim.spec.liveness.divergence import NEVER_SETTLED, ONLY_QUIESCENT
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.property_marks import PARTS
@@ -215,6 +215,7 @@ def _never_settled(prop: Property) -> Property:
 
     IS_COMPANION.put(is_never_checked, True)
     DIVERGENCE.put(is_never_checked, prop.divergence.of_any_values)
+    SOUGHT.put(is_never_checked, Witness(prop.divergence.of_any_values.is_permanent, NEVER_SETTLED))
     return Property(Sort.QUIESCENT, prop.scenario, is_never_checked, prop.name)
 
 

@@ -23,6 +23,7 @@ from happysim.step.local_step import DOWN, UP, NodeState
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
+NEVER_SETTLED = "the values never settled"
 ONLY_QUIESCENT = "a search with checkpoints does not compare replicas whose timers go on"
 
 
@@ -92,7 +93,6 @@ class Divergence:
 
     def never_settled(self, name: str) -> Note:
         """Return the warning that the property `name` was not checked in any state."""
-        lack = "the values never settled"
         if self.updates is None:
             advice = (
                 "name the actions, timers or clients that write with updates=, to ask whether the "
@@ -103,8 +103,8 @@ class Divergence:
                 "updates= leaves out a step that writes, or a fault or a client always remained, "
                 "or a handler that gossips reads its clock"
             )
-        text = f"{name} is vacuous: {lack}, so it could not fail; {advice}"
-        return vacuous(text, f"{lack}, see updates=", name)
+        text = f"{name} is vacuous: {NEVER_SETTLED}, so it could not fail; {advice}"
+        return vacuous(text, f"{NEVER_SETTLED}, see updates=", name)
 
     def stopped_in(self, tables: Tables) -> frozenset[Source]:
         """Return the sources of the updates in `tables`."""

@@ -8,6 +8,7 @@ from happysim import Faults, check, duplicating, explore, ordered, unordered
 from happysim.invariants import converges
 from happysim.proofs import state_sets
 from tests.oracles.models.phased import Protocol
+from tests.oracles.state_sets_modes import BOTH, limited
 
 WRITES = "; act a: keep 1"
 
@@ -84,3 +85,14 @@ def test_an_accessor_that_raises_prevents_a_proof() -> None:
     prop = convergence(*rules, value=lambda node: node.kept + 1 // (7 - node.kept))
     verdict = check(prop, by=state_sets(), within=lambda world: world["n1"].kept < 7)
     assert "ZeroDivisionError" in verdict.reason
+
+
+def test_a_bound_without_a_settled_state_is_not_offered() -> None:
+    writer = "act a: keep 1, go b; act b: count, after 3, keep 7, go c; "
+    writer += "y b: answer x; y c: answer x"
+    prop = convergence(writer, replica("send n0 y"))
+    with limited(BOTH) as record:
+        assert check(prop, max_worlds=10_000).holds
+    with limited(BOTH, record.work_at_bounds[0]):
+        verdict = check(prop, max_worlds=10_000)
+    assert any("too small" in note and "never settled" in note for note in verdict.notes)

@@ -6,7 +6,7 @@ import pytest
 
 from happysim import Faults, Host, Node, World, action, always, check, ordered, reachable
 from happysim.networks import tcp
-from happysim.proofs import state_sets
+from happysim.proofs import bounded_proof_of, state_sets
 from tests.oracles.models.phased import Connected, Phased, Protocol, condition
 
 SENDS_TWO = "act a: send n1 x, send n1 y, go b"
@@ -97,3 +97,13 @@ def test_it_declines_an_initial_state_whose_notice_is_not_in_flight() -> None:
 
     verdict = check(always(half_open)(lambda world: True), by=state_sets())
     assert "half-open" in verdict.reason
+
+
+def test_a_false_alarm_leaves_the_proof_of_a_smaller_bound() -> None:
+    rules = (
+        "start a: send n1 z; act a: count, after 3, tell x, tell y, go b",
+        "x a: go b; y a: go c; z a: keep 1",
+    )
+    verdict = verdict_on("world['n1'].phase != 'c'", *rules, network=ordered)
+    assert "does not replay" in verdict.reason
+    assert "`count`" in bounded_proof_of(verdict).text
