@@ -58,8 +58,8 @@ COSTLY = (
     "tutorial-implementation.md",
 )
 SERVERS = {"servers.md": Redis, "postgres.md": Postgres}
-# These pages show a bug that needs more than a fiftieth of the default budget of 20.
-BUDGETS = {"liveness.md": 60}
+# These commands find a bug that needs more than a fiftieth of the default budget of 20.
+LONGER = {"check backup.py": ["--budget", "60"]}
 
 # Turns off progress output, because it depends on the speed of the machine. The default budget
 # takes a fiftieth of its time.
@@ -103,7 +103,11 @@ PROGRAMS: dict[str, Command] = {
 @pytest.fixture(scope="module", autouse=True)
 def _happysim() -> Iterator[None]:
     with commands(ENVIRONMENT, COMMAND_SECONDS_MAX) as run:
-        PROGRAMS["happysim"] = run
+
+        def happysim(folder: Path, arguments: list[str]) -> tuple[int, str]:
+            return run(folder, arguments + LONGER.get(" ".join(arguments), []))
+
+        PROGRAMS["happysim"] = happysim
         yield
 
 
@@ -273,8 +277,6 @@ def test_the_examples_of_a_page_run(
 ) -> None:
     if page.name in SERVERS and (why := unsupported() or missing(SERVERS[page.name])):
         pytest.skip(why)
-    if page.name in BUDGETS:
-        (tmp_path / "pytest.ini").write_text(f"[pytest]\nhappysim_budget = {BUDGETS[page.name]}\n")
     run_page(page, tmp_path, namespace)
 
 

@@ -39,9 +39,8 @@ from happysim.spec.witness import is_companion
 
 # The search of the widest bound gets this many turns for each of a narrower one.
 _TURNS_OF_WIDEST = 3
-# The runs that look for evidence wait for this much work, because a small
-# proof may end without them.
-_WORK_BEFORE_PROBE = SECOND // 32
+# The runs that look for evidence wait for this much work, because a small proof needs none.
+_WORK_BEFORE_PROBE = SECOND // 10
 # While evidence is missing, they get at most this much work, and this part of all work.
 _WORK_FOR_PROBES = SECOND // 3
 _PART_FOR_PROBES = 1 / 8
