@@ -6,6 +6,7 @@ import pytest
 
 from happysim import HappysimError, check, suites
 from happysim.model.note import SET_ASIDE
+from happysim.suites.crdts.rejections import Origin
 from happysim.suites.crdts.strategy import CrdtSearch
 
 
@@ -70,3 +71,37 @@ def test_each_line_that_raises_the_class_of_a_precondition_is_shown():
 def test_rejects_takes_classes():
     with pytest.raises(HappysimError, match="give a class of exceptions"):
         counter(5, rejects="Full")
+
+
+def test_a_violation_by_an_updates_exception_mentions_rejects():
+    first, *_ = counter(most=1)
+    verdict = check(first, by=CrdtSearch(runs=1, workers=1))
+    assert verdict.broken
+    assert any("rejects=" in note for note in verdict.notes)
+
+
+class Stock:
+    def __init__(self, name):
+        self.value = 0
+
+    def apply(self, amount=1):
+        self.value += amount
+        return amount
+
+    def take(self):
+        if not self.value:
+            raise ValueError("empty")
+        return {}["taken"]
+
+
+def test_an_update_that_never_works_shows_each_of_its_exceptions():
+    with pytest.raises(HappysimError, match=r"ValueError: empty \(.*KeyError: 'taken' \("):
+        notes_of(suites.op_crdt(Stock, updates=[Stock.apply, Stock.take], replicas=2))
+
+
+def test_the_place_of_a_librarys_exception_starts_with_the_users_line():
+    with pytest.raises(ValueError, match="no") as raised:
+        exec(compile("raise ValueError('no')", "/site-packages/errors.py", "exec"))
+    place = Origin.of(0, raised.value).place
+    assert place.startswith("test_crdt_rejections.py, line ")
+    assert place.endswith("errors.py, line 1")

@@ -26,6 +26,7 @@ from happysim.suites.crdts.data_type import (
     outcomes,
     returns_replica,
 )
+from happysim.suites.crdts.rejections import Origin
 
 _T = TypeVar("_T")
 # The exceptions with which an update may reject a call, as `set.remove` does.
@@ -88,6 +89,17 @@ def _checked(definition: Definition, what: str, call: Callable[[], _T]) -> _T:
 
 def _text(error: Exception) -> str:
     return f"{type(error).__name__}: {error}"
+
+
+def _listed(errors: dict[Origin, Exception]) -> str:
+    """Describe `errors`, with their places if there are several."""
+    texts = []
+    for origin, error in errors.items():
+        text = _text(error)
+        if len(errors) > 1 and origin.place:
+            text += f" ({origin.place})"
+        texts.append(text)
+    return " or ".join(texts)
 
 
 def _trials(data_type: DataType, new: Saved) -> Iterator[_Trial]:
@@ -198,11 +210,13 @@ def _effective_run(data_type: DataType, new: Saved, other: Saved) -> list[Update
     definition = data_type.definition
     # Turn preconditions off, so that their exceptions are seen here.
     trial = DataType(definition, replace(data_type.conventions, preconditions=frozenset()))
-    errors, has_worked, found = dict[int, Exception](), set[int](), list[Updated]()
+    errors: dict[int, dict[Origin, Exception]] = {}
+    has_worked: set[int] = set()
+    found: list[Updated] = []
     unapplied = False
     for index, run, outcome in islice(_runs(trial, new), _TRIALS_MAX):
         if isinstance(outcome, Exception):
-            errors.setdefault(index, outcome)
+            errors.setdefault(index, {}).setdefault(Origin.of(index, outcome), outcome)
             continue
         has_worked.add(index)
         if outcome is not None and not found:
@@ -214,11 +228,13 @@ def _effective_run(data_type: DataType, new: Saved, other: Saved) -> list[Update
         if found and len(has_worked) == len(definition.updates):
             return found
     for index in sorted(errors.keys() - has_worked):
+        # The first is often a valid guard, which the initial replica does not pass.
+        *_, last = errors[index].values()
         raise ScenarioError(
             f"{definition.title}: {definition.updates[index].label} raised "
-            f"{_text(errors[index])}, and it worked in no state that was tried; correct it, or "
+            f"{_listed(errors[index])}, and it worked in no state that was tried; correct it, or "
             "guard it with a condition"
-        ) from errors[index]
+        ) from last
     if found:
         return found
     advice = "check updates= and value="

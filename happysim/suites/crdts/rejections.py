@@ -21,13 +21,25 @@ class Origin(NamedTuple):
     @classmethod
     def of(cls, update: int, error: Exception) -> Origin:
         """Return the origin of `error`, which the update function number `update` has raised."""
-        file = ""
-        line = 0
-        for frame, number in walk_tb(error.__traceback__):
-            if owner_of_file(frame.f_code.co_filename) not in (Owner.ENGINE, Owner.PYTHON):
-                file = frame.f_code.co_filename
-                line = number
-        return cls(update, type(error).__name__, file and f"{Path(file).name}, line {line}")
+        return cls(update, type(error).__name__, _place_of(error))
+
+
+def _place_of(error: Exception) -> str:
+    """Return the user's line that led to `error`, and the line of another file that raised it."""
+    last_lines: dict[str, str] = {}
+    raised = ""
+    for frame, line in walk_tb(error.__traceback__):
+        file = frame.f_code.co_filename
+        owner = owner_of_file(file)
+        if owner not in (Owner.ENGINE, Owner.PYTHON):
+            raised = f"{Path(file).name}, line {line}"
+        if owner is Owner.USER:
+            last_lines[file] = raised
+    # The outermost file, because a library that is not installed looks like the user's code.
+    own = next(iter(last_lines.values()), raised)
+    if own == raised:
+        return own
+    return f"{own}, from {raised}"
 
 
 class Rejection(NamedTuple):

@@ -17,7 +17,7 @@ from typing import Any, ClassVar
 
 from happysim.content.plain_text import count_of
 from happysim.kernel.contract import Exploration
-from happysim.model.choice import Choice
+from happysim.model.choice import Choice, Kind
 from happysim.model.note import CAPPED_RUNS, Note, NoteKind, SampledBeyondBound, hint, info, vacuous
 from happysim.model.uncaught import set_aside
 from happysim.sandbox.watchdog import interruptible
@@ -92,6 +92,14 @@ class CrdtSearch(Bfs):
         if not any(map(law_of, properties)):
             return self.plain.explore(scenario, properties, bounds, progress)
         return _Search(self, CheckedSearch(scenario, properties, bounds), progress).report()
+
+
+def _with_rejects_hint(verdict: Verdict) -> Verdict:
+    """Add a hint to the `verdict` on exceptions if an update, the only action, has raised one."""
+    if isinstance(verdict, Broken) and verdict.schedule and verdict.schedule[-1].kind is Kind.ACT:
+        text = "if the update raises this on purpose, as a precondition, pass its class as rejects="
+        return replace(verdict, notes=(*verdict.notes, hint(text)))
+    return verdict
 
 
 class _TooSlow(Exception):
@@ -214,7 +222,10 @@ class _Search(TurnLoop):
         is_users_limit = most == self.bounds.max_worlds
         for prop, verdict in report.verdicts.items():
             if is_users_limit or not verdict.unknown:
-                self._verdicts[self._no_raise if prop.sort is Sort.NO_RAISE else prop] = verdict
+                if prop.sort is Sort.NO_RAISE:
+                    self._verdicts[self._no_raise] = _with_rejects_hint(verdict)
+                else:
+                    self._verdicts[prop] = verdict
         if is_users_limit:
             self._warnings += [*report.warnings, *report.held_fixed]
         if report.stopped not in (None, "done", "worlds"):
