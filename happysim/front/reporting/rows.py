@@ -14,7 +14,7 @@ from happysim.front.reporting.results import (
     is_vacuous_sample,
 )
 from happysim.front.reporting.state_count import StateCount
-from happysim.front.reporting.state_growth import proved_bound_in
+from happysim.front.reporting.state_growth import proved_bound_in, shown_proof
 from happysim.front.reporting.totals import Outcome
 from happysim.model.note import Note, NoteKind, as_notes, hint, info
 from happysim.spec.bounded_proof import NO_PROOF, BoundedProof, bounded_proof_of
@@ -124,7 +124,7 @@ def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -
         own = tuple(each for each in verdict.notes if each.kind is NoteKind.IGNORED)
         return replace(row, details=(said,) if said else (), own=own)
     details = [verdict.reason] if isinstance(verdict, Unknown) else []
-    proof = bounded_proof_of(verdict)
+    proof = shown_proof(report, prop)
     if proof is not None:
         details.append(proof.note.text)
     if isinstance(verdict, Holds) and len(verdict.bounds) > _BOUNDS_MAX:

@@ -11,7 +11,9 @@ from happysim.model.timer import DataTimer
 from happysim.search.dict_order import dict_order_hint
 from happysim.search.outlook import unbounded_sends
 from happysim.search.state_sets.obstacles import obstacle_of
-from happysim.spec.bounded_proof import NO_PROOF, bounded_proof_of
+from happysim.search.vacuity.notes import is_certain
+from happysim.search.vacuity.sources import attributes_read_by, is_users
+from happysim.spec.bounded_proof import NO_PROOF, BoundedProof, bounded_proof_of
 from happysim.spec.budget import budget_sample_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
@@ -36,12 +38,19 @@ def needs_bound(report: Report) -> bool:
     return report.stopped in _OUT_OF_BUDGET and not passes
 
 
+def shown_proof(report: Report, prop: Property) -> BoundedProof | None:
+    """Return the bound within which `prop` was proved, unless `prop` is vacuous."""
+    if any(note.subject and is_certain(note) for note in report.notes_on(prop)):
+        return None
+    return bounded_proof_of(report[prop])
+
+
 def proved_bound_in(report: Report) -> str:
     """Offer a bound within which the search of `report` has proved all its undecided properties.
 
     Returns an empty string if it has none.
     """
-    proofs = [bounded_proof_of(report[prop]) for prop in report.undecided]
+    proofs = [shown_proof(report, prop) for prop in report.undecided]
     if not proofs or proofs[0] is None or None in proofs or is_of_suite(report.scenario):
         return ""
     if any(note.detail == NO_PROOF for prop in report.undecided for note in report[prop].notes):
@@ -111,8 +120,8 @@ def _growth(scenario: Scenario, tables: Tables, properties: Sequence[Property]) 
         for kind, field, is_length, most in fields:
             value = f"len(each.{field})" if is_length else f"each.{field}"
             limits.append(f"all({value} <= {_bound(most)} for each in world.nodes({kind}))")
-        advice = _advice(scenario, " and ".join(limits))
-        causes.append(f"{_grown(*fields[0])}; if it is unbounded, {advice}")
+        advice = _remedy_for_field(scenario, fields[0][1], " and ".join(limits))
+        causes.append(f"{_grown(*fields[0])}; {advice}")
     if causes:
         return ". ".join(causes)
     for process, states in _in_order(tables):
@@ -129,6 +138,13 @@ def _growth(scenario: Scenario, tables: Tables, properties: Sequence[Property]) 
             "@bounded(max_depth=20)"
         )
     return ""
+
+
+def _remedy_for_field(scenario: Scenario, field: str, condition: str) -> str:
+    within = scenario.bounds.within
+    if is_users(within) and field in attributes_read_by(within):
+        return f"within= already reads `{field}`, so a tighter bound may help: `{condition}`"
+    return f"if it is unbounded, {_advice(scenario, condition)}"
 
 
 def _remedy_for_resends(tables: Tables, properties: Sequence[Property]) -> str:

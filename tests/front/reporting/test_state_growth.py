@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -14,6 +15,7 @@ from happysim import (
     World,
     action,
     always,
+    bfs,
     bounded,
     call,
     check,
@@ -25,7 +27,9 @@ from happysim import (
     ordered,
     quiescent,
 )
-from happysim.front.reporting.state_growth import growth_in
+from happysim.front.reporting.state_growth import growth_in, proved_bound_in
+from happysim.spec.bounded_proof import BoundedProof
+from happysim.spec.evidence_rule import nothing_to_check
 from happysim.spec.scenario import scenario_of
 from properties.support.sizes import sized
 
@@ -215,3 +219,19 @@ def test_a_suggested_bound_warns_that_it_may_hide_livelocks() -> None:
     explore(scenario, max_worlds=100)
     assert "would hide a livelock" in growth_in(scenario, [eventually(log)(lambda world: False)])
     assert "livelock" not in growth_in(scenario, [always(log)(lambda world: True)])
+
+
+def test_a_field_that_within_reads_is_not_called_unbounded() -> None:
+    limited = bounded(within=lambda world: all(each.ticks < 99 for each in world.nodes(Clock)))
+    text = why(limited(clocks))
+    assert "extend" not in text
+    assert "within= already reads `ticks`" in text
+
+
+def test_a_vacuous_property_is_offered_no_bound() -> None:
+    prop = always(clocks)(lambda world: world["a"].ticks >= 0)
+    report = explore(clocks, prop, by=bfs(), max_worlds=5)
+    proved = replace(report[prop], notes=(BoundedProof("it is small", "True").note,))
+    report = replace(report, verdicts={prop: proved})
+    assert proved_bound_in(report)
+    assert not proved_bound_in(replace(report, warnings=(nothing_to_check(prop.name, "idle"),)))
