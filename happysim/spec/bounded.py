@@ -6,7 +6,7 @@ import sys
 from collections.abc import Callable
 from dataclasses import replace
 from types import FunctionType
-from typing import Any, TypeVar
+from typing import Any, Never, TypeVar
 
 from happysim.errors import ScenarioError
 from happysim.model.node import Node
@@ -22,7 +22,7 @@ _F = TypeVar("_F", bound=Callable[..., Any])
 
 
 def bounded(  # noqa: PLR0913 - each is a keyword that a user sets alone
-    *,
+    *_positional: Never,
     by: Policy | None = None,
     max_depth: int | None = None,
     max_worlds: int | None = None,
@@ -61,6 +61,11 @@ def bounded(  # noqa: PLR0913 - each is a keyword that a user sets alone
             returns False are taken to be impossible: no search or sample enters one, and a
             violation there is not reported. Simulations cannot obey it, and say so in a note.
     """
+    if _positional:
+        raise TypeError(
+            "@bounded needs parentheses, and takes its options by keyword; write "
+            "@bounded(within=lambda world: ...) or @bounded(max_depth=20)"
+        )
     bounds = Bounds(
         max_depth, max_worlds, seconds, memory_mib, within, by, unknown_passes, assuming=assuming
     )

@@ -143,3 +143,8 @@ def test_it_is_rejected_where_it_has_no_effect():
     ):
         with pytest.raises(HappysimError, match="has no effect"):
             bounded(max_depth=3)(target)
+
+
+def test_a_positional_argument_is_told_what_to_write():
+    with pytest.raises(TypeError, match=r"@bounded\(within=lambda world"):
+        bounded(lambda world: True)
