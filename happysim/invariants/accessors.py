@@ -44,6 +44,11 @@ class Accessors:
             check_accessor(invariant, role, accessor)
         self._is_prepared = False
 
+    @property
+    def given_accessors(self) -> list[Accessor | None]:
+        """The user's accessors, in which the check for vacuity looks for misspelled strings."""
+        return list(self._given.values())
+
     def covers(self, kind: type[Node]) -> bool:
         """Return whether the invariant applies to nodes of the class `kind`."""
         if self._of is not None:

@@ -29,7 +29,7 @@ class ReachableCode:
     """The user's `functions` that `roots` reach, and the other functions they name (`foreign`).
 
     A member of one of `classes` is followed only if reached code mentions its name, so their
-    special methods are not followed implicitly.
+    special methods are not followed implicitly. `values` has every object that was reached.
     """
 
     def __init__(self, roots: Iterable[object], classes: Iterable[type] = ()) -> None:
@@ -51,6 +51,7 @@ class ReachableCode:
                     waiting += self._held_by(value)
             named = (space[name] for space in self._namespaces for name in self._names & {*space})
             waiting = [each for each in named if id(each) not in seen]
+        self.values = list(seen.values())
 
     def _is_users(self, kind: type) -> bool:
         module = sys.modules.get(kind.__module__)

@@ -18,6 +18,7 @@ from happysim.search.vacuity.ineffective_code import (
     ineffective_checks,
     unchanging_globals,
 )
+from happysim.search.vacuity.misspelled_texts import misspelled_texts
 from happysim.search.vacuity.sources import (
     attributes_read_by,
     ignores_arguments,
@@ -171,6 +172,9 @@ def _of_property(prop: Property, report: Report, starts: list[World]) -> Iterato
             )
     if not starts or starts[0].tables.has_programs:
         return
+    for text, meant in misspelled_texts(prop, starts):
+        said = f"{prop.name} compares with {text!r}, which is not in the code of any node"
+        yield vacuous(f"{said}; did you mean {meant!r}?", f"{text!r} seems misspelled", prop.name)
     is_constant = all(_reads_nothing(prop, each) for each in starts)
     absent = absent_classes(prop, starts)
     for kind in absent:
