@@ -80,7 +80,10 @@ def bounded(  # noqa: PLR0913 - each is a keyword that a user sets alone
             prop.add_bounds(bounds)
             return prop
         combine = stacked if is_decorator else overridden
-        merged = combine(BOUNDS.of(target) or Bounds(), bounds)
+        inner = BOUNDS.of(target) or Bounds()
+        if by is not None and inner is BOUNDS.of(getattr(target, "__wrapped__", None)):
+            inner = replace(inner, by=None)  # `functools.wraps` has only copied it.
+        merged = combine(inner, bounds)
         if isinstance(target, FunctionType) and not is_in_place:
             return copy_with(target, merged)  # Other properties may use the original.
         BOUNDS.put(target, merged)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import wraps
+
 import pytest
 
 from happysim import (
@@ -21,6 +23,7 @@ from happysim import (
     together,
 )
 from happysim.notes import NoteKind
+from happysim.spec.scenario import Scenario
 from happysim.spec.suite import Suite
 
 
@@ -148,3 +151,15 @@ def test_it_is_rejected_where_it_has_no_effect():
 def test_a_positional_argument_is_told_what_to_write():
     with pytest.raises(TypeError, match=r"@bounded\(within=lambda world"):
         bounded(lambda world: True)
+
+
+def test_a_wrapper_may_replace_the_strategy_that_it_inherits():
+    @bounded(by=bfs())
+    def original(): ...
+
+    @bounded(by=dfs())
+    @wraps(original)
+    def variant(): ...
+
+    assert Scenario(variant).bounds.by == dfs()
+    assert Scenario(original).bounds.by == bfs()
