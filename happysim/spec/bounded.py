@@ -81,8 +81,8 @@ def bounded(  # noqa: PLR0913 - each is a keyword that a user sets alone
             return prop
         combine = stacked if is_decorator else overridden
         inner = BOUNDS.of(target) or Bounds()
-        if by is not None and inner is BOUNDS.of(getattr(target, "__wrapped__", None)):
-            inner = replace(inner, by=None)  # `functools.wraps` has only copied it.
+        if inner is BOUNDS.of(getattr(target, "__wrapped__", None)):
+            inner = Bounds()  # `functools.wraps` has copied them from another scenario.
         merged = combine(inner, bounds)
         if isinstance(target, FunctionType) and not is_in_place:
             return copy_with(target, merged)  # Other properties may use the original.

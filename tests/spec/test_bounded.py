@@ -153,8 +153,8 @@ def test_a_positional_argument_is_told_what_to_write():
         bounded(lambda world: True)
 
 
-def test_a_wrapper_may_replace_the_strategy_that_it_inherits():
-    @bounded(by=bfs())
+def test_a_wrapper_with_bounds_of_its_own_inherits_none():
+    @bounded(by=bfs(), max_depth=2)
     def original(): ...
 
     @bounded(by=dfs())
@@ -162,4 +162,5 @@ def test_a_wrapper_may_replace_the_strategy_that_it_inherits():
     def variant(): ...
 
     assert Scenario(variant).bounds.by == dfs()
+    assert Scenario(variant).bounds.max_depth is None
     assert Scenario(original).bounds.by == bfs()
