@@ -262,7 +262,18 @@ class GraphSearch(TemporalTurns):
 
     @property
     def budget_work(self) -> int:
-        return self._graph_work + super().budget_work
+        of_runs = super().budget_work
+        return self._graph_work + of_runs + self._saved_work(of_runs)
+
+    def _saved_work(self, of_runs: int) -> int:
+        """Return the part of the budget that is not spent, after the work `of_runs`.
+
+        Runs find most dead states early, so after half a budget their work counts double.
+        """
+        if not (self.seeks_dead_states and self.may_save_work()):
+            return 0
+        half: int = self.bounds.budget.limit // 2
+        return min(max(0, of_runs - half), half // 2)
 
     @property
     def _graph_work(self) -> int:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from happysim import eventual_synchrony, explore, leads_to, portfolio
+from happysim.front.reporting.rows import all_runs
 from happysim.search.liveness import probe_limit
 from happysim.search.liveness.probe_limit import CutShort, ProbeLimit
 from happysim.search.liveness.stuck_search import StuckSearch
@@ -57,6 +58,17 @@ def test_a_check_ends_near_its_budget_if_each_probe_would_outlast_it(is_timed):
     report = explore(prop.scenario, prop, by=by, budget=budget, beyond_bound=False)
     assert report[prop].unknown
     assert budget.limit <= budget.work < 2 * budget.limit
+
+
+@pytest.mark.slow
+def test_a_sample_saves_a_part_of_its_budget_unless_a_proof_is_wanted():
+    def runs(wants_proof):
+        prop = is_backed_up(batch=1)
+        budget = Budget(0.5, wants_proof=wants_proof, must_yield=True)
+        by = portfolio(workers=1)
+        return all_runs(explore(prop.scenario, prop, by=by, budget=budget, beyond_bound=False))
+
+    assert 0 < runs(wants_proof=False) < runs(wants_proof=True)
 
 
 def test_the_cap_on_time_cuts_a_probe_of_slow_handlers():
