@@ -26,8 +26,8 @@ if TYPE_CHECKING:
 _FIRST_SHARE_FOR_BOUNDS, _SHARE_FOR_BOUNDS = 0.05, 0.4
 # The same if it may prove the whole scenario, and the breadth-first search is near its end or far.
 _SHARE_MIN, _SHARE_MAX = 1 / 2, 4
-# A small finite scenario needs a few bounds until one cuts nothing. So the first of those shares
-# applies up to this much work.
+# A small finite scenario needs a few bounds until one cuts nothing. If no other search can prove
+# it, the first of those shares applies up to this much work.
 _WORK_OF_SMALL_PROOF = SECOND // 10
 # Without `within`, the user may be after a bug. So that share then grows by one for this much work.
 _WORK_PER_SHARE = SECOND
@@ -126,7 +126,7 @@ class ProofTurns:
                 prover.stop_widening()
                 return
             due = self._due if self._is_ordered else self._due + spare
-            if not (self._is_ordered or self._is_by_field):
+            if prover.has_resend and not self._is_ordered:
                 due = max(due, min(_SHARE_MIN * other_work, _WORK_OF_SMALL_PROOF))
             yield from prover.advance(due)
             while prover.is_active and self._is_about_to_finish(prover, due):
@@ -145,7 +145,7 @@ class ProofTurns:
         # Its first share is for bugs, which it also finds in an attempt that it cannot finish.
         if prover.work < _FIRST_SHARE_FOR_BOUNDS * limit or not prover.has_bounded_proof:
             return True
-        if prover.lacks_evidence:
+        if prover.work < _WORK_OF_SMALL_PROOF or prover.lacks_evidence:
             return True
         if prover.least_raises >= _RAISES_ENOUGH:
             return False

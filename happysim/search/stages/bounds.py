@@ -62,7 +62,7 @@ def with_lost_bounds(report: Report, scenario: Scenario, bounds: Bounds) -> Repo
     if is_of_suite(scenario):
         return report
     within, _ = parts_of(bounds.within)
-    chosen = None if isinstance(bounds.by, Portfolio) else bounds.by
+    chosen = None if capabilities(bounds.by).has_all_searches else bounds.by
     notes = [
         ignored(option, f"because {scenario} does not inherit the @bounded of {function}")
         for option, function in lost_options(scenario, replace(bounds, within=within, by=chosen))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
+from functools import cached_property
 from typing import NamedTuple
 
 from happysim.content.plain_text import count_of
@@ -13,7 +14,7 @@ from happysim.model.note import Note, info
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.option_notes import symmetry_notes
 from happysim.search.property_checker import bound
-from happysim.search.runs.work import SECOND
+from happysim.search.runs.work import PROBE_STEP, SECOND
 from happysim.search.state_sets.attempt import Attempt, Findings
 from happysim.search.state_sets.bound_evidence import BoundEvidence, Limits
 from happysim.search.state_sets.chosen_bound import bounded_proof, notes_on_bound
@@ -39,8 +40,8 @@ from happysim.spec.witness import is_companion
 
 # The search of the widest bound gets this many turns for each of a narrower one.
 _TURNS_OF_WIDEST = 3
-# The runs that look for evidence wait for this much work, because a small proof needs none.
-_WORK_BEFORE_PROBE = SECOND // 10
+# The runs that look for evidence wait for as much work as they cost. A small proof needs none.
+_WORK_BEFORE_PROBE = 1000 * PROBE_STEP
 # While evidence is missing, they get at most this much work, and this part of all work.
 _WORK_FOR_PROBES = SECOND // 3
 _PART_FOR_PROBES = 1 / 8
@@ -190,10 +191,17 @@ class Prover(CheckedSearch):
 
     def seems_endless(self) -> bool:
         """Return whether the local states seem to have no end, within the state constraint."""
+        # Once a field is known to grow, a weaker sign is enough.
+        return self._has_endless_run(repeat=self.has_cut)
+
+    @cached_property
+    def _grows_without_repeats(self) -> bool:
+        return self._has_endless_run(repeat=False)
+
+    def _has_endless_run(self, repeat: bool) -> bool:
         assert self._graph is not None
         region = Region(self._graph, self._constraint, None)
-        # Once a field is known to grow, a weaker sign is enough.
-        run = GreedyRun(region, self.starts[self._names[0]], repeat=self.has_cut)
+        run = GreedyRun(region, self.starts[self._names[0]], repeat)
         try:
             with declining_hangs():
                 return run.seems_endless()
@@ -227,8 +235,10 @@ class Prover(CheckedSearch):
         return self.work + (self._widenings[0].work_left() if self._widenings else 0)
 
     def worth_of_next_bound(self) -> float:
-        """See `Widening.worth`."""
-        return self._widenings[0].worth() if self._widenings else 1
+        """See `Widening.worth`. If the scenario may be finite, each bound leads towards `Holds`."""
+        if self._widenings and self._grows_without_repeats:
+            return self._widenings[0].worth()
+        return 1
 
     def stop_widening(self) -> None:
         """Free the states of its attempts. Do not call `advance` again."""

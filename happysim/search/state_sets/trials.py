@@ -45,7 +45,7 @@ _WORK_MIN = SECOND // 20
 # Trials get as much work as the other attempts, if their bound leaves out this part of the local
 # states. Otherwise it may be nearly as costly as the whole, and they get the small share.
 _PART_OUTSIDE_MIN = 1 / 4
-_SMALL_SHARE = 1 / 10
+_SMALL_SHARE = 1 / 16
 # So they do after this much work. A new mode must then halve the boxes, because it starts over.
 _CHEAP_WORK = 3 * SECOND // 2
 _BOXES_LEFT_IF_LATE = 0.5
