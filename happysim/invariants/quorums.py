@@ -12,12 +12,13 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from copy import deepcopy
 from typing import Any, Literal, NamedTuple
 
-from happysim.errors import ScenarioError
+from happysim.errors import HappysimError, ScenarioError
 from happysim.invariants.accessors import Accessor, make_property, same, shown
 from happysim.invariants.consensus import Entries, by_index, with_new_entries
 from happysim.invariants.shipped import default_accessor
 from happysim.invariants.subjects import Subjects
 from happysim.model.node import Node
+from happysim.model.raised import AfterRaise
 from happysim.spec.property import Property
 from happysim.spec.scenario import ScenarioLike
 from happysim.spec.witness import Witness
@@ -43,8 +44,9 @@ def committed_on_quorum(
 
     It fails one election before `logs_agree`. A node also counts as holding an entry while it is
     down, if it has compacted that index, and once it has been wiped: it has restarted with its
-    initial log, or without an entry that it had. None, a no-op, is not checked, and the invariant
-    is vacuous if nothing else is committed.
+    initial log, or without an entry that it had. In a search without disk faults, that does not
+    excuse a node whose own `on_start` discards a durable entry. None, a no-op, is not checked, and
+    the invariant is vacuous if nothing else is committed.
 
     Args:
         scenario: The scenario, as for `always`.
@@ -69,6 +71,8 @@ def committed_on_quorum(
         records = {}
         for node in read.nodes(world):
             record = past.of(world, node)
+            if record.has_lost_saved and _may_lose_disks(world):
+                record = record._replace(last=None)
             # A program that has never shown a log may be a client.
             if record.first is not None or read.covers(node.__class__):
                 records[node.name] = record
@@ -88,6 +92,13 @@ def committed_on_quorum(
         lack += ", or even all nodes are not a quorum"
     witness = Witness(has_entry, lack, name="commits")
     return make_property(committed_on_quorum, scenario, arguments, witness, past)
+
+
+def _may_lose_disks(world: object) -> bool:
+    """Return whether a node of `world` may restart with less than it showed while it was down."""
+    if not isinstance(world, World):  # A simulation has faults of its own.
+        return True
+    return world.tables.faults.spoil_disks or world.tables.after_raise is not AfterRaise.END
 
 
 def check_quorum(caller: str, quorum: object) -> None:
@@ -129,6 +140,8 @@ class _Record(NamedTuple):
         first: Its initial log, or None until it has one.
         last: Its latest log, or None if it has been wiped.
         is_up: Whether that log is its present one.
+        is_saved: Whether it is down, and its durable fields still have that log.
+        has_lost_saved: Whether it has ever restarted without an entry of such a log.
     """
 
     committed: Entries = ()
@@ -136,6 +149,8 @@ class _Record(NamedTuple):
     first: _Log | None = None
     last: _Log | None = None
     is_up: bool = False
+    is_saved: bool = False
+    has_lost_saved: bool = False
 
     def holds(self, index: Any, entry: Any) -> bool:
         return not self.is_up or self.last is None or self.last.holds(index, entry)
@@ -146,7 +161,7 @@ class _Record(NamedTuple):
             return False
         if self.last is None:
             return True
-        if self.is_up:
+        if self.is_up or self.is_saved:
             return False
         # With its initial log, it may have lost an entry in the very step that acknowledged it.
         return not log.includes(self.last) or self.first.includes(log)
@@ -163,7 +178,7 @@ class _Recorder:
     def update(self, record: _Record, node: Any) -> _Record:
         roles = [role for role in self._given if self._is_read(role, node)]
         if not all(self._readers[role].is_up(node) for role in roles):
-            return record._replace(is_up=False)
+            return record._replace(is_up=False, is_saved=self._is_saved(record, node))
         values = {role: self._readers[role].read(role, node) for role in roles}
         committed = _without_no_ops("committed", values["committed"], node.name)
         # A node may move an entry out of its log when it learns that the entry is chosen.
@@ -174,13 +189,28 @@ class _Recorder:
         configurations = record.configurations
         if voters := _checked_voters(values.get("voters"), node.name):
             configurations |= {voters}
+        has_lost = record.is_saved and record.last is not None and not log.includes(record.last)
         return _Record(
             committed=with_new_entries(record.committed, committed),
             configurations=configurations,
             first=record.first or deepcopy(log),
             last=None if record.is_wiped(log) else log,
             is_up=True,
+            has_lost_saved=record.has_lost_saved or has_lost,
         )
+
+    def _is_saved(self, record: _Record, node: Any) -> bool:
+        """Return whether the crashed `node` still has the entries that it has added to its log."""
+        if record.first is None or record.last is None or record.first.includes(record.last):
+            return False
+        reader = self._readers["log"]
+        if not reader.covers(node.__class__):  # A program shows nothing while it is down.
+            return False
+        try:
+            entries = _without_no_ops("log", reader.read("log", node), node.name)
+        except HappysimError:  # The accessor may need a volatile field.
+            return False
+        return _Log(entries, record.last.compacted).includes(record.last)
 
     def _is_read(self, role: str, node: Any) -> bool:
         if role in ("committed", "log") or self._given[role] is not None:

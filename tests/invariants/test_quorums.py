@@ -97,6 +97,11 @@ class Diskless(Server):
     log: tuple[str, ...] = ()
 
 
+class Truncating(Server):
+    def on_start(self, host):
+        self.log = self.committed
+
+
 class Compacting(Server):
     snapshot: int | None = None
 
@@ -116,6 +121,11 @@ def on_quorum(**arguments):
 
 def by_index(node):
     return dict(enumerate(node.log))
+
+
+@pytest.mark.parametrize("by", [bfs(), state_sets()])
+def test_a_node_whose_recovery_discards_a_durable_entry_is_not_wiped(by):
+    assert check(on_quorum(kind=Truncating, faults=Faults(crashes=1)), by=by).broken
 
 
 def test_it_fails_one_election_before_logs_agree():

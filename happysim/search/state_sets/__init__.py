@@ -28,8 +28,8 @@ one, in `free_messages.py`, assumes that some kinds of message are always in fli
 
 `within` must be a condition on each node alone. The search cuts the local states that fail it
 beside the other nodes' initial states. It then evaluates `within` on every combination that it has
-kept or cut, and declines if one disagrees. Without `within`, `growth.py` supplies growing bounds.
+kept or cut, and declines if one disagrees. Without `within`, `widening.py` supplies growing bounds.
 
-`prover.py` runs the modes, `attempt.py` is one search in one mode and bound, and the loops are in
-`kernel/state_sets/`.
+`prover.py` gives the verdicts, `modes.py` lets the modes take turns, `attempt.py` is one search in
+one mode and bound, and the loops are in `kernel/state_sets/`.
 """

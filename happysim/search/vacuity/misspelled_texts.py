@@ -1,7 +1,7 @@
 """Finds the strings that a property compares with, and that seem to misspell one of the nodes'.
 
 A string is suspect if the scenario's code has it only in comparisons outside the nodes, while the
-nodes have a nearly equal one. No visited state is read, so every search gives the same result.
+nodes have a nearly equal one. A visited state that has the string clears it.
 """
 
 from __future__ import annotations
@@ -64,8 +64,14 @@ def misspelled_texts(prop: Property, starts: list[World]) -> Iterator[tuple[str,
         alike = [word for word in known if _is_one_slip(text, word)]
         if not changes_case:
             alike += [word for word in known if word.lower() == text.lower()]
-        if alike and not any(_may_make(file, text) for file in files):
+        if not alike or compared.intersection(alike):  # It may accept both spellings.
+            continue
+        if not any(_may_make(file, text) for file in files) and not _is_in_a_state(text, starts):
             yield text, min(alike)
+
+
+def _is_in_a_state(text: str, starts: list[World]) -> bool:
+    return text in _texts_in(states.values for states in starts[0].tables.states)
 
 
 def _predicates(prop: Property) -> list[FunctionType]:

@@ -19,6 +19,7 @@ class Phase(enum.Enum):
 class Member(Node):
     state: str = "working"
     label: str = ""
+    events: tuple[str, ...] = ()
     phase: Phase = Phase.WORKING
 
     @action
@@ -26,6 +27,8 @@ class Member(Node):
         if self.state == "working":
             self.state = "committed"
             self.label = host.choose(["locked", "reading", "round_1", "stopped", "stoped"])
+            for verb in ["cancel"]:
+                self.events = ("cancelled", verb + "ed")
 
 
 def pair():
@@ -84,6 +87,8 @@ def asserts(world):
         lambda world: world["First"].state not in ("round_2", "round_11", "stoped", "Second"),
         lambda world: world["First"].phase.name == "WORKING",
         lambda world: world["First"].state.upper() != "LOCKED",
+        lambda world: world["First"].label not in ("committed", "commited"),
+        lambda world: world["First"].state != "canceled",
         asserts,
     ],
 )
