@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 
-from happysim.kernel.state_sets.contract import Counts
+from happysim.kernel.state_sets.contract import TICKS, Counts
 from happysim.sandbox.watchdog import AbandonedCall, abandoning_calls
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.runs import work as prices
@@ -26,6 +26,10 @@ _LOOSE_SHARE = 3
 # A mode with free messages gets the share of its plain mode, times the square of the factor by
 # which it has saved boxes, because that factor grows with the bound. This is the most.
 _FREE_SHARE_MAX = 16
+# It saves boxes, but adds combinations to check. So it gets little if boxes take less than this
+# part of its plain mode's work.
+_KERNEL_PART_MIN = 1 / 6
+_FREE_SHARE_MIN = 1 / 16
 # Trials begin once the attempts within one bound have had this much work.
 _WORK_BEFORE_TRIALS = prices.SECOND // 5
 
@@ -222,8 +226,17 @@ class RegionSearch:
     def _weighted_work(self, mode: Mode) -> float:
         share: float = _LOOSE_SHARE if mode.is_loose else 1
         if isinstance(mode, FreeMode):
-            share *= min(_FREE_SHARE_MAX, mode.gain**2)
+            share *= self._factor_of(mode)
         return self._work[mode] / share
+
+    def _factor_of(self, free: FreeMode) -> float:
+        """Return the work of the mode `free` for each unit of its plain mode's."""
+        for mode, attempt in self._attempts.items():
+            is_plain = mode is not free and mode.is_loose == free.is_loose
+            is_measured = is_plain and attempt.own_work >= prices.SECOND
+            if is_measured and attempt.counts.ticks / TICKS < _KERNEL_PART_MIN * attempt.own_work:
+                return _FREE_SHARE_MIN
+        return min(_FREE_SHARE_MAX, free.gain**2)
 
     def _take_slice(self, mode: Mode) -> None:
         modes = self._modes
