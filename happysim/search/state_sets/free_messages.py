@@ -63,7 +63,10 @@ class FreeMode(Mode):
     @property
     def gain(self) -> float:
         """The factor by which it is expected to save work."""
-        return math.prod(self.kinds.values()) * (_GAIN_OF_RESETS if self.resets else 1)
+        gain = math.prod(self.kinds.values())
+        if self.resets:
+            gain *= _GAIN_OF_RESETS
+        return gain
 
     def transitions(self, slot: int, state: int, message: int) -> list[Transition]:
         graph = self.graph

@@ -145,7 +145,9 @@ def _deliveries(world: World) -> Iterator[tuple[Handler, World]]:
     tables = world.tables
     for slot, cell in enumerate(world.cells):
         state, inbox = tables.cells[slot].values[cell]
-        for envelope in tables.network.heads(inbox) if tables.receives(slot, state) else ():
+        if not tables.receives(slot, state):
+            continue
+        for envelope in tables.network.heads(inbox):
             effects = tables.delivery_effects(slot, state, envelope)
             moves = delivery_moves(tables, slot, state, inbox, envelope)
             for effect, move in zip(effects, moves, strict=False):
