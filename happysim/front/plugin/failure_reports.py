@@ -57,7 +57,7 @@ class FailureReports:
         """
         if id(found) not in self._shown:
             item, reporter = test[0], reporter_of(self.config)
-            group = FailureGroup(reporter, item.prop.is_in_suite, len(peers))
+            group = FailureGroup(reporter, item.prop.is_in_suite, len(peers), is_expected=not peers)
             if any(each is item for each, _ in peers):
                 group = self._groups.setdefault(key_of(item), group)
             new = {id(found): (found, test)}

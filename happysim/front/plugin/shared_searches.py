@@ -395,9 +395,17 @@ class SharedSearches(Observer):
             if key_of(each) == key_of(item) and not (may_fail(each) or is_left_out(each)):
                 is_due = item.prop.is_in_suite and has_terminal(config)
                 if is_due and fixtures_of(each) == fixtures_of(item):
+                    self._announce_before_search(item, each)
                     self._search(each)
                 found.append((each, self._report_of(each)))
         return found
+
+    def _announce_before_search(self, failed: PropertyTest, peer: PropertyTest) -> None:
+        """Announce the violation of `failed`, if a slow session has yet to search for `peer`."""
+        report = self._report_of(failed)
+        is_waiting = self._report_of(peer) is None and reporter_of(self.session.config).is_slow
+        if report is not None and is_waiting:
+            self.announcements.announce_all(self.search_of(failed).properties, report)
 
     def _searches_sharing_fixtures(self, item: PropertyTest) -> list[TestsSearch]:
         """Return the searches of all tests with the fixtures of `item`, and create its own."""

@@ -17,7 +17,7 @@ from typing import NamedTuple, TypeVar
 
 from happysim.content.styled_text import clip
 from happysim.front.reporting.counterexamples import DIAGRAM_LINES_MAX
-from happysim.front.reporting.reporter import Reporter, Shown
+from happysim.front.reporting.reporter import SHRINKING, Reporter, Shown
 from happysim.front.reporting.results import error_behind
 from happysim.front.reporting.rows import first_line_of, headline_of
 from happysim.front.reporting.trace_commands import Origin
@@ -66,13 +66,15 @@ def group_key(prop: Property, home: Path | str) -> Hashable:
 class FailureGroup:
     """Presents the failures of a suite, or of a scenario that has this many `properties`.
 
-    If it `announces`, a line is printed before each counterexample is shrunk.
+    If it `announces`, a line is printed before each counterexample is shrunk. Otherwise that
+    happens once shrinking takes long, unless the failure `is_expected`.
     """
 
     reporter: Reporter
     is_suite: bool
     properties: int
     announces: bool = False
+    is_expected: bool = False
     _drawn: list[Shown] = field(default_factory=list)
     # The shrunk candidates of a suite.
     _tried: list[Broken] = field(default_factory=list)
@@ -190,8 +192,10 @@ class FailureGroup:
         shrinks = not (failure.verdict.shortest or self.reporter.is_interrupted)
         self.reporter.keep(failure.verdict, failure.origin)
         if self.announces and failure.verdict.schedule and shrinks:
-            self.reporter.announce(failure.verdict, "shrinking the counterexample", failure.origin)
-        return self.reporter.shrunk(failure.verdict, failure.seconds)
+            self.reporter.announce(failure.verdict, SHRINKING, failure.origin)
+        return self.reporter.shrunk(
+            failure.verdict, failure.seconds, announces=not self.is_expected
+        )
 
 
 def name_of(verdict: Verdict) -> str:

@@ -11,7 +11,10 @@ from pathlib import Path
 from typing import Any, NamedTuple, TypeVar
 
 from happysim.content.plain_text import count_of
+from happysim.content.styled_text import clip
+from happysim.front.reporting import search_listener
 from happysim.front.reporting.counterexamples import drawing
+from happysim.front.reporting.errors_as_text import short_path
 from happysim.front.reporting.rows import Row
 from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.totals import Outcome, totals
@@ -24,6 +27,7 @@ from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible, susp
 from happysim.search.shrinking.deadline import heartbeat
 from happysim.search.timing.early_timers import without_timer_note
 from happysim.search.validation import is_under_timing
+from happysim.spec.suite import invariant_of
 from happysim.spec.verdict import Broken, Course, Holds
 from happysim.trace.file.storage import NOT_SHRUNK
 from happysim.trace.minimize import shrink_and_prove
@@ -33,6 +37,10 @@ _INTERRUPTED = Note(NoteKind.STOPPED, "interrupted; this is the shortest counter
 # each is linear in the length of a run, and a CI server kills a process soon after SIGTERM.
 _SHRINKING_SECONDS, _GRACE_SECONDS = 2.0, 5.0
 _UNSAVED = "not saved: interrupted; check the property again to get its trace"
+# An announcement has at most so many lines and characters of its message. The diagram has all.
+_MESSAGE_LINES_MAX = 6
+_MESSAGE_MAX = 600
+SHRINKING = "shrinking the counterexample"
 _T = TypeVar("_T")
 
 
@@ -74,6 +82,17 @@ class Reporter:
     _hurries_since: float | None = None
     # By `_key_of`: each counterexample whose trace is saved as it was found, and that trace.
     _kept: dict[Hashable, tuple[tuple[Choice, ...], Saved]] = field(default_factory=dict)
+    # The failures that have been announced, and those whose message has been printed too.
+    _announced: set[Hashable] = field(default_factory=set)
+    _explained: set[Hashable] = field(default_factory=set)
+
+    def __post_init__(self) -> None:
+        self._began = time.perf_counter()
+
+    @property
+    def is_slow(self) -> bool:
+        """Whether the check has lasted so long that a diagram is unlikely to follow at once."""
+        return time.perf_counter() - self._began >= search_listener.PATIENCE
 
     @property
     def is_hurried(self) -> bool:
@@ -133,17 +152,53 @@ class Reporter:
         `then` ends the line and says what happens next, such as "shrinking the counterexample".
         """
         self.keep(verdict, origin)
-        steps = count_of(len(verdict.schedule or ()), "step")
-        self.write(self.screen.wrapped(f"{verdict.of.name}: violated in {steps}; {then}", 0, "red"))
+        self._announce_once(verdict, then)
 
-    def shrunk(self, verdict: Broken, seconds: float | None = None, quick: bool = True) -> Broken:
-        """Return `verdict` shrunk for at most `seconds`, or as far as it got before Ctrl-C."""
+    def _announce_once(self, verdict: Broken, then: str) -> None:
+        """Print what is not yet said of `verdict`: a line, and in a slow check its message."""
+        prop = verdict.of
+        scenario = "" if prop.is_in_suite else str(prop.scenario)
+        key = prop.module, invariant_of(prop.name), scenario, verdict.reason
+        if key not in self._announced:
+            self._announced.add(key)
+            steps = count_of(len(verdict.schedule or ()), "step")
+            self.write(self.screen.wrapped(f"{prop.name}: violated in {steps}; {then}", 0, "red"))
+        if self.is_slow and key not in self._explained:
+            self._explained.add(key)
+            for line in self._explanation(verdict):
+                self.screen.write(line)
+
+    def _explanation(self, verdict: Broken) -> Iterator[str]:
+        """Yield the beginning of the message of `verdict`, and the path of its unshrunk trace."""
+        message = clip(verdict.reason, _MESSAGE_MAX, "...")
+        for line in message.splitlines()[:_MESSAGE_LINES_MAX]:
+            yield from self.screen.wrapped(line, 2)
+        _, saved = self._kept.get(_key_of(verdict), ((), Saved()))
+        if saved.path is not None:
+            yield self.screen.styled(f"  its trace, until it is shrunk: {short_path(saved.path)}")
+
+    def shrunk(
+        self,
+        verdict: Broken,
+        seconds: float | None = None,
+        quick: bool = True,
+        announces: bool = False,
+    ) -> Broken:
+        """Return `verdict` shrunk for at most `seconds`, or as far as it got before Ctrl-C.
+
+        If it `announces` and shrinking takes long, the failure is printed meanwhile.
+        """
         best: list[tuple[Choice, ...]] = [verdict.schedule or ()]
 
         def describe(lasted: float) -> str:
             return f"{count_of(len(best[-1]), 'step')} so far, {lasted:.0f} s"
 
         def beat() -> bool:
+            nonlocal announces
+            if announces and time.perf_counter() - progress.began >= search_listener.PATIENCE:
+                announces = False
+                with progress.paused():
+                    self._announce_once(verdict, SHRINKING)
             progress.update(describe)
             return asked.is_set()
 

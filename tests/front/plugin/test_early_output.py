@@ -6,6 +6,7 @@ import pytest
 
 from happysim.front.reporting import search_listener
 from happysim.runner import turns
+from happysim.search.shrinking.deadline import Deadline
 from happysim.trace import minimize
 from properties.support.sizes import sized
 from tests.front.commands.test_check_early_output import AFTER, BESIDE, ENDLESS, explore_by_worlds
@@ -117,3 +118,19 @@ async def test_waits():
     run().stdout.fnmatch_lines(
         [">*await asyncio.Event().wait()", "  task test_waits() is blocked:"]
     )
+
+
+@pytest.mark.parametrize(("mark", "count"), [("", 1), ("pytestmark = pytest.mark.xfail", 0)])
+def test_an_unexpected_failure_is_shown_once_during_a_long_shrink(
+    project: Project, run: Runner, monkeypatch: pytest.MonkeyPatch, mark: str, count: int
+):
+    def shrink(verdict, **_):
+        monkeypatch.setattr(search_listener, "PATIENCE", 0.0)
+        Deadline().has_passed()
+        Deadline().has_passed()
+        return verdict
+
+    monkeypatch.setattr(minimize, "shrink", shrink)
+    project.count("properties/p.py", f"{BREAKS}\nimport pytest\n{mark}\n")
+    early = run().stdout.str().partition("= FAILURES =")[0]
+    assert early.count("violated in") == early.count("it is 2") == count

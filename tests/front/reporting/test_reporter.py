@@ -10,6 +10,7 @@ from happysim.front.reporting import progress, search_listener
 from happysim.model.note import vacuous
 from happysim.sandbox.watchdog import Watchdog, suspended_watchdog
 from happysim.search.shrinking import delta_debugger, shortest
+from happysim.search.shrinking.deadline import Deadline
 from happysim.trace import minimize
 from tests.front.commands.test_check_early_output import AFTER, ENDLESS
 from tests.front.test_cli import BREAKS, HOLDS, interrupted
@@ -45,6 +46,29 @@ def test_a_counterexample_is_announced_before_it_is_shrunk(lock, monkeypatch, ca
     )
     lock.run(*AT_RANDOM)
     assert "unfenced: violated in " in seen[0]
+
+
+@pytest.mark.parametrize("patience", [0.0, 600.0], ids=["slow search", "only slow shrinking"])
+def test_the_message_and_the_trace_are_shown_once_before_a_long_shrink(
+    project, monkeypatch, capsys, patience
+):
+    seen = []
+
+    def shrink(verdict, **_):
+        monkeypatch.setattr(search_listener, "PATIENCE", 0.0)
+        Deadline().has_passed()
+        Deadline().has_passed()
+        seen.append(capsys.readouterr().out)
+        seen.append((project.root / seen[0].split()[-1]).exists())
+        return verdict
+
+    monkeypatch.setattr(search_listener, "PATIENCE", patience)
+    monkeypatch.setattr(minimize, "shrink", shrink)
+    project.count("p.py", BREAKS)
+    project.run("check", "p.py", "--by", "uniform", "--workers", "1")
+    early, has_trace = seen
+    assert early.count("violated in") == early.count("it is 2") == 1
+    assert has_trace
 
 
 @pytest.mark.slow

@@ -196,7 +196,10 @@ class Search:
         """Shrink a counterexample, and raise its exception. `path` is the trace that led to it."""
         config, found = self.item.config, replace(found, of=replace(found.of, name=self.item.name))
         with self.traces.keeping(found):
-            verdict = reporter_of(config).shrunk(found, self.test.options.get("seconds"))
+            is_first = self.item.stash[FAILURE] is None  # Hypothesis tries many examples.
+            announces = is_first and not self.item.get_closest_marker("xfail")
+            seconds = self.test.options.get("seconds")
+            verdict = reporter_of(config).shrunk(found, seconds, announces=announces)
             is_same = len(verdict.schedule) == len(found.schedule)
             failure = Failure.of(verdict, self.traces, path if is_same else None)
         if reporter_of(config).is_interrupted:
