@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 from happysim.errors import SearchRestart
 from happysim.sandbox import exits
 from happysim.sandbox.debugger import DebuggerQuit
+from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.watchdog import Limits, OutOfBudget, Watchdog, interruptible
 
 # The seconds that a job gets to stop by itself once a budget is used up.
@@ -41,7 +42,7 @@ def work(
             if watch.ended is None:  # This is the search's own thread, and its watchdog.
                 raise
             last: Ended | Raised = Ended(watch.ended, watch.during)
-        except (Exception, DebuggerQuit, SearchRestart) as error:
+        except (exception_or_panic(), DebuggerQuit, SearchRestart) as error:
             # Only the search can show a debugger's prompt, or start over.
             last = Raised(repr(error))
         else:

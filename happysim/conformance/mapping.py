@@ -14,6 +14,7 @@ from happysim.errors import HappysimError
 from happysim.histories.formats.encoding import lines_of, text_of
 from happysim.histories.formats.source import load
 from happysim.model.choice import Choice
+from happysim.sandbox.panics import exception_or_panic
 from happysim.spec.linearizability.limits import LimitReached, Limits
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario, ScenarioLike, scenario_of
@@ -204,7 +205,7 @@ class Log:
                     self.unmapped.append(part.number)
         except LimitReached:
             raise
-        except Exception as error:
+        except exception_or_panic() as error:
             why = error if isinstance(error, HappysimError) else f"the mapping raised {error!r}"
             place = f", line {self._line}" if self._line else ""
             if shown and not isinstance(error, HappysimError):
@@ -266,7 +267,7 @@ class Log:
                 made = mapping.function(line) or []
                 events = made if isinstance(made, list | tuple) else [made]
                 entries = [Entry(each, self.name, part, known) for each in events]
-            except Exception:
+            except exception_or_panic():
                 # A mapping need not expect the objects that some text quotes.
                 if not (is_guess or (part.value and layout.is_alone(part))):
                     raise

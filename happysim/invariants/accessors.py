@@ -16,6 +16,7 @@ from happysim.model.node import Node
 from happysim.model.program_node import is_program
 from happysim.sandbox.annotations import signature
 from happysim.sandbox.cpython import EXACT_ATOMS
+from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import ScenarioLike, scenario_of
@@ -81,7 +82,7 @@ class Accessors:
             value = follow(accessor, node) if isinstance(accessor, str) else accessor(node)
         except HappysimError:
             raise
-        except Exception as error:
+        except exception_or_panic() as error:
             is_unknown = isinstance(error, AttributeError) and error.obj is node
             problem = f"there is no field {error.name!r}" if is_unknown else error  # type: ignore[attr-defined]
             may_skip = self._of is None and callable(accessor)

@@ -12,6 +12,7 @@ from happysim.invariants.accessors import Accessors, check_value, follow
 from happysim.model.node import Node
 from happysim.model.program_node import ProgramNode, is_program
 from happysim.sandbox.cpython import EXACT_ATOMS
+from happysim.sandbox.panics import exception_or_panic
 from happysim.worlds.past import Past
 from happysim.worlds.world import World
 
@@ -83,7 +84,7 @@ class Subjects(Accessors):
             return self._value(role, view)
         except HappysimError:
             raise
-        except Exception as error:
+        except exception_or_panic() as error:
             lacks = isinstance(error, AttributeError) and error.obj is not None
             if not lacks and isinstance(error, _OF_UNBUILT):
                 # A function that has worked since the start would hide its own bug from now on.

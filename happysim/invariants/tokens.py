@@ -20,6 +20,7 @@ from happysim.invariants.shipped import is_shipped_grant
 from happysim.invariants.subjects import Subjects
 from happysim.model.node import Node
 from happysim.sandbox.annotations import signature
+from happysim.sandbox.panics import exception_or_panic
 from happysim.spec.property import Property
 from happysim.spec.scenario import ScenarioLike
 from happysim.spec.witness import CONTEST, Contest, Witness
@@ -262,7 +263,7 @@ def read_result(
         value = follow(accessor, result) if isinstance(accessor, str) else accessor(result)
     except HappysimError:
         raise
-    except Exception as error:
+    except exception_or_panic() as error:
         raise ScenarioError(
             f"{invariant}: {role}= raised {type(error).__name__} on {shown(result)}: "
             f"{error}; {_fields_text(result)}; return None if a result is not a grant"

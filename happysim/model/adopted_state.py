@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Generator
-from contextlib import nullcontext, suppress
+from contextlib import suppress
 from functools import partial
 from types import GeneratorType
 from typing import Any, NamedTuple, Protocol
@@ -27,6 +27,7 @@ from happysim.model.connected_calls import fired
 from happysim.sandbox.cpython import EXACT_ATOMS, FIELD_ATOMS
 from happysim.sandbox.finalizers import FINALIZERS
 from happysim.sandbox.intercept import sandboxed
+from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.real_files import CHECKED
 
 ABSENT: Any = object()
@@ -68,8 +69,12 @@ class _Call(NamedTuple):
         assert self.given is not None
         function, arguments, keywords = _recorded(self).given.copy()
         sandbox = AdoptedSandbox(self.outside, repeated=self.drawn, readings=self.readings)
-        with suppress(Exception, GeneratorExit) if self.has_raised else nullcontext():
+        try:
             return sandboxed(sandbox, partial(function, *target, *arguments, **keywords))
+        except exception_or_panic():
+            if not self.has_raised:
+                raise
+            return None
 
 
 class _Resumption(NamedTuple):

@@ -32,6 +32,7 @@ from happysim.model.connection import (
 )
 from happysim.model.foreign import Foreign
 from happysim.sandbox.intercept import here
+from happysim.sandbox.panics import exception_or_panic
 
 _BATCHES = (list, deque, Iterator, ItemsView)
 # A tuple that holds one of these is a message or a pair, and not a batch of them.
@@ -182,7 +183,7 @@ class Effects:
                 return
         except HappysimError:
             raise
-        except Exception as error:
+        except exception_or_panic() as error:
             raise ProtocolError(
                 f"connect(route=...) raised {error!r} for {Snapshot.of(item)!r:.80}; {_ROUTE}"
             ) from error

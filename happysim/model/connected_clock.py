@@ -29,6 +29,7 @@ from happysim.sandbox.annotations import methods_of
 from happysim.sandbox.cpython import names_in
 from happysim.sandbox.intercept import FUNCTIONS
 from happysim.sandbox.ownership import Owner, owner_of_file
+from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.reachable_code import ReachableCode
 from happysim.sandbox.rejecting_sandbox import is_free_module
 
@@ -115,7 +116,7 @@ def has_kept_reading(held: Any, effects: Effects) -> bool:
     try:
         repeated = call._replace(outside=later).repeat(held.snapshot.copy())
         return _outcome(repeated) != _outcome(effects)
-    except Exception:
+    except exception_or_panic():
         return True
 
 

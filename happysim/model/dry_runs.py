@@ -15,6 +15,7 @@ from happysim.model.node import Node
 from happysim.model.script import Operation
 from happysim.model.site import Site
 from happysim.model.timer import DataTimer
+from happysim.sandbox.panics import exception_or_panic
 
 _T = TypeVar("_T")
 
@@ -84,7 +85,7 @@ class DryRuns:
         for action in self._kind.happysim_handlers.actions.values():
             try:
                 rows = action.enabled_rows(self._node(state))
-            except Exception:  # As in `results`.
+            except exception_or_panic():  # As in `results`.
                 continue
             calls += [Call(action.name, tuple(map(freeze, row))) for row in rows]
         return tuple(calls)
@@ -113,7 +114,7 @@ class DryRuns:
                 fields = freeze_attributes(vars(node), self._kind.happysim_fields)
             except (NoClock, DeterminismError):
                 raise
-            except (Exception, SystemExit):
+            except (exception_or_panic(), SystemExit):
                 fields = None
             if fields is not None:
                 after = State(fields, tuple(sorted(host._timers)))

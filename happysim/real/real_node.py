@@ -31,6 +31,7 @@ from happysim.real.storage import Storage
 from happysim.real.tcp_host import TcpHost
 from happysim.real.tcp_numbers import NUMBERS_FIELD, Numbers, Table
 from happysim.real.tcp_peers import PeerListener, Peers
+from happysim.sandbox.panics import exception_or_panic
 from happysim.sim.runtime.values import STABLE, hints_of, promise_of
 from happysim.step.handler_result import reject_result
 from happysim.step.local_step import described
@@ -207,7 +208,7 @@ class RealNode:
             self._write()
             self._send(host)
             self._schedule_timers_and_actions(host)
-        except Exception as error:
+        except exception_or_panic() as error:
             self.is_up = False  # nothing of a failed step is stored
             self.stop()
             why = (

@@ -14,6 +14,7 @@ from typing import Any
 from happysim.errors import SearchRestart
 from happysim.kernel.contract import DONE, FOUND, LOCAL, OUTSIDE, Numbers
 from happysim.model.program_node import RunPhase
+from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.search.constrained_crashes import check_exclusion
@@ -522,7 +523,7 @@ def checked_predicate(option: str, function: Callable[[World], bool]) -> Callabl
     def check(world: World) -> bool:
         try:
             inside = is_inside(world)
-        except (Exception, SystemExit) as error:
+        except (exception_or_panic(), SystemExit) as error:
             raise PropertyError(f"{option} raised {type(error).__name__}: {error}") from error
         if not isinstance(inside, bool):
             raise PropertyError(

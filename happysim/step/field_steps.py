@@ -16,6 +16,7 @@ from happysim.errors import ProtocolError
 from happysim.model.actions import Action
 from happysim.model.host import Host
 from happysim.sandbox.determinism import run_shifted
+from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.reachable_code import ReachableCode
 from happysim.step.action_runner import ActionRunner, action_runner
 from happysim.step.process import NodeProcess
@@ -110,7 +111,7 @@ class FieldSteps:
         reads = runner.reads = {}
         try:
             result = self._sandboxed(function, given)
-        except (Exception, SystemExit, _Unsupported):
+        except (exception_or_panic(), SystemExit, _Unsupported):
             runner.is_void = True
         if runner.is_void:
             runner.is_void = False
@@ -185,7 +186,7 @@ class FieldSteps:
             is_flat = self._values.are_constants((result,) if listed is None else listed)
             if is_flat and self._is_unchanged(fields_of(node), runner.reads, listed):
                 self._helper_results[method] = runner.reads, result if listed is None else listed[:]
-        except Exception:  # The caller repeats the call on its own node.
+        except exception_or_panic():  # The caller repeats the call on its own node.
             return False
         finally:
             runner.reads = outer

@@ -8,6 +8,7 @@ from typing import Any
 from happysim.errors import DeterminismError
 from happysim.model.actions import Action, BoundAction, action_name, arguments_of
 from happysim.sandbox.determinism import run_shifted
+from happysim.sandbox.panics import exception_or_panic
 from happysim.step.guard_error import GuardError
 from happysim.step.local_step import ADVICE, NodeState
 from happysim.step.node_setup import NodeSetup
@@ -26,7 +27,7 @@ def enabled_steps(process: NodeSetup, action: Action, state: NodeState) -> tuple
         again = run_shifted(partial(sandbox.run, action.enabled, process._thaw(state.fields)))
     except DeterminismError:
         raise
-    except (Exception, SystemExit) as error:
+    except (exception_or_panic(), SystemExit) as error:
         raise GuardError.of(process._where(name), action, error) from error
     if again != steps:
         part = "guard" if action.over is None else "over= or its guard"

@@ -16,6 +16,7 @@ from happysim.model.readings import Readings
 from happysim.model.tcp.calls import HandlerStart
 from happysim.model.tcp.connections import FIRST
 from happysim.model.timer import DataTimer
+from happysim.sandbox.panics import exception_or_panic
 from happysim.step.announcements import MomentLog
 from happysim.step.guards import action_arguments
 from happysim.step.handler_result import Picks, reject_result
@@ -97,7 +98,7 @@ def call_handler(
         if event.kind == "act" and isinstance(error, NothingToChoose):
             return Stopped.NOTHING_TO_CHOOSE
         raise
-    except (Exception, SystemExit) as error:
+    except (exception_or_panic(), SystemExit) as error:
         failure = raised_by(sandbox.where, error, getattr(process.kind, name))
 
     host._closed = True

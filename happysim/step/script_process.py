@@ -34,6 +34,7 @@ from happysim.model.tcp.notices import is_notice
 from happysim.sandbox.determinism import run_shifted
 from happysim.sandbox.early_bindings import rebind_from
 from happysim.sandbox.intercept import watch
+from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.rejecting_sandbox import RejectingSandbox
 from happysim.step.local_step import ADVICE, Event, Outcome, ScriptState, raised_by, response_parts
 
@@ -124,7 +125,7 @@ class ScriptProcess:
                 then, _, posted = self._step((*answers, *options))
             except HappysimError:
                 raise
-            except (Exception, SystemExit):
+            except (exception_or_panic(), SystemExit):
                 then, posted = None, ()  # The step of this branch reports the exception.
             if continues_choosing(then, posted, len(options)):
                 yield from self._branches(answers, options)
@@ -148,7 +149,7 @@ class ScriptProcess:
             again = run_shifted(lambda: self._replay(answers, is_again=True))
         except HappysimError:
             raise
-        except (Exception, SystemExit) as error:
+        except (exception_or_panic(), SystemExit) as error:
             raise ProtocolError(f"{where}: raised {type(error).__name__}: {error}") from error
         if self._content(step) != self._content(again):
             raise DeterminismError(f"{where}: its requests differ in two identical runs; {ADVICE}")
@@ -267,7 +268,7 @@ class ScriptProcess:
             asked, number, posted = self._step(answers)
         except HappysimError:
             raise
-        except (Exception, SystemExit) as error:
+        except (exception_or_panic(), SystemExit) as error:
             return Outcome(None, sends, raised=raised_by(f"script {self.name}", error))
         if isinstance(asked, Request | Post):
             self._sent(asked, number)  # report an invalid request as an error of this step

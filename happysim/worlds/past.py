@@ -17,6 +17,7 @@ from happysim.model.node import Node
 from happysim.model.program_node import ProgramNode, is_program
 from happysim.sandbox.function_marks import FunctionMark
 from happysim.sandbox.internal_errors import raise_if_internal
+from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.worlds.views.nodes_by_name import NodesByName
 
@@ -135,7 +136,7 @@ class Past(Generic[_T]):
             new = self._guarded(old, node)
         except HappysimError:
             raise
-        except Exception as error:
+        except exception_or_panic() as error:
             raise_if_internal(error)
             advice = "; to skip this class, pass of=" if self._of is Node else ""
             raise ScenarioError(

@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 
 from happysim import Host, Node, World, action, always, explore
+from happysim.errors import HappysimError
 from happysim.kernel import contract, reference, switch
 from happysim.kernel.switch import VARIABLE, kernel
 from happysim.model.choice import Choice, Kind
@@ -129,9 +130,9 @@ def test_ctrl_c_keeps_the_partial_results(native: None) -> None:
 
 
 @needs_native
-def test_a_base_exception_in_a_property_propagates_unchanged(native: None) -> None:
+def test_a_panic_in_a_property_is_its_error(native: None) -> None:
     class Odd(BaseException):
-        """Not an Exception, so that no layer turns it into one of its own."""
+        pass
 
     world = dials(2, 9)
 
@@ -141,7 +142,7 @@ def test_a_base_exception_in_a_property_propagates_unchanged(native: None) -> No
             raise Odd
         return True
 
-    with pytest.raises(Odd):
+    with pytest.raises(HappysimError, match="odd raised Odd"):
         explore(world, odd)
 
 

@@ -88,8 +88,8 @@ def changes_a_global():
 
 
 DEEDS = [
-    (panics, Panic),
-    (fails, pytest.fail.Exception),
+    (panics, None),
+    (fails, None),
     (sets_a_global, DeterminismError),
     (changes_a_global, DeterminismError),
 ]
@@ -114,8 +114,12 @@ def test_a_handler_is_rejected_only_in_a_reachable_state(deed, error):
     assert check(always(pair, on_surplus=deed)(lambda world: True), by=state_sets()).holds
     assert not FLAG
     assert {"seen": [], "totals": SimpleNamespace(count=0)} == ALARMS
-    with pytest.raises(error):
-        check(always(pair, on_surplus=deed, copies=2)(lambda world: True), by=state_sets())
+    reached = always(pair, on_surplus=deed, copies=2)(lambda world: True)
+    if error is None:
+        assert check(reached, by=state_sets()).broken
+    else:
+        with pytest.raises(error):
+            check(reached, by=state_sets())
 
 
 def test_a_property_or_a_bound_may_panic_in_an_unreachable_state():

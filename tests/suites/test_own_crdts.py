@@ -370,3 +370,16 @@ def test_an_update_that_never_changes_a_replica_gets_a_warning():
     assert never in warnings(suites.state_crdt, Bag, Bag.add, lambda bag: bag.value | {"y"})
     assert never in warnings(suites.op_crdt, own.OpCounter, own.OpCounter.add, lambda it: None)
     assert not warnings(suites.state_crdt, Bag, lambda bag: bag.value.add(bag.name), answer)
+
+
+@pytest.mark.parametrize(
+    ("entry", "name", "advice"),
+    [
+        (suites.op_crdt, "network", "describe the network with delivery="),
+        (suites.state_crdt, "network", "it always lets states be delayed"),
+        (suites.state_crdt, "nodes", "its arguments are kind, updates"),
+    ],
+)
+def test_an_argument_of_another_suite_is_an_error_with_advice(entry, name, advice):
+    with pytest.raises(ScenarioError, match=f"takes no {name}=; {advice}"):
+        entry(list, updates=list.clear, **{name: None})

@@ -16,6 +16,7 @@ from happysim.content.snapshots.tree_builder import ExternalResource, built
 from happysim.content.stable_set import set_ordering
 from happysim.errors import FreezeError
 from happysim.sandbox.intercept import sandboxed
+from happysim.sandbox.panics import exception_or_panic
 
 # A longer text is shown as its beginning and a digest.
 _TEXT_MAX, _BEGINNING = 240, 60
@@ -89,7 +90,7 @@ class Snapshot:
         """Return a new object with this state. Raises `FreezeError` if a class prevents that."""
         try:
             return sandboxed(None, restored, self.tree)
-        except Exception as error:
+        except exception_or_panic() as error:
             raise FreezeError(
                 f"cannot copy {self!r:.60}: {error!r}; a subclass of a class written in C needs a "
                 "working __reduce__"

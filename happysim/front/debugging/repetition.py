@@ -13,6 +13,7 @@ from happysim.errors import HappysimError, ProtocolError
 from happysim.model.choice import Choice, Kind
 from happysim.model.program_node import is_program
 from happysim.model.script import LiveScript
+from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.rejecting_sandbox import RejectingSandbox
 from happysim.search.run_checker import checker_of
 from happysim.search.schedule import Run
@@ -123,7 +124,7 @@ class Repetition:
         except HappysimError as error:
             if not has_raised:
                 self.diverged = step, str(error)
-        except (Exception, SystemExit):
+        except (exception_or_panic(), SystemExit):
             # A guard or a script has raised, which is how the run ends.
             if not has_raised:
                 raise

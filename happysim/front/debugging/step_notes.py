@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 from happysim.content.plain_text import plain
 from happysim.front.debugging.output_tap import OutputTap
 from happysim.model.program_step import Written
+from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.search.schedule import Run
 from happysim.spec.property import Property
@@ -125,5 +126,5 @@ def _watched(expression: str, world: World, prop: Property) -> Watched:
         return Watched(
             expression, without_randomness(lambda: repr(eval(expression, names)))(), None
         )
-    except (Exception, SystemExit) as error:
+    except (exception_or_panic(), SystemExit) as error:
         return Watched(expression, None, f"{type(error).__name__}: {error}")

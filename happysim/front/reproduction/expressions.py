@@ -37,6 +37,7 @@ from happysim.sandbox.annotations import signature
 from happysim.sandbox.cpython import attributes_of, base_in_c, closure_of
 from happysim.sandbox.intercept import _Interceptor
 from happysim.sandbox.ownership import Owner, owner_of_file
+from happysim.sandbox.panics import exception_or_panic
 
 _CALLBACKS = (
     connected_calls.send,
@@ -199,7 +200,8 @@ class Expressions:
             names = signature(kind).parameters
             given = {it: held[at] for it in names for at in (f"_{it}", it) if at in held}
             made = Saved.made_by(partial(kind, **Snapshot.of(given).copy())).snapshot
-        except Exception:  # It is only a guess that the parameters are named like the attributes.
+        except exception_or_panic():
+            # It is only a guess that the parameters are named like the attributes.
             return ""
         is_equal = made.tree == Snapshot.of(value, is_own=True).tree
         return self._call(self.of(kind), [], given) if is_equal else ""
@@ -269,7 +271,7 @@ class Expressions:
         if issubclass(kind, Node | Host):
             raise cannot_express(f"a call uses the class {kind.__name__}; {_MOVE}")
         tree, home = syntax.class_source(kind), sys.modules.get(kind.__module__)
-        is_data = is_dataclass(kind) or issubclass(kind, enum.Enum | tuple | Exception)
+        is_data = is_dataclass(kind) or issubclass(kind, enum.Enum | tuple | BaseException)
         if tree is None or not (is_data or _is_copied(getattr(home, "__file__", ""))):
             return self._without_source(kind)
         methods = [inspect.unwrap(it) for it in vars(kind).values() if type(it) is FunctionType]

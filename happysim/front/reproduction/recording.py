@@ -22,6 +22,7 @@ from happysim.model.adopted_state import OBSERVED
 from happysim.model.connected_calls import RUNNING, Effects
 from happysim.model.connection import Connection, Member, attribute, invoke
 from happysim.sandbox.intercept import InterceptedCall, here
+from happysim.sandbox.panics import exception_or_panic
 from happysim.search.schedule import Run
 from happysim.spec.scenario import Scenario
 
@@ -138,7 +139,7 @@ class Recorder:
         call.before = None if call.use is Use.CREATE else Snapshot.of(made, is_own=True)
         try:
             result = run()
-        except (Exception, SystemExit, GeneratorExit) as error:
+        except (exception_or_panic(), SystemExit) as error:
             call.raised = error
             raise
         else:

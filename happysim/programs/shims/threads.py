@@ -22,6 +22,7 @@ from happysim.programs.threads.reductions import jobs_of_map, note_identity
 from happysim.programs.threads.switching import ThreadScheduler
 from happysim.programs.threads.thread import Wait
 from happysim.sandbox.intercept import here, sandboxed
+from happysim.sandbox.panics import is_panic
 from happysim.sandbox.patching import PATCHES
 from happysim.sandbox.stacks import keeping_on_stack
 
@@ -215,7 +216,7 @@ def _adopt(sandbox: ProgramSandbox, pool: Any) -> None:
 def _set_exception(sandbox: ProgramSandbox, real: Any, future: Any, exception: Any) -> None:
     if is_assertion(exception):
         sandbox.loop.threads.failed.append(future)
-    elif isinstance(exception, Exception):
+    elif isinstance(exception, Exception) or is_panic(exception):
         sandbox.loop.threads.unread.append(future)
         sandbox.loop.hold_failed()
     real(future, exception)

@@ -31,6 +31,7 @@ from happysim.programs.states.transition_cache import TransitionCache
 from happysim.programs.states.views.program_view import ProgramView
 from happysim.programs.threads.fingerprint import paused, read_stack
 from happysim.sandbox.intercept import sandboxed
+from happysim.sandbox.panics import exception_or_panic
 
 # A simulation has no end, so the instances of all but this many are closed. A replay rebuilds them.
 _RUNS_MAX = 3
@@ -104,7 +105,7 @@ class SimulatedSteps(LiveSteps):
             return False
         try:
             return all(before.results[key] == after.results[key] for key in self.accessors)
-        except Exception:  # An accessor has raised, or its values cannot be compared.
+        except exception_or_panic():  # An accessor has raised, or its values cannot be compared.
             return False
 
     def accessed(self, local: LocalState) -> ProgramView | None:

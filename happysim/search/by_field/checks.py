@@ -12,6 +12,7 @@ from happysim.content.codec import native_part
 from happysim.content.value_table import ValueTable
 from happysim.kernel.by_field import State
 from happysim.model.node import Node
+from happysim.sandbox.panics import exception_or_panic
 from happysim.search.by_field.states import FieldStates
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.step.element_steps import element_cache
@@ -126,7 +127,7 @@ class FieldChecks:
             worlds.append(self._world(numbers, self.states.width, reads))
         try:
             passed = check.judge(*worlds) is None
-        except Exception:
+        except exception_or_panic():
             return False
         finally:
             for world in worlds:

@@ -10,6 +10,7 @@ from happysim.content.freeze import freeze
 from happysim.content.overriding import overriding
 from happysim.errors import FreezeError
 from happysim.kernel.contract import DONE, FOUND, Numbers
+from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.search.guided import values
 from happysim.search.liveness.monitor_state import MonitorState
@@ -208,7 +209,7 @@ def _numbered(novelty: Novelty) -> Callable[[World], str]:
             result = evaluate(world)
         except PropertyError:
             raise
-        except (Exception, SystemExit) as error:
+        except (exception_or_panic(), SystemExit) as error:
             raise PropertyError(f"novelty raised {type(error).__name__}: {error}") from error
         try:
             return str(numbers[freeze(result, "the result of novelty")])

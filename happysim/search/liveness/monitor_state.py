@@ -9,6 +9,7 @@ from typing import Any
 
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import FreezeError
+from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.search.run_checker import snapshot_of
 from happysim.spec.property import Property, PropertyError
@@ -39,7 +40,7 @@ class MonitorState:
             return None
         try:
             said = without_randomness(self.monitor.is_hot)()
-        except (Exception, SystemExit) as error:
+        except (exception_or_panic(), SystemExit) as error:
             self.prop.blame(error)
         if isinstance(said, bool):
             return "" if said else None

@@ -22,6 +22,7 @@ from typing import NamedTuple
 from happysim.content.freeze import freeze
 from happysim.model.choice import Choice, Kind
 from happysim.model.faults import unlimited
+from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.search.liveness.graph import ASKED, HOT, OWED, PATIENT, STRONG, Graph
 from happysim.search.liveness.labels import Labels
@@ -246,7 +247,7 @@ class ProductSpace:
         world = state.world
         try:
             seen = without_randomness(self.view)(world)
-        except (Exception, SystemExit) as error:
+        except (exception_or_panic(), SystemExit) as error:
             raise PropertyError(
                 f"the view of {self.prop.name} raised {type(error).__name__}: {error}"
             ) from error

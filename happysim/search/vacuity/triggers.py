@@ -18,6 +18,7 @@ from functools import lru_cache, partial
 from types import CellType, CodeType, FunctionType
 from typing import Any, Literal, NamedTuple
 
+from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.type_calls import with_redirected_calls
 from happysim.search.vacuity.sources import definition_of, is_users
 from happysim.spec.witness import Witness
@@ -111,7 +112,7 @@ def _fires(copy: FunctionType, *worlds: World) -> bool:
     """
     try:
         said = copy(*worlds)
-    except (_Fired, Exception):  # The property itself reports its errors.
+    except (_Fired, exception_or_panic()):  # The property itself reports its errors.
         return True
     return not (said is True or said is None)
 

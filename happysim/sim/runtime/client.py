@@ -25,6 +25,7 @@ from happysim.model.script import (
     continues_choosing,
     sends_with_choices,
 )
+from happysim.sandbox.panics import exception_or_panic
 from happysim.sim.runtime.event_queue import EventQueue, LivelockDetector
 from happysim.sim.runtime.node import Observer, StepDetails
 from happysim.sim.runtime.route import Route
@@ -124,7 +125,7 @@ class LiveClient:
             self.script.answer(value)
         except HappysimError:
             raise
-        except (Exception, SystemExit) as error:
+        except (exception_or_panic(), SystemExit) as error:
             self.raised = raised_by(f"script {self.name}", error)
             self.event_queue.stopped = True
             return False

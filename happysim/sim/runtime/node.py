@@ -27,6 +27,7 @@ from happysim.model.program_node import ProgramNode, is_program
 from happysim.model.raised import AfterRaise
 from happysim.model.script import Operation
 from happysim.model.timer import DataTimer
+from happysim.sandbox.panics import exception_or_panic
 from happysim.sim.runtime.disk import Disk, LiveDisk
 from happysim.sim.runtime.event_queue import NS, EventQueue, LivelockDetector
 from happysim.sim.runtime.held_effects import Ghosts, HeldEffects
@@ -224,7 +225,7 @@ class LiveNode:
                 host.forget()
             try:
                 result = handler(host, source, message)
-            except (Exception, SystemExit) as error:
+            except (exception_or_panic(), SystemExit) as error:
                 live._handle_exception(error, live.kind.happysim_handlers.receives.get(kind, ""))
                 result = None
             host.is_open = False
@@ -280,7 +281,7 @@ class LiveNode:
         try:
             try:
                 result = call(host)
-            except (Exception, SystemExit) as error:
+            except (exception_or_panic(), SystemExit) as error:
                 # The handlers of a connected object's timers all have one function name.
                 timers = self.kind.happysim_handlers.timers if kind is _FIRE else {}
                 self._handle_exception(error, timers.get(what, call.__name__))
@@ -365,7 +366,7 @@ class LiveNode:
             return action.enabled(self.node)
         except DeterminismError:
             raise
-        except (Exception, SystemExit) as error:
+        except (exception_or_panic(), SystemExit) as error:
             self.aborted_step = Kind.ACT, "", action.name, None
             where = self.kind.happysim_where(action.name, self.name)
             raise GuardError.of(where, action, error) from error

@@ -6,6 +6,7 @@ from typing import Any, NoReturn
 
 from happysim.errors import HappysimError, reads_clock
 from happysim.sandbox.internal_errors import raise_if_internal
+from happysim.sandbox.panics import is_panic
 from happysim.sandbox.watchdog import end_if_out_of_memory
 from happysim.spec.assertions.detection import is_failed_assertion
 from happysim.spec.assertions.explanation import explain
@@ -35,7 +36,7 @@ def raise_unless_failed_assertion(prop: Judged, error: BaseException, function: 
     """
     end_if_out_of_memory(error)
     is_assertion = is_failed_assertion(error)
-    if not is_assertion and not isinstance(error, Exception | SystemExit):
+    if not (is_assertion or isinstance(error, Exception | SystemExit) or is_panic(error)):
         raise error
     # A failed assertion in a `when=` predicate or a sequential specification is an error.
     is_own = function is prop.function or prop.sort is Sort.MONITOR

@@ -13,7 +13,7 @@ from happysim.model.actions import accepts
 from happysim.suites.crdts.data_type import Update
 
 # A function, a property, or the name of a method or an attribute.
-Rejects = type[Exception] | tuple[type[Exception], ...]
+Rejects = type[BaseException] | tuple[type[BaseException], ...]
 Accessor = Callable[..., Any] | property | str
 Updates = Callable[..., Any] | Iterable[Callable[..., Any]]
 
@@ -129,10 +129,10 @@ def _call_method(name: str, replica: Any, payload: Any) -> Any:
     return getattr(replica, name)(payload)
 
 
-def exception_classes(where: str, given: Rejects) -> tuple[type[Exception], ...]:
+def exception_classes(where: str, given: Rejects) -> tuple[type[BaseException], ...]:
     """Return the argument `rejects` of the function `where` as a tuple."""
     classes = tuple(given) if isinstance(given, tuple | list) else (given,)
-    if not all(isinstance(kind, type) and issubclass(kind, Exception) for kind in classes):
+    if not all(isinstance(kind, type) and issubclass(kind, BaseException) for kind in classes):
         raise ScenarioError(
             f"{where}: rejects={given!r:.60}; give a class of exceptions, or a tuple of them"
         )

@@ -18,6 +18,7 @@ from typing import Any, NamedTuple, TypeVar
 
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.model.adopted import Saved
+from happysim.sandbox.panics import exception_or_panic
 from happysim.suites.crdts import equations
 from happysim.suites.crdts.data_type import DataType, Pick, Updated, outcomes
 from happysim.suites.crdts.laws import Law
@@ -146,7 +147,7 @@ class _Numbered:
         self._of_call.clear()
         results = []
         for outcome in outcomes(partial(_call_at, self._hosts[replica], call)):
-            if isinstance(outcome, Exception):
+            if isinstance(outcome, BaseException):
                 raise outcome
             results.append(outcome)
         self._assumed |= self._of_call
@@ -196,7 +197,8 @@ class Closure:
         try:
             for _ in islice(self._steps, _PARTS_PER_STEP):
                 pass
-        except Exception:  # The state may be unreachable. If not, the other search reports this.
+        except exception_or_panic():
+            # The state may be unreachable. If not, the other search reports this.
             self.suspected |= self.laws
             self.laws.clear()
 

@@ -15,6 +15,7 @@ from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import FreezeError, HappysimError, ProtocolError
 from happysim.model.adopted import Called, Saved
 from happysim.sandbox.cpython import EXACT_ATOMS
+from happysim.sandbox.panics import exception_or_panic
 from happysim.suites.crdts.rejections import Origin, Rejection, add_precondition
 
 _T = TypeVar("_T")
@@ -58,7 +59,7 @@ class Definition:
     repeats: int = 1
     are_replicas_given: bool = False
     are_operations_given: bool = False
-    rejects: tuple[type[Exception], ...] = ()
+    rejects: tuple[type[BaseException], ...] = ()
 
     @property
     def title(self) -> str:
@@ -87,9 +88,12 @@ class Conventions:
     merges_states: bool = False
     preconditions: frozenset[tuple[int, type]] = frozenset()
 
-    def is_precondition(self, definition: Definition, index: int, error: Exception) -> bool:
+    def is_precondition(self, definition: Definition, index: int, error: BaseException) -> bool:
         """Return whether `error` says that the update number `index` does not apply."""
-        if isinstance(error, definition.rejects) and not isinstance(error, HappysimError):
+        # Some libraries raise `BaseException` itself. Its subclasses would include every bug.
+        bases = tuple(kind for kind in definition.rejects if kind is not BaseException)
+        is_declared = type(error) in definition.rejects or isinstance(error, bases)
+        if is_declared and not isinstance(error, HappysimError):
             return True
         return (index, type(error)) in self.preconditions
 
@@ -145,7 +149,7 @@ class DataType:
         """
         try:
             called = self.call_update(replica, index, seconds, pick)
-        except Exception as error:
+        except exception_or_panic() as error:
             if self.conventions.is_precondition(self.definition, index, error):
                 add_precondition(self.rejections, index, error)
                 return None
@@ -187,7 +191,7 @@ class DataType:
         """Return whether the update number `index` changes `replica` for some choice."""
         found = outcomes(partial(self.update, replica, index, seconds))
         return any(
-            isinstance(each, Exception)
+            isinstance(each, BaseException)
             or (each is not None and self.has_changed(replica, each.replica))
             for each in found
         )
@@ -280,7 +284,7 @@ class DataType:
         )
 
 
-def outcomes(call: Callable[[Pick], _T]) -> Iterator[_T | Exception]:
+def outcomes(call: Callable[[Pick], _T]) -> Iterator[_T | BaseException]:
     """Yield the result or exception of `call(pick)` for every sequence of options from `pick`."""
     pending: list[list[int]] = [[]]
 
@@ -293,11 +297,13 @@ def outcomes(call: Callable[[Pick], _T]) -> Iterator[_T | Exception]:
 
     while pending:
         try:
-            yield call(partial(pick, pending.pop(), []))
+            result = call(partial(pick, pending.pop(), []))
         except HappysimError:
             raise
-        except Exception as error:
+        except exception_or_panic() as error:
             yield error
+        else:
+            yield result
 
 
 def text_of(value: Any) -> str:

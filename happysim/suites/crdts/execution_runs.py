@@ -14,6 +14,7 @@ from typing import Any
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import FreezeError, HappysimError
 from happysim.model.adopted import Saved
+from happysim.sandbox.panics import exception_or_panic
 from happysim.suites.crdts import equations
 from happysim.suites.crdts.data_type import (
     Conventions,
@@ -95,7 +96,7 @@ class Run:
                 return
             except HappysimError:
                 raise
-            except Exception:
+            except exception_or_panic():
                 self.failure = Law.NO_EXCEPTION
                 self.taken.append(step)
                 yield step
@@ -128,7 +129,7 @@ class Run:
             operation = self._updated(replica, step.update, seen.bit_count() + 1)
         except HappysimError:
             raise
-        except Exception as error:
+        except exception_or_panic() as error:
             if subject.conventions.is_precondition(self._definition, step.update, error):
                 add_precondition(subject.rejections, step.update, error)
                 return False
@@ -178,7 +179,7 @@ class Run:
             return self._differ(replica, other)
         except HappysimError:
             raise
-        except Exception:  # The law reports it.
+        except exception_or_panic():  # The law reports it.
             return True
 
     def _updated(self, replica: int, index: int, seconds: int) -> Any:
@@ -202,7 +203,7 @@ class Run:
         raise NotImplementedError
 
 
-def _is_deliberate(error: Exception) -> bool:
+def _is_deliberate(error: BaseException) -> bool:
     """Return whether a `raise` or `assert` statement has raised `error`."""
     last = error.__traceback__
     while last is not None and last.tb_next is not None:
@@ -264,7 +265,7 @@ class ExactRun(Run):
             return self.failure is not Law.NO_EXCEPTION and bool(self._reason(law, replicas))
         except HappysimError:
             raise
-        except Exception:  # The law reports it.
+        except exception_or_panic():  # The law reports it.
             return True
 
     def _reason(self, law: Law, replicas: int) -> str | None:

@@ -17,6 +17,7 @@ from typing import ParamSpec
 
 from happysim.errors import HappysimError
 from happysim.model.adopted import Saved
+from happysim.sandbox.panics import exception_or_panic
 from happysim.spec.property import Property
 from happysim.suites.crdts import equations
 from happysim.suites.crdts.data_type import DataType
@@ -54,7 +55,7 @@ def _law(function: Callable[_P, bool | str]) -> Callable[_P, bool | str]:
             return function(*worlds, **named)
         except HappysimError:
             raise
-        except Exception as error:
+        except exception_or_panic() as error:
             *_, (frame, line) = traceback.walk_tb(error.__traceback__)
             place = (
                 f"{frame.f_code.co_qualname}, {Path(frame.f_code.co_filename).name}, line {line}"

@@ -18,6 +18,7 @@ from happysim.errors import HappysimError, ScenarioError
 from happysim.model.adopted import Called, Saved
 from happysim.sandbox.early_bindings import rebind_from
 from happysim.sandbox.intercept import watch
+from happysim.sandbox.panics import exception_or_panic
 from happysim.suites.crdts.data_type import (
     Conventions,
     DataType,
@@ -33,7 +34,7 @@ _T = TypeVar("_T")
 _PRECONDITIONS = (LookupError, ValueError, AssertionError)
 _TRIALS_MAX = 1000
 # The index of an update, the replica that it was tried on, and the outcome.
-_Trial = tuple[int, Saved, Called | Exception]
+_Trial = tuple[int, Saved, Called | BaseException]
 
 
 def probed(definition: Definition) -> DataType:
@@ -80,18 +81,18 @@ def _checked(definition: Definition, what: str, call: Callable[[], _T]) -> _T:
         return call()
     except HappysimError:
         raise
-    except Exception as error:
+    except exception_or_panic() as error:
         raise ScenarioError(
             f"{definition.title}: {what} raised {_text(error)} (each replica is created with its "
             f"name as the only argument, here {definition.ids[0]!r})"
         ) from error
 
 
-def _text(error: Exception) -> str:
+def _text(error: BaseException) -> str:
     return f"{type(error).__name__}: {error}"
 
 
-def _listed(errors: dict[Origin, Exception]) -> str:
+def _listed(errors: dict[Origin, BaseException]) -> str:
     """Describe `errors`, with their places if there are several."""
     texts = []
     for origin, error in errors.items():
@@ -191,7 +192,7 @@ def _merges_states(definition: Definition, sender: Saved, receiver: Saved) -> bo
         trial = DataType(definition, Conventions(merges_states=merges_states))
         try:
             trial.call_receive(receiver, trial.payload(sender), 1)
-        except Exception as error:
+        except exception_or_panic() as error:
             errors.append(error)
         else:
             return merges_states
@@ -210,12 +211,12 @@ def _effective_run(data_type: DataType, new: Saved, other: Saved) -> list[Update
     definition = data_type.definition
     # Turn preconditions off, so that their exceptions are seen here.
     trial = DataType(definition, replace(data_type.conventions, preconditions=frozenset()))
-    errors: dict[int, dict[Origin, Exception]] = {}
+    errors: dict[int, dict[Origin, BaseException]] = {}
     has_worked: set[int] = set()
     found: list[Updated] = []
     unapplied = False
     for index, run, outcome in islice(_runs(trial, new), _TRIALS_MAX):
-        if isinstance(outcome, Exception):
+        if isinstance(outcome, BaseException):
             errors.setdefault(index, {}).setdefault(Origin.of(index, outcome), outcome)
             continue
         has_worked.add(index)
@@ -248,7 +249,7 @@ def _effective_run(data_type: DataType, new: Saved, other: Saved) -> list[Update
 
 def _runs(
     data_type: DataType, new: Saved
-) -> Iterator[tuple[int, list[Updated], Updated | Exception | None]]:
+) -> Iterator[tuple[int, list[Updated], Updated | BaseException | None]]:
     """Try sequences of updates on the initial replica `new`, breadth first.
 
     Yields (index of the last update, results of the earlier ones, result or exception of the last).

@@ -19,12 +19,12 @@ class Origin(NamedTuple):
     place: str
 
     @classmethod
-    def of(cls, update: int, error: Exception) -> Origin:
+    def of(cls, update: int, error: BaseException) -> Origin:
         """Return the origin of `error`, which the update function number `update` has raised."""
         return cls(update, type(error).__name__, _place_of(error))
 
 
-def _place_of(error: Exception) -> str:
+def _place_of(error: BaseException) -> str:
     """Return the user's line that led to `error`, and the line of another file that raised it."""
     last_lines: dict[str, str] = {}
     raised = ""
@@ -58,7 +58,7 @@ Rejections = dict[Origin, Rejection]
 
 
 def add_precondition(
-    rejections: MutableMapping[Origin, Rejection], update: int, error: Exception
+    rejections: MutableMapping[Origin, Rejection], update: int, error: BaseException
 ) -> None:
     """Record in `rejections` that `error` has stated a precondition of that `update`."""
     rejections.setdefault(Origin.of(update, error), Rejection(str(error)))

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, TypeVar
 
 from happysim.errors import HappysimError
+from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.rejecting_sandbox import RejectingSandbox
 from happysim.suites.crdts.data_type import DataType
 from happysim.suites.crdts.execution_runs import ExactRun, Run, Subject
@@ -213,7 +214,7 @@ class Sampler:
             return not taken or _are_equal(exact.values(), values[-1])
         except HappysimError:
             raise
-        except Exception:  # An exact run reports it, if it can happen there.
+        except exception_or_panic():  # An exact run reports it, if it can happen there.
             return False
 
 
@@ -236,6 +237,6 @@ def _larger_subject(data_type: DataType) -> Subject | None:
     try:
         subject = _subject(data_type, _REPLICAS_MAX)
         differ = any(data_type.difference(subject.new[0], other) for other in subject.new)
-    except Exception:
+    except exception_or_panic():
         return None
     return None if differ else subject

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import partial, wraps
 from typing import Any, Literal, ParamSpec
 
 from happysim.errors import ScenarioError
 from happysim.model.adopted import Saved
+from happysim.sandbox.annotations import signature
 from happysim.spec.property_decorators import always, step_always
 from happysim.spec.witness import WITNESSES, Witness
 from happysim.suites.crdts import arguments, laws
@@ -37,11 +38,27 @@ def _marking_defaults(entry: Callable[_P, CrdtSuite]) -> Callable[_P, CrdtSuite]
 
     @wraps(entry)
     def marked(*arguments: _P.args, **keywords: _P.kwargs) -> CrdtSuite:
+        _reject_unknown(entry, keywords)
         keywords.setdefault("replicas", _THREE)
         keywords.setdefault("operations", _THREE)
         return entry(*arguments, **keywords)
 
     return marked
+
+
+def _reject_unknown(entry: Callable[..., CrdtSuite], keywords: Iterable[str]) -> None:
+    """Raise `ScenarioError` if one of `keywords` is not a parameter of `entry`."""
+    known = signature(entry).parameters
+    for name in keywords:
+        if name in known:
+            continue
+        if name not in ("network", "delivery", "faults"):
+            advice = f"its arguments are {', '.join(known)}"
+        elif "delivery" in known:
+            advice = f"describe the network with delivery=: {', '.join(map(repr, DELIVERIES))}"
+        else:
+            advice = "it always lets states be delayed, reordered and duplicated"
+        raise ScenarioError(f"{entry.__name__} takes no {name}=; {advice}")
 
 
 class CrdtSuite(Suite):

@@ -22,6 +22,7 @@ from happysim.model.script import Script, TimedOut, call, choose, sleep
 from happysim.model.service_messages import HttpResponse, TcpResponse
 from happysim.model.submission import SubmitRaised
 from happysim.protocols.requests import NotLeader
+from happysim.sandbox.panics import exception_or_panic
 from happysim.worlds.client_history.history import Call, History
 
 # Classes of responses, or a predicate on a response.
@@ -216,7 +217,7 @@ class Interface:
             return follow(accessor, value) if isinstance(accessor, str) else accessor(value)
         except HappysimError:
             raise
-        except Exception as error:
+        except exception_or_panic() as error:
             advice = "; name responses without a result in no_effect= or unknown="
             raise ScenarioError(
                 f"{self.suite}: {role}= raised {type(error).__name__} on {shown(value)}: {error}"

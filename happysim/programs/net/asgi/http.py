@@ -12,6 +12,7 @@ from happysim.programs.errors import ProgramError
 from happysim.programs.net import tls
 from happysim.programs.net.asgi.websocket import ASGI, Message, WebSocket
 from happysim.programs.net.endpoint import HIGH_WATER
+from happysim.sandbox.panics import exception_or_panic
 
 _BAD_REQUEST = b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-length: 0\r\n\r\n"
 _WHOLE, _IN_PARTS = "a large body comes whole", "a large body comes in parts"
@@ -191,7 +192,9 @@ class Connection(asyncio.Protocol):
         try:
             await self.app(vars(handler).pop("scope"), handler.receive, handler.send)
             handler.check_answered()
-        except Exception as error:
+        except (asyncio.CancelledError, GeneratorExit):
+            raise
+        except exception_or_panic() as error:
             # Starlette raises this for an upload that was broken off, which is not the app's bug.
             if not (self.is_lost and type(error).__name__ in ("ClientDisconnect", "Disconnected")):
                 self.loop.failure = self.loop.failure or error
