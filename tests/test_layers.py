@@ -157,7 +157,6 @@ ORDERS = {
         "options reporting",
         "debugging discovery hypothesis_strategies policy_options unused_code_warnings web",
         "findings long_checks reproduction verification",
-        "findings_output",
         "commands",
         "cli plugin",
         "pytest_plugin",

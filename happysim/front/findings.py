@@ -5,16 +5,19 @@ One bug usually fails an invariant of a suite in several scenarios, so those sha
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import NamedTuple
 
-from happysim.content.plain_text import count_of
 from happysim.errors import HappysimError, ScheduleError
 from happysim.front.discovery.source_files import TRACE_FOLDER, trace_files
+from happysim.front.reporting.drawn_findings import DrawnFindings
+from happysim.front.reporting.long_summary import ListedFinding, LongSummary
 from happysim.front.reporting.replay_text import verdict_of
 from happysim.front.reporting.reporter import Reporter, Shown
+from happysim.front.reporting.rows import first_line_of
 from happysim.front.reporting.trace_commands import Origin
 from happysim.runner.seeded_jobs import Failure, fails_first_as, kind_of_verdict
 from happysim.runner.series import Finding, Series
@@ -31,7 +34,6 @@ from happysim.trace.file.storage import read
 from happysim.trace.replay import replay
 from happysim.trace.replayed import Replayed
 
-NO_MESSAGE = "it has no message, so all its bugs count as one; return a text instead of False"
 # The folder of the traces that a project keeps as tests.
 _KEPT_FOLDER = "traces"
 # The replays of saved traces get this part of the check's time, and at least so many seconds.
@@ -61,6 +63,7 @@ class Entry:
     """A finding in the summary, which stands for its `findings` in one or more searches.
 
     Attributes:
+        group: See `Source`.
         name: That of the property, or of the scenario if there is none.
         scenario: The first scenario in which it occurred.
         command: Repeats the first job in which it occurred. It is empty if there is none.
@@ -71,6 +74,7 @@ class Entry:
         is_own: Whether `Findings` has saved that trace, and so may replace it.
     """
 
+    group: Hashable
     name: str
     scenario: str
     command: str
@@ -92,7 +96,7 @@ class Entry:
         first = self.findings[0]
         is_violation = first.outcome is JobOutcome.FOUND
         text = self.reason if is_violation and self.reason else first.text
-        return text.partition("\n")[0]
+        return first_line_of(text.strip())
 
     @property
     def lacks_message(self) -> bool:
@@ -115,12 +119,16 @@ class Findings:
         knows_saved: Whether the saved traces are replayed first, so that a finding is new or known.
         entries: By group, name and kind.
         gone: The traces from before the check that no longer fail.
+        notes: Why the entries may be incomplete.
+        drawn: By group. The front end adds the diagrams that it draws itself.
     """
 
     reporter: Reporter
     knows_saved: bool = True
     entries: dict[Hashable, Entry] = field(default_factory=dict)
     gone: list[Path] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+    drawn: dict[Hashable, DrawnFindings] = field(default_factory=lambda: defaultdict(DrawnFindings))
     _known: dict[Hashable, _SavedTrace] = field(default_factory=dict)
     _overflowed: set[str] = field(default_factory=set)
 
@@ -153,9 +161,7 @@ class Findings:
         except KeyboardInterrupt:
             if watchdog.ended is None:
                 raise
-            self.reporter.write(
-                ["the time for the saved traces ran out, so a new finding may be old"]
-            )
+            self.notes.append("the time for the saved traces ran out, so a new finding may be old")
 
     def _replay(self, path: Path, root: Path, searches: Sequence[tuple[Search, Hashable]]) -> None:
         try:
@@ -167,7 +173,7 @@ class Findings:
                 return
             replayed = replay(trace, root)
         except HappysimError as error:
-            self.reporter.write([f"{path} was not replayed, so its bug is not known: {error}"])
+            self.notes.append(f"{path} was not replayed, so its bug is not known: {error}")
             return
         for search, group in searches:
             if (prop := _property_of(replayed, search)) is not None:
@@ -209,11 +215,11 @@ class Findings:
                     self._show(entry, finding, source, seconds)
                 except ScheduleError as error:  # The other findings must still be listed.
                     finding.verdict, step = None, str(error).partition("\n")[0]
-                    self.reporter.write([f"a run of {entry.name} did not replay ({step})"])
+                    self.notes.append(f"a run of {entry.name} did not replay ({step})")
         remedy = "check again to see more" if self.knows_saved else "fix some to see the others"
         for name in sorted(series.overflowed - self._overflowed):
             self._overflowed.add(name)
-            self.reporter.write([f"{name} has more kinds of failure than are listed; {remedy}"])
+            self.notes.append(f"{name} has more kinds of failure than are listed; {remedy}")
 
     def _entry(self, finding: Finding, series: Series, source: Source) -> Entry:
         """Return the entry of `finding`, to which it is added if it is new."""
@@ -224,7 +230,7 @@ class Findings:
         if key not in self.entries:
             name = scenario if finding.prop is None else invariant_of(finding.prop.name)
             command = source.repeat(finding.job) if finding.job else ""
-            self.entries[key] = entry = Entry(name, scenario, command)
+            self.entries[key] = entry = Entry(source.group, name, scenario, command)
             if key in self._known:
                 entry.is_known = True
                 entry.trace, entry.steps, entry.reason = self._known[key]
@@ -247,10 +253,12 @@ class Findings:
         """Shrink and save the run of `finding`. Draw it, unless `entry` has been drawn before."""
         assert finding.verdict is not None
         verdict = self._shrunk(Failure(finding.verdict.of, finding.kind, finding.verdict), seconds)
-        if entry.steps is None:
+        drawn = self.drawn[source.group]
+        if entry.steps is None and verdict not in drawn:
             shown = self.reporter.shown(verdict, origin=source.origin)
             command = [f"find it again: {entry.command}"] if entry.command else []
             self.reporter.write([shown.text, *command])
+            drawn.add(verdict, "\n".join([shown.text, *command]))
         else:
             shown = self.reporter.line(verdict, "", source.origin)
         self._offer(entry, shown, is_own=True)
@@ -272,35 +280,30 @@ class Findings:
         is_same = kind_of_verdict(shrunk) == failure.kind
         return shrunk if is_same and fails_first_as(failure._replace(verdict=shrunk)) else verdict
 
-    def lines(self) -> list[str]:
-        """Return the summary: the new findings, the known ones, and the traces that pass now."""
-        screen, lines = self.reporter.screen, list[str]()
-        if self.entries:
-            lines.append(screen.styled(self.title, "bold"))
-        for entry in self.in_order():
-            said = f"{entry.name}: {entry.text}" if entry.text else entry.name
-            if self.knows_saved:
-                said = f"{'known' if entry.is_known else 'new'}: {said}"
-            lines += screen.wrapped(said, 2)
-            lines.append(f"    {_details(entry)}")  # Not wrapped, so that it can be copied.
-            if entry.lacks_message:
-                lines += screen.wrapped(NO_MESSAGE, 4)
-        if self.gone:
-            lines.append(screen.styled("gone: these saved traces no longer fail", "bold"))
-            lines += [f"  {path}" for path in self.gone]
-        return lines
+    def summary(self, seed: int, name_of: Callable[[Hashable], str] = str) -> LongSummary:
+        """Return the findings of the check with `seed`. `name_of` gives a group a unique name."""
+        findings = [self._listed(entry, name_of(entry.group)) for entry in self.entries.values()]
+        gone = [path.as_posix() for path in self.gone]
+        return LongSummary(seed, findings, gone=gone, notes=[*self.notes])
 
-    @property
-    def title(self) -> str:
-        """The numbers of new and of known findings."""
-        if not self.knows_saved:
-            return f"findings: {len(self.entries)}"
-        known = sum(entry.is_known for entry in self.entries.values())
-        return f"findings: {len(self.entries) - known} new, {known} known"
-
-    def in_order(self) -> list[Entry]:
-        """Return the entries, the new ones first."""
-        return sorted(self.entries.values(), key=lambda entry: entry.is_known)
+    def _listed(self, entry: Entry, group: str) -> ListedFinding:
+        first = entry.findings[0]
+        return ListedFinding(
+            key=repr((group, first.outcome.value, entry.name, first.kind)),
+            name=entry.name,
+            scenario=entry.scenario,
+            outcome=first.outcome.value,
+            kind=first.kind,
+            text=first.text,
+            headline=entry.text,
+            known=entry.is_known if self.knows_saved else None,
+            count=entry.count,
+            job=first.job or None,
+            command=entry.command or None,
+            trace=entry.trace.as_posix() if entry.trace else None,
+            steps=entry.steps,
+            lacks_message=entry.lacks_message,
+        )
 
 
 def _saved_traces(root: Path, folder: Path | None) -> list[Path]:
@@ -312,13 +315,6 @@ def _saved_traces(root: Path, folder: Path | None) -> list[Path]:
     for path in paths:
         unique.setdefault(path.resolve(), path)
     return [*unique.values()]
-
-
-def _details(entry: Entry) -> str:
-    found = f"found {count_of(entry.count, 'time')}"
-    if entry.trace is not None and entry.steps is not None:
-        return f"{found}; {count_of(entry.steps, 'step')} in {entry.trace}"
-    return f"{found}; to repeat it: {entry.command}" if entry.command else found
 
 
 def _key_of(group: Hashable, prop: Property, kind: str) -> Hashable:

@@ -4,17 +4,19 @@ from __future__ import annotations
 
 import argparse
 import math
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from happysim.errors import ScenarioError
-from happysim.front.discovery.property_files import cases_in, scenario_name_of
-from happysim.front.reporting.reporter import Reporter
+from happysim.front.discovery.property_files import cases_in
+from happysim.front.reporting.long_summary import LongSummary, Unchecked, Why
 from happysim.front.reporting.trace_commands import quoted
 from happysim.runner.worker_searches import Search
+from happysim.spec.partial_samples import has_got_no_time
+from happysim.spec.property import Property
+from happysim.spec.suite import scenario_name_of
 
 if TYPE_CHECKING:
-    from happysim.runner.long_check import LongCheck
     from happysim.runner.series import Series
 
 _SHRINKING_MIN = 2.0  # in seconds
@@ -53,24 +55,17 @@ def repeat_line(words: Sequence[str]) -> str:
     return f"find it again: {quoted(words)}"
 
 
-def job_totals(every: Sequence[Series]) -> list[str]:
-    """Describe the jobs of each of `every` series, or why an open one has had none."""
-    texts = []
+def add_jobs(summary: LongSummary, every: Sequence[Series], files: Mapping[Property, str]) -> None:
+    """Add to `summary` the jobs of `every` series, or why an open one has had none.
+
+    `files` has the file of each property.
+    """
     titles = [scenario_name_of(e.search.properties[0]) or str(e.search.scenario) for e in every]
     for title, series in zip(titles, every, strict=True):
-        name = series.search.properties[0].name if titles.count(title) > 1 else title
+        first = series.search.properties[0]
+        name = first.name if titles.count(title) > 1 else title
         if series.totals.jobs:
-            texts.append(f"{name}: {series.totals}")
-        elif series.is_open:
+            summary.jobs.append(f"{name}: {series.totals}")
+        elif series.is_open and not has_got_no_time(series.report):
             why = "no time was left" if series.search.takes_jobs else "its strategy has no seed"
-            texts.append(f"{name}: no jobs, because {why}")
-    return texts
-
-
-def summary_lines(check: LongCheck, every: Sequence[Series], reporter: Reporter) -> list[str]:
-    """Return a line for each scenario of `every` series that has had jobs, below the seed."""
-    screen = reporter.screen
-    lines = [line for text in job_totals(every) for line in screen.wrapped(text, 2)]
-    if not lines:
-        return screen.wrapped("no further runs were made, because every property was decided")
-    return [screen.styled(f"further runs, with the seed {check.seed}", "bold"), *lines]
+            summary.unchecked.append(Unchecked(Why.NO_JOBS, files[first], name, why))

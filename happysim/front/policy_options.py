@@ -348,6 +348,19 @@ def loses_faults(own: Policy | None, instead: Policy | None) -> bool:
     return bool(before.faults) and not after.is_simulated
 
 
+def differs(policy: Policy, own: Policy | None, is_long: bool) -> bool:
+    """Return whether `policy` differs from a scenario's `own` in a way that is worth a line.
+
+    Workers change no result, and a check that `is_long` prints its seed once.
+    """
+    own = own or Portfolio()
+    if type(policy) is not type(own) or not is_dataclass(policy):
+        return policy is not own
+    ignored = {"workers", "seed"} if is_long else {"workers"}
+    names = {each.name for each in fields(policy)} - ignored
+    return any(getattr(policy, name) != getattr(own, name) for name in names)
+
+
 def policy_text(policy: Policy) -> str:
     """Return the call that makes `policy`, without defaults other than the seed of random runs."""
     if _name_of(policy) not in POLICIES:

@@ -43,6 +43,7 @@ from happysim.front.plugin.keys import (
     DECLARED,
     FAILURE,
     LEFT_TO_TESTS,
+    LONG_PARTS,
     MARK,
     ROW,
     TRACE_FOLDERS,
@@ -274,6 +275,9 @@ def pytest_runtest_makereport(
         report.happysim_row = item.stash[ROW]
     if call.when == "call" and WHY_SEARCHED in item.stash:
         report.happysim_why_searched = item.stash[WHY_SEARCHED]
+    if hasattr(item.config, "workerinput") and LONG_PARTS in item.config.stash:
+        report.happysim_long_parts = item.config.stash[LONG_PARTS]
+        del item.config.stash[LONG_PARTS]
     return report
 
 

@@ -21,13 +21,15 @@ from happysim.search.explore import explore
 from happysim.search.interleaved.unknown import has_run
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.spec.budget import Budget, Overrun
-from happysim.spec.partial_samples import with_partial_samples
+from happysim.spec.partial_samples import NO_TIME, with_partial_samples
 from happysim.spec.policy import Policy, announcer_of, capabilities
 from happysim.spec.report import Report
 from happysim.spec.scenario import Turn
 
 # A search with a time limit is started twice only if that limit is this many times its turn.
 _RESTART_FACTOR = 4
+# With fewer seconds left of a long check, a search ends at its first look at the clock.
+_SECONDS_MIN = 0.01
 
 
 class TurnLimits(NamedTuple):
@@ -132,6 +134,8 @@ def _explore(
     is_late = may_lack_sample and report.complete and time.perf_counter() - began >= allowed
     if is_sliced and (report.stopped == "seconds" or is_late):
         return replace(report, stopped="turn")
+    if report.stopped == "seconds" and limits.seconds_left < _SECONDS_MIN:
+        report = report.with_warnings([NO_TIME])
     limit = own_limit if own_limit <= allowed else round(allowed, 1)
     return with_partial_samples(report, policy, None if limit == inf else limit)
 

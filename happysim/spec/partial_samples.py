@@ -11,6 +11,9 @@ from happysim.spec.report import Report
 from happysim.spec.stop_reason import stop_in
 from happysim.spec.verdict import Unknown, Verdict
 
+# The warning on a search of a long check that began only at its end.
+NO_TIME = Note(NoteKind.UNEXPLORED, "the time was up before this search began", detail="no time")
+
 
 class PartialSample(NamedTuple):
     """The `detail` of the note on a partial sample. It `is_empty` if no run was completed."""
@@ -21,6 +24,12 @@ class PartialSample(NamedTuple):
 def partial_sample_of(verdict: Verdict) -> PartialSample | None:
     """Return what `with_partial_samples` has noted on `verdict`, if anything."""
     return next((e.detail for e in verdict.notes if isinstance(e.detail, PartialSample)), None)
+
+
+def has_got_no_time(report: Report) -> bool:
+    """Return whether a long check had time neither for the search of `report` nor for a job."""
+    is_late = any(note.detail == NO_TIME.detail for note in report.notes)
+    return is_late and not (report.jobs and report.jobs.runs)
 
 
 def with_partial_samples(report: Report, policy: Any, seconds: float | None) -> Report:

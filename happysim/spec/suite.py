@@ -159,6 +159,13 @@ def invariant_of(name: str) -> str:
     return name.rpartition("[")[0] or name
 
 
+def scenario_name_of(prop: Property) -> str:
+    """Return the name of all members in the scenario of `prop`, as in `raft[3_nodes]`, or ""."""
+    invariant = invariant_of(prop.name)
+    name = invariant.rpartition(".")[0] + prop.name.removeprefix(invariant)
+    return name if prop.is_in_suite else ""
+
+
 def _scenario_of(name: str) -> str:
     return name.removeprefix(invariant_of(name))[1:-1]
 

@@ -10,6 +10,7 @@ from typing import Any
 from rich.console import Console
 
 from happysim.content.plain_text import plain
+from happysim.front.commands.check_markdown import page_on_error
 from happysim.front.commands.check_results import CheckResults
 from happysim.front.commands.check_summary import CheckSummary
 from happysim.front.commands.scenario_search import ScenarioSearch
@@ -24,7 +25,6 @@ from happysim.front.long_checks import (
     HELP_FOR,
     HELP_JOB,
     duration,
-    summary_lines,
 )
 from happysim.front.options import EXIT_CODES, UsageError, count
 from happysim.front.policy_options import (
@@ -100,7 +100,7 @@ def _add_long_check(group: Any) -> None:
         "--markdown",
         type=Path,
         metavar="FILE",
-        help="with --for, append the findings to FILE, such as $GITHUB_STEP_SUMMARY",
+        help="with --for, append the summary to FILE, such as $GITHUB_STEP_SUMMARY",
     )
     add("--job", type=count, metavar="N", help=HELP_JOB)
 
@@ -132,11 +132,18 @@ def _add_output(group: Any) -> None:
 
 
 def _check(options: argparse.Namespace, console: Console) -> int:
-    long = None
     if options.job and (options.executor or (options.workers or 1) > 1):
         raise UsageError("--job runs in this process; remove --workers and --executor")
     if (options.new_only or options.markdown) and (options.exitfirst or not options.duration):
         raise UsageError("--new-only and --markdown need --for, without --exitfirst")
+    if options.markdown is None:
+        return _check_targets(options, console)
+    with page_on_error(options.markdown):
+        return _check_targets(options, console)
+
+
+def _check_targets(options: argparse.Namespace, console: Console) -> int:
+    long = None
     if options.duration or options.job:
         from happysim.runner.long_check import LongCheck  # noqa: PLC0415 - for a quick start
 
@@ -177,7 +184,7 @@ def _check(options: argparse.Namespace, console: Console) -> int:
             is_strict=options.strict,
         )
         results.searches.append(ScenarioSearch(search, number, path))
-    notes = (each.policy_note for each in results.searches)
+    notes = (each.policy_note(is_long=long is not None) for each in results.searches)
     reporter.write(dict.fromkeys(plain(note) for note in notes if note))
     if long is not None and not long.job:
         reporter.write([f"seed: {long.seed}"])
@@ -192,6 +199,4 @@ def _check(options: argparse.Namespace, console: Console) -> int:
     if options.exitfirst and not runner.is_interrupted:
         for each in results.searches:
             each.skip()
-    if long is None or (not runner.series and (runner.is_interrupted or options.exitfirst)):
-        return CheckSummary(results).conclude(skipped)
-    return CheckSummary(results).conclude(skipped, summary_lines(long, runner.series, reporter))
+    return CheckSummary(results).conclude(skipped)

@@ -1,4 +1,4 @@
-"""The findings of `happysim check --for`: which are known, and where their summary goes."""
+"""The findings of `happysim check --for`: which are known, and how to repeat their jobs."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ from pathlib import Path
 
 from happysim.front.commands.scenario_search import ScenarioSearch
 from happysim.front.findings import Findings, Source
-from happysim.front.findings_output import findings_fields, markdown_lines
-from happysim.front.long_checks import common_name, job_totals
-from happysim.front.options import UsageError
+from happysim.front.long_checks import common_name
 from happysim.front.policy_options import words_of
+from happysim.front.reporting.drawn_findings import DrawnFindings
+from happysim.front.reporting.long_summary import LongSummary
 from happysim.front.reporting.reporter import Reporter, Shown
 from happysim.front.reporting.trace_commands import quoted
 from happysim.runner.series import Series
@@ -26,7 +26,6 @@ class CheckFindings:
     ) -> None:
         self._options = options
         self._findings = Findings(reporter, knows_saved=not options.job)
-        self._append("")  # So that a wrong path does not cost a night.
         if not (options.job or options.exitfirst):
             groups = [(each.search, each.group) for each in searches]
             self._findings.replay_saved(Path.cwd(), options.save, groups, options.duration)
@@ -65,18 +64,10 @@ class CheckFindings:
 
         self._findings.take(series, Source(search.group, repeat, expected, shown), seconds)
 
-    def conclude(self, every: Sequence[Series]) -> None:
-        """Print the findings of `every` series, and add them to the JSON and the Markdown file."""
-        findings = self._findings
-        findings.reporter.write(findings.lines())
-        self._options.document.of_long_check = findings_fields(findings)
-        self._append("".join(f"{line}\n" for line in markdown_lines(findings, job_totals(every))))
+    def drawn_in(self, search: ScenarioSearch) -> DrawnFindings | None:
+        """Return the diagrams of the group of `search`, unless a violation ends the check."""
+        return None if self._options.exitfirst else self._findings.drawn[search.group]
 
-    def _append(self, text: str) -> None:
-        if (path := self._options.markdown) is None:
-            return
-        try:
-            with path.open("a", encoding="utf-8") as file:
-                file.write(text)
-        except OSError as error:
-            raise UsageError(f"--markdown {path}: cannot be written: {error.strerror}") from None
+    def summary(self) -> LongSummary:
+        """Return the findings so far."""
+        return self._findings.summary(self._options.seed)

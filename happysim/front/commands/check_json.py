@@ -16,7 +16,7 @@ from happysim.spec.report import JobOutcome, JobTotals, Report
 from happysim.spec.suite import left_out_of
 from happysim.spec.verdict import Verdict
 
-Unchecked = Literal["skipped", "error", "interrupted"]
+NoSearch = Literal["skipped", "error", "interrupted"]
 
 
 def add_result(
@@ -64,7 +64,7 @@ def add_unchecked(
     document: Document,
     prop: Property,
     file: Path,
-    why: Unchecked,
+    why: NoSearch,
     mark: Expectation | None,
     verdict: Fields | None = None,
 ) -> None:

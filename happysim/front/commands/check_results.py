@@ -234,7 +234,8 @@ class CheckResults(Observer):
         for prop in search.properties:
             row = self.row(prop, report)
             is_plain = self.result(prop, report).status is ResultStatus.PASSED
-            if not prop.is_in_suite and not (self.options.summary and is_plain):
+            is_listed_later = prop.is_in_suite or row.search_without_time
+            if not is_listed_later and not (self.options.summary and is_plain):
                 log(f"{search.path}::{prop.name}: {row.headline}")
 
     def growth(self, search: ScenarioSearch, scenario_copy: Scenario) -> str:
@@ -318,6 +319,8 @@ class CheckResults(Observer):
         if search.group not in self.groups:
             count = sum(len(e.properties) for e in self.searches if e.group == search.group)
             group = FailureGroup(self.reporter, search.is_of_suite, count, announces=True)
+            if self.findings is not None:
+                group.findings = self.findings.drawn_in(search)
             self.groups[search.group] = group
         self._show(self.groups[search.group], failures)
 

@@ -7,12 +7,17 @@ from dataclasses import replace
 from functools import partial
 
 from happysim.content.plain_text import count_of, plain
-from happysim.front.commands.check_json import Unchecked, add_result, add_unchecked
+from happysim.front.commands.check_json import NoSearch, add_result, add_unchecked
+from happysim.front.commands.check_markdown import append_page
 from happysim.front.commands.check_results import CheckResults, log
 from happysim.front.commands.scenario_search import ScenarioSearch
+from happysim.front.long_checks import add_jobs
 from happysim.front.options import BAD_INPUT
 from happysim.front.reporting.coverage_text import coverage_text, never_ran
+from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.json_output import run_of_verdict, verdict_record
+from happysim.front.reporting.long_summary import LongSummary, Unchecked, Why
+from happysim.front.reporting.long_summary_output import json_fields, terminal_blocks
 from happysim.front.reporting.reporter import not_checked, warned
 from happysim.front.reporting.results import (
     PropertyResult,
@@ -28,7 +33,7 @@ from happysim.search.vacuity.required import with_inconclusive
 from happysim.spec.budget import budget_sample_of
 from happysim.spec.property import Property
 from happysim.spec.report import Report
-from happysim.spec.suite import invariant_of
+from happysim.spec.suite import invariant_of, scenario_name_of
 from happysim.spec.verdict import Broken
 
 
@@ -39,8 +44,8 @@ class CheckSummary:
         self.results = results
         self.options, self.reporter = results.options, results.reporter
 
-    def conclude(self, skipped: Sequence[Property], of_jobs: Sequence[str] = ()) -> int:
-        """Report the verdicts, the lines `of_jobs`, errors and totals. Return the exit code."""
+    def conclude(self, skipped: Sequence[Property]) -> int:
+        """Report the verdicts, findings, errors and totals. Return the exit code."""
         summary = Summary(self.options.summary, self.reporter.is_verbose)
         searches, codes, reports = self.results.searches, set[int](), []
         for search in searches:
@@ -67,13 +72,9 @@ class CheckSummary:
             summary.add_skipped(Row(str(home), prop.name, Outcome.SKIPPED, str(mark)))
             add_unchecked(self.options.document, prop, home, "skipped", mark)
         summary.show(self.reporter)
-        self.reporter.write([*self._skipped_lines(), *of_jobs])
-        if (
-            self.results.findings is not None
-            and self.results.runner.series
-            and not self.options.exitfirst
-        ):
-            self.results.findings.conclude(self.results.runner.series)
+        self.reporter.write(self._skipped_lines())
+        if self.results.findings is not None:
+            self._report_long_check(self.results.findings.summary(), summary.rows)
             if self.options.new_only and self.results.findings.has_new:
                 codes.add(ResultStatus.FAILED.value)
         interrupted = self.reporter.is_interrupted or any(each.is_interrupted for each in searches)
@@ -84,6 +85,45 @@ class CheckSummary:
         if interrupted or (self.options.strict and is_partial):
             codes.add(ResultStatus.UNDECIDED.value)
         return next((code for code in (1, BAD_INPUT, 3) if code in codes), 0)
+
+    def _report_long_check(self, summary: LongSummary, rows: list[Row]) -> None:
+        """Complete `summary` with the verdicts `rows`, and write it in each requested format."""
+        results = self.results
+        files = {prop: str(path) for prop, path in results.homes.items()}
+        add_jobs(summary, results.runner.series, files)
+        if not self.options.exitfirst:
+            summary.add_rows(rows)
+        elif results.runner.series:
+            summary.add_rows([row for row in rows if row.outcome is not Outcome.FAILED])
+        else:
+            return
+        summary.unchecked += self._without_verdict()
+        for lines in terminal_blocks(summary, self.reporter.screen):
+            self.reporter.write(lines)
+        if not self.options.exitfirst:
+            self.options.document.of_long_check = json_fields(summary)
+            self.options.document.notes += summary.notes
+        if self.options.markdown is not None:
+            append_page(self.options.markdown, summary)
+
+    def _without_verdict(self) -> Iterator[Unchecked]:
+        """Yield the errors, and the searches that have not ended."""
+        results = self.results
+        of_searches = {text for texts in results.alike.values() for text in texts}
+        for text in (*results.errors, *results.traced_errors.values()):
+            if text not in of_searches:
+                yield Unchecked(Why.ERROR, "", "", text)
+        if results.runner.is_interrupted:
+            yield Unchecked(Why.INTERRUPTED, "", "", "the check was stopped before its time was up")
+        for search in results.searches:
+            for prop in search.properties:
+                place = str(search.path), scenario_name_of(prop) or prop.name
+                if search.error is not None:
+                    yield Unchecked(Why.ERROR, *place, error_as_text(search.error))
+                elif search.is_skipped:
+                    yield Unchecked(Why.SKIPPED, *place, "another search has failed")
+                elif search.report is None:
+                    yield Unchecked(Why.INTERRUPTED, *place)
 
     def _is_excused(self, result: PropertyResult) -> bool:
         """Return whether `result` is a failure that counts only as a finding, if that is new."""
@@ -139,7 +179,7 @@ class CheckSummary:
         reporter.totals([row.outcome for row in rows], *more)
 
     def _add_unchecked(self, search: ScenarioSearch) -> None:
-        why: Unchecked = "interrupted" if search.error is None else "error"
+        why: NoSearch = "interrupted" if search.error is None else "error"
         why = "skipped" if search.is_skipped else why
         # Readers of the JSON expect a verdict on each member of a suite that has found a bug.
         is_spared = search.is_skipped and search.group in self.results.later_work

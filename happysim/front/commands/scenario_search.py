@@ -6,7 +6,7 @@ from collections.abc import Hashable
 from dataclasses import dataclass
 from pathlib import Path
 
-from happysim.front.policy_options import policy_text
+from happysim.front.policy_options import differs, policy_text
 from happysim.front.reporting.failure_group import group_key
 from happysim.runner.queued_search import QueuedSearch
 from happysim.spec.property import Property
@@ -41,11 +41,14 @@ class ScenarioSearch(QueuedSearch):
         """Return the sort key of `prop` in the output."""
         return self.number, self.place_of(prop)
 
-    @property
-    def policy_note(self) -> str:
-        """A line that names the search strategy if an option has changed it, and else ""."""
+    def policy_note(self, is_long: bool) -> str:
+        """Return a line that names the search strategy if it `differs`, and else ""."""
         policy, then = self.search.policy, self.search.then
-        if policy is None or policy is self.scenario.bounds.by or self.is_of_suite:
+        if (
+            policy is None
+            or self.is_of_suite
+            or not differs(policy, self.scenario.bounds.by, is_long)
+        ):
             return ""
         text = f"{self.scenario}: by={policy_text(policy)}"
         if then is not None:

@@ -24,7 +24,7 @@ from happysim.sandbox.intercept import log_clocks
 from happysim.spec.declarations.discovery import Unnamed, unnamed_in
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
-from happysim.spec.suite import Suite, invariant_of, members_in
+from happysim.spec.suite import Suite, invariant_of, members_in, scenario_name_of
 from happysim.trace.file.siblings import allow_siblings
 
 
@@ -305,13 +305,6 @@ def _names_of(prop: Property) -> list[str]:
         names += [invariant_of(prop.name), invariant_of(prop.name).rpartition(".")[0]]
         names.append(scenario_name_of(prop))
     return names
-
-
-def scenario_name_of(prop: Property) -> str:
-    """Return the name of all members in the scenario of `prop`, as in `raft[3_nodes]`, or ""."""
-    invariant = invariant_of(prop.name)
-    name = invariant.rpartition(".")[0] + prop.name.removeprefix(invariant)
-    return name if prop.is_in_suite else ""
 
 
 def expectations(found: list[tuple[Path, Property]], root: Path) -> dict[Property, Expectation]:

@@ -79,4 +79,6 @@ class Announcements:
             then = "shrinking the counterexample" if draws else "its test will show the steps"
             reporter.announce(verdict, then, origin_of(item))
             if draws:
-                reporter.write([self._failures.shown(verdict, (item, None), [(item, None)]).text])
+                shown = self._failures.shown(verdict, (item, None), [(item, None)])
+                if self._failures.findings is None:  # Else it has been printed.
+                    reporter.write([shown.text])

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterator, Sequence
 from pathlib import Path
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 import pytest
 
+from happysim.content.plain_text import excerpt, plain
 from happysim.front.plugin.property_host import origin_of
-from happysim.front.plugin.terminal import exit_if_interrupted, reporter_of
+from happysim.front.plugin.terminal import exit_if_interrupted, has_terminal, reporter_of
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.failure_group import Failure, FailureGroup, group_key, name_of
 from happysim.front.reporting.property_locations import place_of
@@ -18,6 +19,9 @@ from happysim.front.reporting.results import error_behind, raised_in, with_appro
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken
+
+if TYPE_CHECKING:
+    from happysim.front.findings import Findings
 
 
 class ReportedTest(Protocol):
@@ -39,11 +43,13 @@ Searched = tuple[ReportedTest, Report | None]
 class FailureReports:
     """Shrinks, draws and saves the counterexamples of a session, each once.
 
-    `seconds` limits the shrinking of those whose scenario has no limit of its own.
+    `seconds` limits the shrinking of those whose scenario has no limit of its own. While
+    `findings` is set, as in a long check, a diagram is printed at once and its test refers to it.
     """
 
     def __init__(self, config: pytest.Config, seconds: float | None) -> None:
         self.config, self.seconds = config, seconds
+        self.findings: Findings | None = None
         self._groups: dict[Hashable, FailureGroup] = {}
         # By the `id` of a counterexample. The value holds it too, so that the `id` is not reused.
         self._shown: dict[int, tuple[Broken, Shown]] = {}
@@ -60,15 +66,32 @@ class FailureReports:
             group = FailureGroup(reporter, item.prop.is_in_suite, len(peers), is_expected=not peers)
             if any(each is item for each, _ in peers):
                 group = self._groups.setdefault(key_of(item), group)
+            group.findings = self.findings.drawn[key_of(item)] if self.findings else None
             new = {id(found): (found, test)}
             new |= {id(each): (each, peer) for peer in peers for each in _violations(peer)}
             failures = {key: self._failure(*new[key]) for key in new if key not in self._shown}
             for key, shown in group.shown(failures):
                 text, error = shown.text_and_command, error_behind(new[key][0])
-                text += "" if error is None else f"\n{error_as_text(error)}"
-                exit_if_interrupted(self.config, text)
-                self._shown[key] = new[key][0], shown._replace(text=text)
+                below = "" if error is None else f"\n{error_as_text(error)}"
+                exit_if_interrupted(self.config, text + below)
+                if self.findings is not None and shown.is_drawn:
+                    if has_terminal(self.config):
+                        reporter.write([text + below])
+                    text = self._reference(shown, item)
+                self._shown[key] = new[key][0], shown._replace(text=text + below)
         return self._shown[id(found)][1]
+
+    def _reference(self, shown: Shown, item: ReportedTest) -> str:
+        """Return the failure message of `item`, whose run is `shown` elsewhere in the output."""
+        verdict = shown.verdict
+        where = "above" if has_terminal(self.config) else "in the summary below"
+        lines = [
+            f"{name_of(verdict)} is violated; its run is drawn {where}",
+            excerpt(verdict.reason),
+        ]
+        if shown.trace is not None:
+            lines.append(origin_of(item).replay_line(shown.trace))
+        return plain("\n".join(filter(None, lines)))
 
     def message(self, found: Broken, test: Searched, peers: Sequence[Searched]) -> str:
         """Return the failure message of `test`, whose counterexample is `found`; see `shown`.

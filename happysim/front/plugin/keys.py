@@ -30,3 +30,5 @@ BEGAN = pytest.StashKey[float]()
 LEFT_TO_TESTS = pytest.StashKey[list[str]]()
 # The name under which the hooks of `trace_folders.py` are registered.
 TRACE_FOLDERS = "happysim-trace-folders"
+# Stashed on the configuration: the parts of a `LongSummary`, as JSON, that no report carries yet.
+LONG_PARTS = pytest.StashKey[list[str]]()

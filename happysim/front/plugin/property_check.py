@@ -7,7 +7,6 @@ from typing import Protocol
 
 import pytest
 
-from happysim.front.discovery.property_files import scenario_name_of
 from happysim.front.plugin.cache.switch import note_why_searched
 from happysim.front.plugin.keys import CACHED, FAILURE, ROW
 from happysim.front.plugin.property_host import origin_of
@@ -25,7 +24,7 @@ from happysim.front.reporting.results import (
 from happysim.front.reporting.rows import Row, all_runs, row_of
 from happysim.front.reporting.verdict_lines import note_lines
 from happysim.spec.report import Report
-from happysim.spec.suite import invariant_of, left_out_of
+from happysim.spec.suite import invariant_of, left_out_of, scenario_name_of
 from happysim.spec.verdict import Broken, Holds
 
 

@@ -15,7 +15,7 @@ from happysim.front.plugin.keys import CACHED, LEFT_TO_TESTS, MARK, TRACE_FOLDER
 from happysim.front.plugin.verified_rows import verdict_reports
 
 # The user properties of an item that the summary prints, each once.
-_REMARKS = "policy", "left_out", "jobs"
+_REMARKS = "policy", "left_out"
 # If searches take more seconds than this, a slow kernel is mentioned.
 _LONG = 5.0
 
@@ -36,9 +36,6 @@ def summarize_session(terminal: Any, config: pytest.Config) -> None:
         terminal.line("\n\n".join(witnesses))
 
     notes = sorted({remark for name in _REMARKS for remark in _recorded(ours, name)})
-    has_no_jobs = terminal.stats.get("passed") and not _recorded(ours, "jobs")
-    if config.getoption("happysim_for") and has_no_jobs:
-        notes.append("--happysim-for made no further runs: no property needed or had time for any")
     notes += sorted(
         text for call in calls for name, text in call.user_properties if name == UPDATED
     )
@@ -53,6 +50,8 @@ def summarize_session(terminal: Any, config: pytest.Config) -> None:
     for note in notes:
         terminal.line(f"happysim: {note}")
 
+    if config.getoption("happysim_for") or config.getoption("happysim_job"):
+        imported("happysim.front.plugin.long_session").summarize(terminal, all_reports, with_rows)
     if with_rows:
         imported("happysim.front.plugin.terminal").summarize(terminal, with_rows)
 

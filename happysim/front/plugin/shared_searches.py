@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 import pytest
 
 from happysim.content.plain_text import plain
-from happysim.front.long_checks import repeat_line, shrinking_seconds, summary_lines
+from happysim.front.long_checks import repeat_line, shrinking_seconds
 from happysim.front.plugin.announcements import Announcements
 from happysim.front.plugin.cache.switch import entries_of
 from happysim.front.plugin.coverage_tools import has_coverage_by_test
@@ -29,7 +29,7 @@ from happysim.front.plugin.searched_tests import (
 from happysim.front.plugin.settings import search_settings, unused_limits
 from happysim.front.plugin.terminal import has_terminal, reporter_of
 from happysim.front.plugin.tests_search import TestsSearch
-from happysim.front.policy_options import group_by_policy, policy_text
+from happysim.front.policy_options import differs, group_by_policy, policy_text
 from happysim.front.reporting.progress import ProgressLog
 from happysim.front.reporting.reporter import Shown
 from happysim.front.reporting.results import ResultStatus, result_of
@@ -40,7 +40,6 @@ from happysim.front.unused_code_warnings import UnusedCodeWarnings
 from happysim.runner.observer import Observer
 from happysim.runner.runner import Runner
 from happysim.runner.worker_searches import Search
-from happysim.search.strategies.portfolio import Portfolio
 from happysim.search.vacuity.required import missing_in, peers_of, with_inconclusive
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property
@@ -231,7 +230,7 @@ class SharedSearches(Observer):
     def _search_for_long(self, queue: list[TestsSearch]) -> None:
         """Make the searches of `queue`, and then their jobs, in their share of the time."""
         from happysim.front.findings import Findings  # noqa: PLC0415 - seldom needed
-        from happysim.front.plugin.long_session import share_of  # noqa: PLC0415 - seldom needed
+        from happysim.front.plugin.long_session import keep_part, share_of  # noqa: PLC0415
 
         config, runner = self.session.config, self.runner
         tests = [each for each in self.items.values() if not is_left_out(each)]
@@ -248,16 +247,17 @@ class SharedSearches(Observer):
         if knows_saved:
             groups = [(each.search, key_of(each.items[0])) for each in queue]
             findings.replay_saved(config.rootpath, self._saved.folder, groups, long.seconds_left)
-        runner.run(queue)
         limit = self.failures.seconds
+        runner.series = []
+        if long.goes_on:
+            self.failures.findings = findings
         try:
+            runner.run(queue)
             runner.run_jobs(queue)
         finally:  # Ctrl-C during shrinking exits at once.
             self.failures.seconds = limit
-            if runner.series and runner.is_interrupted:
-                reporter_of(config).write(summary_lines(long, runner.series, reporter_of(config)))
-            if has_terminal(config):
-                reporter_of(config).write(findings.lines())
+            self.failures.findings = None
+            keep_part(config, findings, runner, self._tests)
 
     # -- the events of the runner ------------------------------------------------------------------
 
@@ -351,8 +351,9 @@ class SharedSearches(Observer):
             if id(found) not in self._shown_by_jobs:
                 test = item, series.report
                 shown = self._shown_by_jobs[id(found)] = failures.shown(found, test, [test])
-                if has_terminal(config):
-                    reporter_of(config).write(filter(None, [shown.text, line]))
+                if has_terminal(config) and long.goes_on:
+                    reporter_of(config).write([] if shown.is_drawn else [shown.text])
+                    reporter_of(config).write([line])
         if not long.goes_on:
             return
         ids = (id(verdict) for verdict in series.report.verdicts.values())
@@ -457,10 +458,8 @@ class SharedSearches(Observer):
         """Return a line that names the policy of `scenario` if a setting changed it, else ""."""
         own = self._by or scenario.bounds.by
         policy = self.chosen.for_default(own)
-        if policy is None or policy is own or is_of_suite(scenario):
+        if policy is None or is_of_suite(scenario) or not differs(policy, own, bool(self._is_long)):
             return ""
-        if has_coverage_by_test(self.session.config) and policy == (own or Portfolio()):
-            return ""  # Only its workers differ, which the user has not asked for.
         return f"{scenario}: by={policy_text(policy)}"
 
 

@@ -63,12 +63,13 @@ def summarize(terminal: Any, reports: Sequence[Any]) -> None:
     """Print the verdicts of `reports`: all with -v, and else only the passes with a warning."""
     reporter = reporter_of(terminal.config)
     screen = replace(reporter.screen, has_color=terminal.hasmarkup)
-    rows = [_with_marks(Row.loads(r.happysim_row), r) for r in reports if r.happysim_row]
+    rows = rows_of(reports)
     rest = [report for report in reports if not report.happysim_row]
     outcomes = [row.outcome for row in rows] + [Outcome.SKIPPED for each in rest if each.skipped]
     more = _cached(rows), warned(rows), not_checked(sum(each.failed for each in rest))
     rows.sort(key=lambda row: row.home)
-    listed = rows if reporter.is_verbose else [_warnings_of(row) for row in rows if row.has_warning]
+    doubtful = [row for row in rows if row.has_warning and not row.search_without_time]
+    listed = rows if reporter.is_verbose else [_warnings_of(row) for row in doubtful]
     samples = [row.sample for row in rows]
     lines = [*exception_lines(samples, screen), *verdict_lines(listed, screen, reporter.is_verbose)]
     if reporter.is_verbose:
@@ -89,6 +90,12 @@ def summarize(terminal: Any, reports: Sequence[Any]) -> None:
     endless = () if reporter.is_verbose else endless_action_lines(rows, screen)
     for line in (*omission_lines(rows, screen), *proved, *endless, *unfinished, *last):
         terminal.line(line)
+
+
+def rows_of(reports: Sequence[Any]) -> list[Row]:
+    """Return the verdict of each of `reports` that has one."""
+    with_verdict = (report for report in reports if report.happysim_row)
+    return [_with_marks(Row.loads(report.happysim_row), report) for report in with_verdict]
 
 
 def _cached(rows: Sequence[Row]) -> str:

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import accumulate
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 from happysim.content.styled_text import clip
 from happysim.front.reporting.counterexamples import DIAGRAM_LINES_MAX
@@ -28,6 +28,9 @@ from happysim.spec.suite import invariant_of, is_of_suite
 from happysim.spec.verdict import Broken, Verdict
 from happysim.trace.minimize import has_times
 from happysim.trace.same_run import violation_on
+
+if TYPE_CHECKING:
+    from happysim.front.reporting.drawn_findings import DrawnFindings
 
 _Key = TypeVar("_Key", bound=Hashable)
 
@@ -67,7 +70,8 @@ class FailureGroup:
     """Presents the failures of a suite, or of a scenario that has this many `properties`.
 
     If it `announces`, a line is printed before each counterexample is shrunk. Otherwise that
-    happens once shrinking takes long, unless the failure `is_expected`.
+    happens once shrinking takes long, unless the failure `is_expected`. In a long check, it draws
+    a failure if and only if its kind is not among the `findings` yet.
     """
 
     reporter: Reporter
@@ -75,6 +79,7 @@ class FailureGroup:
     properties: int
     announces: bool = False
     is_expected: bool = False
+    findings: DrawnFindings | None = None
     _drawn: list[Shown] = field(default_factory=list)
     # The shrunk candidates of a suite.
     _tried: list[Broken] = field(default_factory=list)
@@ -154,6 +159,10 @@ class FailureGroup:
             is_due |= all(len(found.schedule) < _SHORTER * steps for steps in drawn)
             # An exception and a violation are two bugs.
             is_due |= all(_has_raised(e.verdict) != _has_raised(found) for e in self._drawn)
+        if self.findings is not None:
+            if found in self.findings and not is_full:
+                return self._line(found, with_reason("on another run", found), failure.origin)
+            is_due = True
         if is_due or (not self.is_suite and room >= _DIAGRAM_LINES_MIN):
             found = self._shrunk(failure) if shrunk is None else shrunk
             lines = _SUITE_LINES - len(self._invariants) if self.is_suite else room - _LINES_EACH
@@ -166,6 +175,8 @@ class FailureGroup:
             )
             if is_due or len(shown.text.splitlines()) <= room:
                 self._drawn.append(shown)
+                if self.findings is not None:
+                    self.findings.add(found, shown.text)
                 return shown
         return self._line(found, with_reason("on another run", found), failure.origin)
 

@@ -21,10 +21,11 @@ from happysim.spec.bounded_proof import NO_PROOF, BoundedProof, bounded_proof_of
 from happysim.spec.budget import BudgetSample, budget_sample_of
 from happysim.spec.cached_pass import cached_pass_of
 from happysim.spec.evidence import is_raised
-from happysim.spec.partial_samples import partial_sample_of
+from happysim.spec.partial_samples import has_got_no_time, partial_sample_of
 from happysim.spec.property import Sort
 from happysim.spec.report import Report
 from happysim.spec.stop_reason import stop_in
+from happysim.spec.suite import invariant_of, scenario_name_of
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 
 # Longer bounds are named below the verdict.
@@ -50,6 +51,8 @@ class Row:
         no_proof: For a sample, a short reason why the prover offers no such bound, or "".
         is_cached: Whether it is the pass of an earlier pytest session.
         short_reason: What stands for the first of `details` without -v, or "".
+        violated: For a counterexample, the name under which a long check lists it, or "".
+        search_without_time: If a long check had no time for it, the name to list, or "".
     """
 
     home: str
@@ -66,6 +69,8 @@ class Row:
     is_cached: bool = False
     short_reason: str = ""
     no_proof: str = ""
+    violated: str = ""
+    search_without_time: str = ""
 
     @property
     def has_warning(self) -> bool:
@@ -113,6 +118,7 @@ def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -
     prop, verdict, outcome = result.prop, result.verdict, outcome_of(result, report)
     row = Row(home, prop.name, outcome, _headline(result, report), _counts(report))
     row = replace(row, sample=sample_of(home, prop, report))
+    row = _for_long_check(row, result, report)
     if result.status is ResultStatus.PASSED and cached_pass_of(verdict) is not None:
         row = replace(row, headline=f"{row.headline} (cached)", is_cached=True)
     is_failure = result.status is ResultStatus.FAILED
@@ -148,6 +154,16 @@ def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -
     own = (*_qualifications(verdict), *unshown, *(note for note in notes if note.subject))
     shared = (note for note in notes if not note.subject and note not in own)
     return replace(row, details=tuple(details), own=own, shared=tuple(dict.fromkeys(shared)))
+
+
+def _for_long_check(row: Row, result: PropertyResult, report: Report) -> Row:
+    """Return `row` with the name under which the summary of a long check lists it, if any."""
+    verdict = result.verdict
+    if verdict.broken and verdict.schedule is not None:
+        return replace(row, violated=invariant_of(verdict.of.name))
+    if verdict.unknown and has_got_no_time(report):
+        return replace(row, search_without_time=scenario_name_of(result.prop) or result.prop.name)
+    return row
 
 
 def _why_no_proof(result: PropertyResult) -> str:
@@ -200,6 +216,7 @@ def outcome_of(result: PropertyResult, report: Report) -> Outcome:
 def first_line_of(reason: str) -> str:
     """Return the first line of `reason`, without a colon that introduces the others."""
     first, _, rest = reason.partition("\n")
+    first = first.removesuffix("\r")
     return first.removesuffix(":") if rest else first
 
 

@@ -135,6 +135,8 @@ class SuiteSummary:
         scenario = result.prop.name.removeprefix(name).strip("[]") or str(report.scenario)
         if outcome == HANDLER_RAISED:
             suite.raising.add(scenario)
+        if row.search_without_time and not self.is_verbose:
+            return
         if suite.scenarios.get(scenario, _Explored(_STOPPED)).how == _STOPPED:
             suite.scenarios[scenario] = _explored(result, report)
 

@@ -56,6 +56,8 @@ class Summary:
             is_plain = row.outcome in (Outcome.PASSED, Outcome.SAMPLED) and not row.has_warning
             if result.prop.is_in_suite and row.outcome is Outcome.FAILED and not self.is_verbose:
                 is_plain = verdict.broken and verdict.schedule is not None
+            if row.search_without_time and not self.is_verbose:
+                continue  # These share a line of the `LongSummary`.
             if not is_plain or result.is_marked or not (self.by_file or result.prop.is_in_suite):
                 listed.append(row)
         for home in {row.home for row, result in results if not result.prop.is_in_suite}:

@@ -101,7 +101,7 @@ def test_a_strategy_without_a_seed_gets_no_jobs_and_no_error(project):
     said = project.run(
         "check", "dice.py::in_range", "--for", "1h", "--by", "bfs", "--max-worlds", "9"
     )
-    assert "no jobs, because its strategy has no seed" in said.out
+    assert "no jobs: dice.py::one_roll(): its strategy has no seed" in said.out
 
 
 def test_a_wrong_duration_is_a_usage_error(project):

@@ -25,7 +25,7 @@ def test_jobs_fail_their_tests_and_the_command_finds_it_again(project, run, monk
     run("mine.py").assert_outcomes(passed=3)
     result = run("mine.py", "--happysim-for", "8h", "--happysim-seed", "3")
     result.assert_outcomes(failed=3)
-    assert re.search(r"mine\[rare\], seed 3: \d+ jobs?", result.stdout.str())
+    assert re.search(r"mine\[rare\]: \d+ jobs?", result.stdout.str())
     assert "findings: 3 new, 0 known" in result.stdout.str()
     again = run("mine.py", "--happysim-for", "8h", "--happysim-seed", "3")
     assert "findings: 0 new, 3 known" in again.stdout.str()

@@ -30,7 +30,6 @@ from happysim.front.discovery.property_files import (
     Target,
     collect_properties,
     expectations,
-    scenario_name_of,
 )
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.results import ResultStatus, result_of
@@ -44,7 +43,7 @@ from happysim.search.vacuity.required import missing_in
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
-from happysim.spec.suite import is_of_suite, members_in
+from happysim.spec.suite import is_of_suite, members_in, scenario_name_of
 from happysim.spec.verdict import Verdict
 
 Group = tuple[Scenario, list[Property]]
