@@ -82,7 +82,7 @@ def _sampled(verdict: Unknown, report: Report, budget: Budget, passes: bool) -> 
         work = budget.earlier_work + budget.work
         is_capped = budget.is_capped or budget.earlier_work > 0
         sample = BudgetSample(work, (*sorted(faults),), may_be_finite, is_capped)
-        text = "this is a sample, within the default budget"
+        text = "this is a sample, within the budget"
         notes.append(Note(NoteKind.INFO, text, detail=sample))
         gap = report.scenario.tables.gap if "worlds" in vars(report.scenario) else ""
         if gap and kind_of(gap) is not NoteKind.SAMPLED:

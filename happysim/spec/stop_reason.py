@@ -9,7 +9,7 @@ from happysim.model.note import Note, NoteKind
 # By the value of `Report.stopped`.
 STOPPED = {
     "worlds": "the state budget ran out",
-    "budget": "the default budget ran out",
+    "budget": "the budget ran out",
     "seconds": "the time ran out",
     "memory": "the memory budget ran out",
     "worker": "a worker process died",

@@ -115,7 +115,7 @@ def test_a_correct_endless_model_passes_as_sampled(checked, style):
     text, (result,) = checked(f"prop = {STYLES[style]}", "--budget", "0.1", "-v")
     assert (result["status"], result["details"]["stopped"]) == ("passed", "budget")
     assert "sampled, no violation" in text
-    assert "the default budget ran out" in text
+    assert "the budget ran out" in text
     budget = result["details"]["budget"]
     size = 200_000 if "timed" in style or "cluster" in style else 100_000
     # So small a frontier of zones seems to be on course to end.
@@ -151,7 +151,7 @@ class Deaf(Follower):
 prop = always(lambda: World.of(Leader("leader"), Deaf("a"), Deaf("b")))(fine)
 """)
     assert "no fault was injected; never ran: Deaf.wake" in text
-    assert "the default budget ran out" not in text
+    assert "the budget ran out" not in text
 
 
 def test_the_properties_of_one_search_do_not_repeat_its_account(checked):

@@ -36,9 +36,9 @@ def test_a_sample_passes_and_says_whether_a_proof_is_possible(
     verdict = sampled(budget, stopped)
     assert (
         verdict.reason
-        == f"the default budget ran out after 9 states; faults injected: crashes, drops{advice}"
+        == f"the budget ran out after 9 states; faults injected: crashes, drops{advice}"
     )
-    assert verdict.notes == ("this is a sample, within the default budget",)
+    assert verdict.notes == ("this is a sample, within the budget",)
     assert budget_sample_of(verdict) == BudgetSample(5, ("crashes", "drops"), may_be_finite, False)
 
 
