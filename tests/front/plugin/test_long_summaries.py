@@ -108,7 +108,7 @@ def test_searches_that_got_no_time_share_one_line(night):
     model = DIALS.replace("VERDICT", "a >= 0").replace("runs=1,", "runs=10**6,")
     text, _, page = night(model + more, "0.0001s")
     for output in text, page:
-        [line] = [line for line in output.splitlines() if "late" in line]
+        [line] = [line for line in output.splitlines() if "later" in line]
         assert "no time" in line
         assert "late, later" in line
 
