@@ -37,8 +37,16 @@ class DeterminismError(ProtocolError):
 class ExternalError(ProtocolError):
     """The process of an `external` node is missing, exited, hung, or broke the line protocol.
 
-    The message has the node's inputs and the end of its stderr.
+    The message has the node's inputs and the end of its stderr. If the process is not
+    deterministic, the error is a `DeterminismError` too. It is never reported as a violation.
+
+    Attributes:
+        command: The command of that process.
     """
+
+    def __init__(self, *args: object, command: tuple[str, ...] = ()) -> None:
+        super().__init__(*args)
+        self.command = command
 
 
 class DiskFull(HappysimError):

@@ -8,16 +8,14 @@ as after an ignored message, nothing is replayed.
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from itertools import zip_longest
 from typing import TypeAlias
 
 from happysim.errors import ExternalError
-from happysim.external.json_lines import Misbehaved, Object, Reply, encode, parse, shown
+from happysim.external.json_lines import Misbehaved, Object, ParsedLines, Reply, encode, shown
 from happysim.external.pipes import Launch, Pipes
-from happysim.model.external_control import THIS_THREAD
-from happysim.model.program_control import RunsDiffer
+from happysim.model.external_control import THIS_THREAD, RepliesDiffer
 
 # Limits for one step.
 _LINES_MAX = 10_000
@@ -62,7 +60,7 @@ def failure(launch: Launch, what: str, inputs: Sequence[bytes], stderr: str = ""
     lines += _listed("its inputs, up to the one that it was handling", inputs) if inputs else []
     if stderr.strip():
         lines += ["  the end of its stderr:", *(f"    {each}" for each in stderr.splitlines())]
-    return ExternalError("\n".join(lines))
+    return ExternalError("\n".join(lines), command=launch.command)
 
 
 class Child:
@@ -71,6 +69,7 @@ class Child:
     def __init__(self, launch: Launch) -> None:
         self.launch = launch
         self._pipes: Pipes | None = None
+        self._parsed = ParsedLines()
         self._trail: _Trail = None
         # The exchange that left the process in its current state, and its unanswered question.
         self._at: Exchange | None = None
@@ -100,7 +99,7 @@ class Child:
         return self._at
 
     def verify(self, walk: Sequence[Exchange]) -> None:
-        """Resend the inputs of `walk`, from `start`. Raises `RunsDiffer` if a reply differs."""
+        """Resend the inputs of `walk`, from `start`. Raises `RepliesDiffer`."""
         self._prepare_start()
         self._run(walk, b"")
 
@@ -132,38 +131,37 @@ class Child:
 
         Return the last reply.
         """
-        with self._running() as pipes:
-            pipes.send(b"".join([*(each.line for each in known), line]))
-            for each in known:
-                self._trail, reply = (self._trail, each.line), each.reply
-                pipes.begin_reply()
-                if not pipes.skip(reply.raw):
-                    reply = _read(pipes)
-                    if reply.lines != each.reply.lines:
-                        raise self._difference(each, reply)
-            if line:
-                self._trail = self._trail, line
-                pipes.begin_reply()
-                reply = _read(pipes)
-            if pipes.unread.strip():
-                raise Misbehaved(f"printed {shown(pipes.unread)!r} after the end of its reply")
-        self._question = reply.last if "ask" in reply.last else None
-        return reply
-
-    @contextmanager
-    def _running(self) -> Iterator[Pipes]:
-        """Yield the pipes. After any exception the process is in an unknown state, so stop it."""
         pipes = self._pipes
         try:
             if pipes is None or not pipes.is_open:
                 pipes = self._pipes = Pipes(self.launch)
-            yield pipes
+            reply = self._exchange(pipes, known, line)
         except BaseException as error:
-            self.stop()
+            self.stop()  # The process is in an unknown state.
             if isinstance(error, Misbehaved):
                 stderr = pipes.stderr if pipes else ""
                 raise failure(self.launch, str(error), _inputs(self._trail), stderr) from None
             raise
+        self._question = reply.last if "ask" in reply.last else None
+        return reply
+
+    def _exchange(self, pipes: Pipes, known: Sequence[Exchange], line: bytes) -> Reply:
+        pipes.send(b"".join([exchange.line for exchange in known]) + line)
+        for exchange in known:
+            self._trail = self._trail, exchange.line
+            reply = exchange.reply
+            pipes.begin_reply()
+            if not pipes.skip(reply.raw):
+                reply = _read(pipes, self._parsed)
+                if not reply.is_like(exchange.reply):
+                    raise self._difference(exchange, reply)
+        if line:
+            self._trail = self._trail, line
+            pipes.begin_reply()
+            reply = _read(pipes, self._parsed)
+        if pipes.unread.strip():
+            raise Misbehaved(f"printed {shown(pipes.unread)!r} after the end of its reply")
+        return reply
 
     def _prepare_start(self) -> None:
         self._at = None
@@ -186,7 +184,7 @@ class Child:
                 break  # It is reported if a search takes this step.
         self.stop()
 
-    def _difference(self, expected: Exchange, reply: Reply) -> RunsDiffer:
+    def _difference(self, expected: Exchange, reply: Reply) -> RepliesDiffer:
         """Return the error for a replayed input whose `reply` differs from that in `expected`."""
         first, second = _inputs(expected.trail), _inputs(self._trail)
         pairs = zip_longest(expected.reply.lines, reply.lines, fillvalue=b"nothing")
@@ -210,7 +208,7 @@ class Child:
                 *_listed("but after the inputs", second),
                 f"  its reply had: {now}",
             ]
-        return RunsDiffer("\n".join(lines))
+        return RepliesDiffer("\n".join(lines), command=self.launch.command)
 
 
 def answer(value: object) -> bytes:
@@ -218,12 +216,12 @@ def answer(value: object) -> bytes:
     return encode({"do": "answer", "value": value})
 
 
-def _read(pipes: Pipes) -> Reply:
+def _read(pipes: Pipes, cache: ParsedLines) -> Reply:
     raw, parsed = list[bytes](), list[Object]()
     while len(raw) < _LINES_MAX:
         raw.append(pipes.read_line())
         if raw[-1].strip():
-            line = parse(raw[-1])
+            line = cache[raw[-1]]
             if "done" in line or "ask" in line:
                 return Reply(b"".join(raw), tuple(parsed), line)
             parsed.append(line)

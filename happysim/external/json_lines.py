@@ -7,7 +7,9 @@ import enum
 import json
 import math
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from itertools import groupby, zip_longest
+from operator import itemgetter
 from typing import Any, NamedTuple
 
 from happysim.model.commands import InvalidRequest
@@ -19,6 +21,10 @@ VERSION = 1
 _TIMER_NAME = re.compile(r"[\w.:/-]+", re.ASCII)
 _SHOWN = 300
 _DEPTH_MAX = 100
+# Bounds the memory of `ParsedLines` to a few MiB.
+_CACHED_LINES_MAX = 2048
+# A longer line, such as a whole log, seldom recurs.
+_CACHED_BYTES_MAX = 512
 Object = dict[str, Any]
 
 
@@ -34,9 +40,34 @@ class Reply(NamedTuple):
     last: Object
 
     @property
+    def sorted_effects(self) -> Sequence[Object]:
+        """Its effects, sorted by peer between any two writes. Those for one peer keep their order.
+
+        Go and Rust iterate over maps in a random order. Links are independent, so no node can
+        observe that order, but a run must not depend on it.
+        """
+        if len(self.effects) < 2:
+            return self.effects
+        groups = groupby(self.effects, key=lambda effect: "disk" in effect)
+        return [effect for _, group in groups for effect in sorted(group, key=_peer_of)]
+
+    @property
     def lines(self) -> list[bytes]:
         """The reply as canonical JSON lines, in which spacing and key order do not matter."""
-        return [encode(each) for each in (*self.effects, self.last)]
+        return [encode(each) for each in (*self.sorted_effects, self.last)]
+
+    def is_like(self, other: Reply) -> bool:
+        """Return whether `other` has the same `lines`."""
+        mine = *self.sorted_effects, self.last
+        theirs = *other.sorted_effects, other.last
+        # `==` would not distinguish 1 from true. Equal short lines are usually one object.
+        return all(
+            one is two or encode(one) == encode(two) for one, two in zip_longest(mine, theirs)
+        )
+
+
+def _peer_of(effect: Object) -> str:
+    return effect.get("dest") or effect.get("disconnect") or ""
 
 
 def encode(value: Any) -> bytes:
@@ -65,6 +96,18 @@ def parse(line: bytes) -> Object:
     if problem := _problem_of(value):
         raise Misbehaved(f"printed {shown(line)}, but {problem}")
     return value
+
+
+class ParsedLines(dict[bytes, Object]):
+    """Caches `parse`, because most lines recur, such as heartbeats. Do not change its objects."""
+
+    def __missing__(self, line: bytes) -> Object:
+        if len(self) >= _CACHED_LINES_MAX:
+            self.clear()
+        parsed = parse(line)
+        if len(line) <= _CACHED_BYTES_MAX:
+            self[line] = parsed
+        return parsed
 
 
 def body_of(message: Any) -> Any:
@@ -103,7 +146,10 @@ def _plain(value: Any) -> Any:
 
 def _in_order(pairs: list[tuple[str, Any]]) -> Object:
     """Build a JSON object from `pairs` with its keys in canonical order: `type`, then sorted."""
-    return dict(sorted(pairs, key=lambda pair: (pair[0] != "type", pair[0])))
+    ordered = dict(sorted(pairs, key=_KEY))
+    if "type" in ordered:
+        return {"type": ordered.pop("type"), **ordered}
+    return ordered
 
 
 def _finite(text: str) -> float:
@@ -119,6 +165,7 @@ def _is_deeper(value: Any, depth: int) -> bool:
     return not depth or any(_is_deeper(each, depth - 1) for each in parts)
 
 
+_KEY = itemgetter(0)
 _ENCODER = json.JSONEncoder(separators=(",", ":"), allow_nan=False, default=_plain)
 _DECODER = json.JSONDecoder(
     object_pairs_hook=_in_order, parse_float=_finite, parse_constant=_finite

@@ -19,6 +19,7 @@ from happysim.model.external_control import THIS_THREAD
 from happysim.model.host import Host, picks_text
 from happysim.model.node import Handlers, Node, durable, on
 from happysim.model.script import Operation
+from happysim.model.site import OLD_SEND_ORDER
 from happysim.model.tcp.notices import NOTICE_CLASSES, Disconnected
 from happysim.model.timer import ANY_TIMER
 from happysim.sandbox.intercept import sandboxed
@@ -40,6 +41,7 @@ def external(
 
     A search asks the process for each local step once, and returns it to an earlier state by
     replaying inputs. So the process must be deterministic, and must forget everything at `start`.
+    Only its sends to different nodes may come in any order.
     Before a `Holds` verdict its state keys are audited on a new process, and a counterexample is
     repeated on one. A difference raises `DeterminismError`.
 
@@ -73,9 +75,10 @@ def external(
     if shutil.which(words[0]) is None:
         raise ExternalError(
             f"external node {name}: the command {words[0]!r} was not found, or is not executable; "
-            "build or install it, or give its full path"
+            "build or install it, or give its full path",
+            command=words,
         )
-    launch = Launch(str(name), words, str(Path.cwd()), timeout, connections)
+    launch = Launch(str(name), words, str(Path.cwd()), timeout, connections, OLD_SEND_ORDER.get())
     classes = {} if THIS_THREAD.classes is None else THIS_THREAD.classes
     if launch not in classes:
         held = {"happysim_external": StepCache(launch), "__module__": __name__}
@@ -193,8 +196,9 @@ class External(Node):
         try:
             line = encode(event)
         except (TypeError, ValueError) as error:
-            raise ProtocolError(
-                f"external node {self.name} can only receive JSON values: {error}"
+            raise ExternalError(
+                f"external node {self.name} can only receive JSON values: {error}",
+                command=steps.command,
             ) from None
         before = (state.last or steps.states[state.name]) if type(state) is _Live else None
         before = before or steps.states.get(state)
@@ -257,7 +261,10 @@ class _Step:
         for _ in range(ASKS_MAX):
             last = ask(last, line)
             self.exchanges.append(last)
-            for effect in last.reply.effects:
+            effects = last.reply.sorted_effects
+            if self.steps.launch.has_old_send_order:
+                effects = last.reply.effects
+            for effect in effects:
                 if "disk" in effect:
                     self._write(effect["disk"])
                 elif "disconnect" in effect:

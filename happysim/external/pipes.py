@@ -10,6 +10,7 @@ import subprocess
 import sys
 import time
 from contextlib import suppress
+from io import FileIO
 from pathlib import Path
 from typing import NamedTuple
 
@@ -33,6 +34,8 @@ class Launch(NamedTuple):
     folder: str
     timeout: float
     connections: bool = False
+    # See `Scenario.has_old_send_order`.
+    has_old_send_order: bool = False
 
 
 class Pipes:
@@ -72,6 +75,10 @@ class Pipes:
             for each in (stdin, stdout, stderr, watched):
                 os.close(each)
         _OPEN.add(self)
+        # The sandbox intercepts `os.read` and `os.write`, at the cost of a further system call.
+        self._stdin = FileIO(self._in, "w", closefd=False)
+        self._stdout = FileIO(self._out, closefd=False)
+        self._awaits_stdin = False
         self._poll = select.poll()
         for each in (self._in, self._out, self._err):
             os.set_blocking(each, False)
@@ -169,16 +176,16 @@ class Pipes:
 
     def _write(self) -> None:
         try:
-            del self._unsent[: os.write(self._in, self._unsent[:_CHUNK])]
-        except BlockingIOError:
-            pass
+            del self._unsent[: self._stdin.write(self._unsent[:_CHUNK]) or 0]
         except BrokenPipeError:
             self._unsent.clear()  # The end of stdout, or the timeout, reports it.
-        with suppress(FileNotFoundError):  # It is unregistered once the child has closed it.
-            self._poll.modify(self._in, select.POLLOUT if self._unsent else 0)
+        if self._awaits_stdin != bool(self._unsent):
+            self._awaits_stdin = bool(self._unsent)
+            with suppress(FileNotFoundError):  # It is unregistered once the child has closed it.
+                self._poll.modify(self._in, select.POLLOUT if self._unsent else 0)
 
     def _read_stdout(self) -> None:
-        data = os.read(self._out, _CHUNK)
+        data = self._stdout.read(_CHUNK)
         if not data:
             raise Misbehaved(self._how_it_ended())
         self._unread += data

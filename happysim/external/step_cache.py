@@ -20,7 +20,7 @@ from happysim.external.audit import walks
 from happysim.external.child import Child, Exchange, history
 from happysim.external.json_lines import encode
 from happysim.external.pipes import Launch
-from happysim.model.external_control import THIS_THREAD
+from happysim.model.external_control import THIS_THREAD, RepliesDiffer
 from happysim.sandbox.watchdog import end_if_late
 
 # A simulated node is replayed at these lengths of its history, to test that it is deterministic.
@@ -44,6 +44,11 @@ class StepCache:
         self._failures: dict[tuple[str, bytes], str] = {}
         # The command's files may have changed since an earlier scenario started it.
         self.child.stop()
+
+    @property
+    def command(self) -> tuple[str, ...]:
+        """See `ExternalControl`."""
+        return self.launch.command
 
     @property
     def child(self) -> Child:
@@ -80,24 +85,30 @@ class StepCache:
         place = exchange.before.state if exchange.before else "", exchange.line
         if place not in self._failures:
             self._failures[place] = str(self.child.error(what, exchange))
-        return ExternalError(self._failures[place])
+        return ExternalError(self._failures[place], command=self.command)
 
     def _ask(self, before: Exchange | None, line: bytes) -> Exchange:
         place = before.state if before else "", line
         if place in self._failures:
-            raise ExternalError(self._failures[place])
+            raise ExternalError(self._failures[place], command=self.command)
         try:
             made = self.child.ask(before, line)
+        except RepliesDiffer:
+            raise  # It is about an earlier input.
         except ExternalError as error:
             self._failures[place] = str(error)
             raise
         made.state = _name(place[0].encode() + line)
         return made
 
+    def repeat(self) -> None:
+        """See `ExternalControl`."""
+        self.child.repeat()
+
     def audit(self) -> None:
         """Check that a new process gives the cached replies, also in states merged by their key.
 
-        Raises `RunsDiffer` if it does not.
+        Raises `RepliesDiffer` if it does not.
         """
         child = self.child
         child.stop()
@@ -112,7 +123,7 @@ class StepCache:
             yield recorded
 
     def confirm(self, exchanges: Sequence[Exchange]) -> None:
-        """Repeat the recorded `exchanges` of one run on a new process. Raises `RunsDiffer`."""
+        """Repeat the recorded `exchanges` of one run on a new process. Raises `RepliesDiffer`."""
         lives: list[list[Exchange]] = []
         for each in exchanges:
             if each.before is None or not lives:

@@ -8,6 +8,11 @@ from contextlib import AbstractContextManager, contextmanager
 from typing import Any, Protocol
 
 from happysim.content.overriding import overriding
+from happysim.errors import DeterminismError, ExternalError
+
+
+class RepliesDiffer(ExternalError, DeterminismError):
+    """The process of an external node gave two replies where it must give one."""
 
 
 class ExternalControl(Protocol):
@@ -16,8 +21,15 @@ class ExternalControl(Protocol):
     # Whether some state was reached by two histories, so that a verdict depends on the state keys.
     has_merged: bool
 
+    @property
+    def command(self) -> tuple[str, ...]:
+        """The command that starts the child process."""
+
+    def repeat(self) -> None:
+        """Replay the inputs since `start` on a new process. Raises `RepliesDiffer`."""
+
     def audit(self) -> None:
-        """Replay cached steps on a new child process. Raise `RunsDiffer` if it answers differently.
+        """Replay cached steps on a new child process. Raises `RepliesDiffer`.
 
         This also tests that states which were merged as equal behave alike.
         """
@@ -29,7 +41,7 @@ class ExternalControl(Protocol):
         """
 
     def confirm(self, exchanges: Sequence[Any]) -> None:
-        """Send a run's recorded inputs to a new process; raise `RunsDiffer` if replies differ."""
+        """Send a run's recorded inputs to a new process. Raises `RepliesDiffer`."""
 
 
 class RunningChild(Protocol):
@@ -37,9 +49,6 @@ class RunningChild(Protocol):
 
     def stop(self) -> None:
         """Kill the process and its descendants."""
-
-    def repeat(self) -> None:
-        """Replay the inputs since `start` on a new process. Raise `RunsDiffer` if it diverges."""
 
 
 class _ThisThread(threading.local):
@@ -54,9 +63,17 @@ class _ThisThread(threading.local):
         self.classes: dict[Hashable, Any] | None = None
         # Called with each command before `external` accepts it.
         self.permit: Callable[[tuple[str, ...]], None] | None = None
+        # Whether the current search only looks for the steps that led to an `ExternalError`.
+        self.traces_error = False
 
 
 THIS_THREAD = _ThisThread()
+
+
+def raise_if_external(error: BaseException) -> None:
+    """Raise `error` if it is about the process of an external node, so that it ends the check."""
+    if isinstance(error, ExternalError) and not THIS_THREAD.traces_error:
+        raise error
 
 
 @contextmanager

@@ -22,6 +22,7 @@ from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, Any
 
+from happysim.runner.failed_commands import FailedCommands
 from happysim.runner.finished_turns import collect_if_grown, discard_tables
 from happysim.runner.observer import Display, Observer
 from happysim.runner.queued_search import QueuedSearch
@@ -85,6 +86,7 @@ class Runner:
         self._first, self._stops_at_violation = first, stops_at_violation
         self._ahead = SearchesAhead(workers, executor)
         self._is_interrupted = False
+        self._failed_commands = FailedCommands()
         self._queue: Sequence[QueuedSearch] = ()
         # In a long check: its jobs, when they begin, and when the ordinary searches must end.
         self._jobs: RunningJobs | None = None
@@ -109,7 +111,12 @@ class Runner:
             self._jobs = None
 
     def try_first_steps(self, queued: QueuedSearch) -> None:
-        """End `queued` with a report or an error if its `preflight` fails."""
+        """End `queued` with a report or an error if its `preflight` fails.
+
+        If it would run an external command that has failed, it gets the same error.
+        """
+        if queued.is_pending and (earlier := self._failed_commands.error_for(queued.scenario)):
+            self._fail(queued, earlier)
         if queued.is_preflighted or not queued.is_pending or self.is_interrupted:
             return
         queued.is_preflighted, search = True, queued.search
@@ -285,8 +292,8 @@ class Runner:
             self.observer.on_end(queued)
 
     def _fail(self, queued: QueuedSearch, error: Exception) -> None:
-        queued.error = error
-        self.observer.on_error(queued, error)
+        queued.error = self._failed_commands.first_like(error)
+        self.observer.on_error(queued, queued.error)
 
     def _interrupt(self) -> None:
         self._is_interrupted = True
@@ -321,7 +328,9 @@ class Runner:
 
         assert self.long is not None
         if self._jobs is None:
-            self._jobs = RunningJobs(self.long, self.observer, queue, self._stops_at_violation)
+            self._jobs = RunningJobs(
+                self.long, self.observer, queue, self._stops_at_violation, self._failed_commands
+            )
         return self._jobs
 
     def _look_at_jobs(self, display: Display) -> None:

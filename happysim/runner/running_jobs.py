@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from contextlib import closing
 from functools import partial
 
+from happysim.runner.failed_commands import FailedCommands
 from happysim.runner.long_check import EndedJob, LongCheck, progress_text
 from happysim.runner.observer import Display, Observer
 from happysim.runner.queued_search import QueuedSearch
@@ -31,6 +32,7 @@ class RunningJobs:
         observer: The front end.
         queue: The searches, some of which may not have ended.
         stops_at_violation: Whether the first violation ends all jobs.
+        failed_commands: A search that would run one of these gets no further jobs.
     """
 
     def __init__(
@@ -39,7 +41,9 @@ class RunningJobs:
         observer: Observer,
         queue: Sequence[QueuedSearch],
         stops_at_violation: bool,
+        failed_commands: FailedCommands | None = None,
     ) -> None:
+        self._failed_commands = failed_commands or FailedCommands()
         self._long, self._observer, self._stops_at_violation = long, observer, stops_at_violation
         self._searches: dict[Series, QueuedSearch] = {}
         for queued in queue:
@@ -87,6 +91,7 @@ class RunningJobs:
     def finish(self, is_interrupted: bool) -> None:
         """Run jobs until the long check ends. If it `is_interrupted`, only take their results."""
         self._take_ordinary_reports()
+        self._end_series_of_failed_commands()
         self._must_stop, self._pool.is_caller_busy = is_interrupted, False
         for series in self._awaiting:  # Its search will get no further turn.
             series.is_dropped = not series.totals.jobs and self._long.job is None
@@ -142,8 +147,14 @@ class RunningJobs:
         with display.paused():
             self._observer.on_jobs(queued, series, None if self._long.job else job)
             if series.error is not None:
-                queued.error = series.error
-                self._observer.on_error(queued, series.error)
+                queued.error = self._failed_commands.first_like(series.error)
+                self._observer.on_error(queued, queued.error)
+                self._end_series_of_failed_commands()
+
+    def _end_series_of_failed_commands(self) -> None:
+        for series in self._searches:
+            if series.is_open:
+                series.error = self._failed_commands.error_for(series.search.scenario)
 
     def _keep_reports(self) -> None:
         for series in self.series:

@@ -18,7 +18,7 @@ from typing import Any, NamedTuple
 
 from happysim.content.describe import describe
 from happysim.content.prng import Random
-from happysim.errors import HappysimError, ProtocolError
+from happysim.errors import ExternalError, HappysimError, ProtocolError
 from happysim.model.note import NoteKind, RunBeyondBound, SampledBeyondBound, kind_of
 from happysim.runner.worker_searches import ENDED_BY_ITSELF, Search
 from happysim.search.checked_search import Progress
@@ -90,7 +90,7 @@ class JobError(NamedTuple):
     @classmethod
     def of(cls, error: BaseException) -> JobError:
         """Describe `error`. Its `kind` is the nearest class that a caller is likely to catch."""
-        for kind in PropertyError, ProtocolError, HappysimError:
+        for kind in PropertyError, ExternalError, ProtocolError, HappysimError:
             if isinstance(error, kind):
                 return cls(str(error), kind)
         return cls(f"{type(error).__name__}: {error}")

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 
 from happysim.cluster.job_pool import DIED
 from happysim.content.plain_text import count_of
+from happysim.errors import ExternalError
 from happysim.model.note import LostJob, Note, NoteKind, info
 from happysim.runner.seeded_jobs import (
     Failure,
@@ -243,6 +244,8 @@ def _outcome_of(job: Job, result: JobResult | JobError | Exception | str) -> tup
     """Return how `job` has ended, and what went wrong if that is a finding of its own."""
     if isinstance(result, JobError):
         return JobOutcome.RAISED, f"raised an error: {result.text}"
+    if isinstance(result, ExternalError):  # It is long, and the front end prints it.
+        return JobOutcome.RAISED, "ended with the error of an external node"
     if isinstance(result, Exception):
         return JobOutcome.RAISED, f"raised an error: {result}"
     if not isinstance(result, JobResult):

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from happysim.content.overriding import overriding
 from happysim.errors import ExternalError, HappysimError
-from happysim.model.external_control import THIS_THREAD, ExternalControl
+from happysim.model.external_control import THIS_THREAD, ExternalControl, RepliesDiffer
 from happysim.model.note import unexplored
 from happysim.sandbox.watchdog import interruptible
 from happysim.spec.report import Report
@@ -19,6 +19,8 @@ from happysim.spec.verdict import Unknown
 
 _KEYS = unexplored("assuming that the audited state keys are complete")
 _SECONDS_MIN = 5.0
+# A simulated run may have thousands of steps.
+_STEPS_SHOWN = 20
 _AUDIT_INTERRUPTED = Stop("interrupt", after=" during the audit of external nodes").reason
 
 
@@ -37,10 +39,6 @@ def audited(report: Report, used: Collection[ExternalControl]) -> Report:
     needs this audit.
     """
     if report.is_simulated:
-        if any(each.broken for each in report.verdicts.values()):
-            # The children were last used to record the violating run.
-            for child in THIS_THREAD.children.values():
-                child.repeat()
         return report
     unconfirmed = [
         prop
@@ -74,18 +72,26 @@ def errors_traced(
     began = time.perf_counter()
     try:
         yield
+    except RepliesDiffer:
+        raise  # No steps reproduce it.
     except ExternalError as error:
-        if scenario.errors is None and "worlds" in vars(scenario):
+        if "worlds" in vars(scenario):
             recording = scenario.collecting_errors()
             vars(recording)["worlds"] = scenario.worlds
             recording = recording.with_new_tables()
             recording.tables.errors = recording.errors
             # The error at hand matters more than one in this search.
-            with suppress(HappysimError):
+            with suppress(HappysimError), overriding(THIS_THREAD, "traces_error", True):
                 seconds = time.perf_counter() - began + _SECONDS_MIN
-                report = search(recording, replace(bounds, seconds=seconds))
-                for verdict in report.verdicts.values():
-                    if verdict.broken and verdict.reason == str(error):
-                        steps = "".join(f"\n    {each}" for each in verdict.schedule)
-                        error.args = (f"{error}\n  the steps that led to it:{steps}",)
+                _add_steps(error, search(recording, replace(bounds, seconds=seconds)))
         raise
+
+
+def _add_steps(error: ExternalError, report: Report) -> None:
+    """Append the last steps of the run in `report` that ends in `error` to its message."""
+    for verdict in report.verdicts.values():
+        if verdict.broken and verdict.reason == str(error):
+            lines = [str(choice) for choice in verdict.schedule[-_STEPS_SHOWN:]]
+            if left_out := len(verdict.schedule) - len(lines):
+                lines.insert(0, f"... {left_out:,} more ...")
+            error.args = ("\n    ".join([f"{error}\n  the steps that led to it:", *lines]),)

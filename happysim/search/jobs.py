@@ -10,6 +10,7 @@ from functools import partial
 
 from happysim.content.garbage_collection import rare_collection
 from happysim.errors import DeterminismError, ScenarioError
+from happysim.model.external_control import raise_if_external
 from happysim.model.note import FIRST_START, UNUSED_BUDGET, NoteKind, as_notes, assumption, info
 from happysim.model.program_control import WrongMerge
 from happysim.model.uncaught import Uncaught
@@ -156,7 +157,8 @@ def run_job(scenario: Scenario, job: Job, progress: Progress | None) -> Report:
             _keep_apart(scenario, properties, error)
             left = bounds.seconds and max(1e-9, deadline - time.perf_counter())
             bounds = replace(bounds, seconds=left)
-        except DeterminismError:
+        except DeterminismError as error:
+            raise_if_external(error)
             if bounds.coverage or not guard_each_step(scenario, properties):
                 raise
             left = bounds.seconds and max(1e-9, deadline - time.perf_counter())

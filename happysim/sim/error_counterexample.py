@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from happysim.errors import HappysimError, ProtocolError
+from happysim.model.external_control import raise_if_external
 from happysim.sandbox.internal_errors import raise_if_internal
 from happysim.sandbox.watchdog import end_if_out_of_memory
 from happysim.sim.controls import Controls
@@ -34,6 +35,7 @@ def broken_by(
     """Return the property that `error` violates, and the reason. Re-raise it if there is none."""
     end_if_out_of_memory(error)
     raise_if_internal(error)
+    raise_if_external(error)
     if isinstance(error, PropertyError):
         prop = error.of
     else:

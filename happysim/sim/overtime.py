@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import HandlerRaised
+from happysim.model.external_control import raise_if_external
 from happysim.model.program_node import ProgramNode
 from happysim.model.timer import name_of
 from happysim.sim.error_counterexample import noted_errors
@@ -76,7 +77,8 @@ def overtime(simulation: Simulation, goals: list[Property], calm: float) -> Over
             if not run.is_counting() and run.is_long:
                 return Overtime(run.goals, [], _ROUNDS * run.longest, waited)
         run.goes_on(_CALLS_MAX // 2)
-    except errors:
+    except errors as error:
+        raise_if_external(error)
         run.why = "a handler raised after that"
     if simulation.broken is not None:
         run.why = f"{simulation.broken[0].name} was violated after that"

@@ -58,6 +58,7 @@ from happysim.spec.stop_reason import after_runs
 from happysim.spec.suite import advice, is_of_suite
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict, found_after
 from happysim.spec.witness import in_runs, is_companion
+from happysim.worlds.confirmation import confirm_simulated_externals
 from happysim.worlds.program_forms import in_form
 from happysim.worlds.world import World
 
@@ -459,6 +460,7 @@ class RunSeries:
             simulation, broken = run_once(world, checked, knobs, trace=True)
         leaks.after_replay(has_steps=False)
         is_same = is_longer or simulation.handled == self._lengths.get(at, simulation.handled)
+        confirm_simulated_externals(world, prop in dict(broken))
         if programs and prop in dict(broken) and not is_same:
             raise leaks.error("the same run took another number of steps when it was repeated")
         if programs and prop not in dict(broken):

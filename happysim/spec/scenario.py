@@ -14,7 +14,7 @@ from happysim.errors import HappysimError, ScenarioError
 from happysim.model.external_control import one_scenario
 from happysim.model.program_form import TIMED
 from happysim.model.raised import AfterRaise
-from happysim.model.site import OLD_CLOCKS, OLD_NAMES, OLD_PACE
+from happysim.model.site import OLD_CLOCKS, OLD_NAMES, OLD_PACE, OLD_SEND_ORDER
 from happysim.sandbox.annotations import signature
 from happysim.sandbox.function_marks import FunctionMark
 from happysim.sandbox.intercept import watch
@@ -146,6 +146,9 @@ class Scenario:
     has_old_names: bool = field(default=False, compare=False, repr=False, kw_only=True)
     # For a trace of an earlier release: a simulated program's draws come from a single stream.
     has_old_draws: bool = field(default=False, compare=False, repr=False, kw_only=True)
+    # For a trace of an earlier release: a crash numbers the sends of an external node in the order
+    # in which its process printed them.
+    has_old_send_order: bool = field(default=False, compare=False, repr=False, kw_only=True)
     # Whether daemons go on after the other programs have ended, as liveness assumes.
     is_endless: bool = field(default=False, compare=False, repr=False, kw_only=True)
     # Whether an exception ends a run, or crashes its node.
@@ -277,6 +280,7 @@ class Scenario:
         sandbox = ScenarioSandbox(self.function)
         clocks, pace = OLD_CLOCKS.set(self.has_old_clocks), OLD_PACE.set(self.has_old_pace)
         names = OLD_NAMES.set(self.has_old_names)
+        send_order = OLD_SEND_ORDER.set(self.has_old_send_order)
         try:
             with one_scenario():
                 made = sandbox.run(dict(self.arguments))
@@ -284,6 +288,7 @@ class Scenario:
             OLD_CLOCKS.reset(clocks)
             OLD_PACE.reset(pace)
             OLD_NAMES.reset(names)
+            OLD_SEND_ORDER.reset(send_order)
         vars(self)["is_drawn"] = "chance" in sandbox.kinds
         worlds = made if isinstance(made, Mapping) else {"": made}
         for world in worlds.values():

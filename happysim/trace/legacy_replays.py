@@ -50,6 +50,10 @@ def follow_under_best_rules(trace: Trace, prop: Property, replay: _Replay) -> Re
         best = min(best, replay(trace, older), key=_distance_then_violation)
     if not best.exact and (older := by_hash(prop, trace)):
         best = _if_exact(replay(trace, older), otherwise=best)
+    if not best.exact and best.run.worlds[0].tables.externals:
+        as_printed = replace(prop.scenario, has_old_send_order=True)
+        older = replace(prop, scenario=as_printed, case_of=prop)
+        best = _if_exact(replay(trace, older), otherwise=best)
     if best.missing and prop.sort is Sort.NO_RAISE and programs_of(best.run.worlds[0]):
         # The search for a liveness property may have found it, in which daemons go on.
         endless = replace(prop, scenario=prop.scenario.with_endless_daemons(True), case_of=prop)

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable
 
 from happysim.errors import NotReproduced
 from happysim.model.choice import OF_HANDLERS, Choice
+from happysim.model.external_control import RepliesDiffer
 from happysim.worlds.step_lookup import find, find_uncached, is_skipped, run_again
 from happysim.worlds.world import World
 
@@ -35,6 +36,23 @@ def confirm(
                 before, world = world, world.take(*found)
         if before_replay is not None:
             before_replay(before, world)
+
+
+def confirm_simulated_externals(world: World, has_failed_again: bool) -> None:
+    """Test the external nodes of `world` on new processes, after a failed run has been repeated.
+
+    Raises `RepliesDiffer` if one replies differently, or unless the run `has_failed_again`.
+    """
+    controls = list(world.tables.externals.values())
+    for control in controls:
+        control.repeat()
+    if controls and not has_failed_again:
+        raise RepliesDiffer(
+            "a node is not deterministic: a failed simulated run passed when it was repeated. "
+            "An external node must forget everything at `start`, and ask the checker for the time "
+            "and for random choices",
+            command=controls[0].command,
+        )
 
 
 def _confirm_externals(world: World, schedule: Iterable[Choice]) -> None:

@@ -155,6 +155,43 @@ def echo(start):
         say(src=start["node"], dest=event["src"], body={"got": event["body"]})
 
 
+def herald(start, order):
+    """The node "a" sends 1 and then 2 to each other node, in the given `order` of the nodes."""
+    got = []
+    event = yield {"view": {"got": got}, "timers": {"go": 1} if start["node"] == "a" else {}}
+    peers = sorted(start["nodes"][1:], reverse=order == "reversed")
+    while True:
+        if "src" in event:
+            got.append(event["body"])
+        else:
+            for body in (1, 2):
+                if order == "random":
+                    peers.sort(key=lambda _: os.urandom(4))
+                for peer in peers:
+                    say(dest=peer, body=body)
+        event = yield {"view": {"got": got}}
+
+
+STARTS = []
+
+
+def leader(start, bug):
+    """The node "n1" leads. With the `bug` "keeps_state", all do after their second `start`."""
+    STARTS.append(start)
+    leads = start["node"] == "n1"
+    beats = 0
+    while True:
+        yield {"view": {"leads": leads}, "timers": {"beat": 1}}
+        beats += 1
+        if beats < 6:
+            continue
+        leads |= bug == "keeps_state" and len(STARTS) > 1
+        if bug == "exits":
+            sys.exit(3)
+        if bug == "reads_clock":
+            say(disk=time.time_ns())
+
+
 def faulty(start, code):
     """Runs `code` at its second timer."""
     yield {"timers": {"first": 1}}

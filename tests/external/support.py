@@ -29,3 +29,13 @@ def is_quiet(world: World) -> bool:
 @always(election)
 def one_wins(world: World) -> bool:
     return not (world["a"].view["won"] and world["b"].view["won"])
+
+
+def heralds(order: str = "reversed") -> World:
+    nodes = [node(name, "herald", order) for name in "abc"]
+    return World.of(*nodes, faults=Faults(crashes=1, restarts=0, crashable=("a",), partial_sends=1))
+
+
+@always(heralds)
+def b_hears_if_c_does(world: World) -> bool:
+    return bool(world.in_flight or world["b"].view["got"] or not world["c"].view["got"])

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from happysim.content.plain_text import plain
+from happysim.errors import ExternalError
 from happysim.front.commands.scenario_search import ScenarioSearch
 from happysim.front.discovery.marks import Expectation
 from happysim.front.long_checks import repeat_line, shrinking_seconds
@@ -81,6 +82,8 @@ class CheckResults(Observer):
     traced_errors: dict[_Key, str] = field(default_factory=dict)
     # By the text of an error: those of `errors` that differ only in their scenario.
     alike: dict[str, list[str]] = field(default_factory=dict)
+    # The searches that were ended by the error of an external node in another search.
+    after_error: list[ScenarioSearch] = field(default_factory=list)
     # The numbers of the searches for which unbounded state growth was reported.
     grown: set[int] = field(default_factory=set)
     # By `ScenarioSearch.group`: its report so far, and the failures that are not yet in it.
@@ -144,6 +147,10 @@ class CheckResults(Observer):
 
     def on_error(self, queued: ScenarioSearch, error: Exception) -> None:
         """Record the `error` that ended `queued`, to be printed after the verdicts."""
+        others = (search for search in self.searches if search is not queued)
+        if isinstance(error, ExternalError) and any(search.error is error for search in others):
+            self.after_error.append(queued)
+            return
         self.errors.append(f"{queued.where}: {(text := error_as_text(error))}")
         self.alike.setdefault(text, []).append(self.errors[-1])
 

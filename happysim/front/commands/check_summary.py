@@ -118,7 +118,9 @@ class CheckSummary:
         for search in results.searches:
             for prop in search.properties:
                 place = str(search.path), scenario_name_of(prop) or prop.name
-                if search.error is not None:
+                if search in results.after_error:
+                    yield Unchecked(Why.ERROR, *place, "its external node has failed")
+                elif search.error is not None:
                     yield Unchecked(Why.ERROR, *place, error_as_text(search.error))
                 elif search.is_skipped:
                     yield Unchecked(Why.SKIPPED, *place, "another search has failed")
@@ -172,7 +174,7 @@ class CheckSummary:
             log("\nhappysim: nothing was checked: every property is skipped")
         more = [
             warned(rows),
-            not_checked(len(errors)),
+            not_checked(len(errors) + len(self.results.after_error)),
             "interrupted, the rest was not checked" if interrupted else "",
             f"{kernel().name} kernel" if reporter.is_verbose else "",
         ]

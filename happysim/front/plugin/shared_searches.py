@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 import pytest
 
 from happysim.content.plain_text import plain
+from happysim.errors import ExternalError
 from happysim.front.long_checks import repeat_line, shrinking_seconds
 from happysim.front.plugin.announcements import Announcements
 from happysim.front.plugin.cache.switch import entries_of
@@ -105,6 +106,7 @@ class SharedSearches(Observer):
         self._saved = SavedViolations(config.rootpath, folder, calls, self._entries)
         self._is_unshared = has_coverage_by_test(config) and not (of_call or self._is_long)
         self._tracebacks: dict[TestsSearch, TracebackType | None] = {}
+        self._first_to_fail: dict[ExternalError, PropertyTest] = {}
         # What keeps growing in the scenario of a search, once that is known.
         self.grown: dict[TestsSearch, str] = {}
         self._tests = [*of_call] or [each for each in session.items if is_property_test(each)]
@@ -130,11 +132,20 @@ class SharedSearches(Observer):
             self._queue_alone(item)
         queued = self._search(item)
         if queued.error is not None:
+            self._skip_if_reported(item, queued.error)
             # Restore the original traceback, which grows each time that an item re-raises.
             raise queued.error.with_traceback(self._tracebacks[queued])
         if (report := self._report_of(item)) is None:
             return self._report_before_exit(item)
         return self._with_peers(item, report) if missing_in(report, item.prop) else report
+
+    def _skip_if_reported(self, item: PropertyTest, error: Exception) -> None:
+        """Skip `item` if another test has failed with the `error` of an external node."""
+        if isinstance(error, ExternalError) and not may_fail(item):
+            first = self._first_to_fail.setdefault(error, item)
+            if first is not item:
+                reason = f"not checked: an external node has failed in {first.name}"
+                raise pytest.skip.Exception(reason, _use_item_location=True)
 
     def replace_property(self, item: PropertyTest, prop: Property) -> None:
         """Let `item` check `prop` instead of its property, which leaves any pending search."""

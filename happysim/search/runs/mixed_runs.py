@@ -14,6 +14,7 @@ from typing import Any
 from happysim.content.plain_text import count_of
 from happysim.errors import HappysimError
 from happysim.kernel.contract import Exploration
+from happysim.model.external_control import raise_if_external
 from happysim.model.note import info
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.property_checker import Finding
@@ -176,6 +177,7 @@ class MixedRuns:
             suspects, schedule = swarm.run(number, events, undecided)
             self._surcharge += swarm.surcharge - charged
         except HappysimError as error:
+            raise_if_external(error)
             self.notes = (f"simulated runs were abandoned: {error}",)
             return None
         self._simulated_steps += events

@@ -27,6 +27,7 @@ from happysim.model.crash_point import (
     some_omissions,
 )
 from happysim.model.disk import DiskFault
+from happysim.model.external_control import raise_if_external
 from happysim.model.faults import Faults
 from happysim.model.network import Delivery
 from happysim.model.note import FIRST_START, joined, sampled, unexplored
@@ -574,6 +575,7 @@ class LocalSteps:
         Otherwise raise it.
         """
         raise_if_internal(error)
+        raise_if_external(error)
         if self.errors is None or isinstance(error, NoClock | RunsDiffer):
             raise error
         end_if_out_of_memory(error)
