@@ -1,4 +1,4 @@
-"""Checks etcd's Raft library, go.etcd.io/raft, through the adapter in `etcd_raft/`.
+"""Searches all states of etcd's Raft library within small bounds, through `etcd_raft/`.
 
 go build -C etcd_raft
 happysim check check_etcd_raft.py
@@ -19,7 +19,7 @@ def cluster(
     crashes: int = 1,
     send_before_persist: bool = False,
 ) -> World:
-    command = [str(ADAPTER), f"-terms={terms}", f"-proposals={proposals}"]
+    command = [str(ADAPTER), "-keys", f"-terms={terms}", f"-proposals={proposals}"]
     command += [f"-heartbeats={heartbeats}", f"-send-before-persist={send_before_persist}"]
     servers = [external(name, command) for name in ("n1", "n2", "n3")]
     return World.of(*servers, faults=Faults(crashes=crashes))

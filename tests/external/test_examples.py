@@ -5,6 +5,7 @@ from __future__ import annotations
 import runpy
 import shutil
 import subprocess
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -85,3 +86,13 @@ def test_etcd_commits_in_a_simulation_with_crashes(etcd: dict[str, Any]) -> None
     by = simulated(runs=4, until=30, faults=[randomly(Crash(), every=5, lasting=2)])
     report = explore(properties[0].scenario, *properties, by=by)
     assert [str(report[each]).split()[0] for each in properties] == ["Unknown", "Unknown", "Holds"]
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("etcd")
+def test_the_store_on_etcd_is_linearizable_under_random_faults() -> None:
+    store = runpy.run_path(str(EXAMPLES / "check_etcd_store.py"))["store"]
+    prop = next(each for each in store if each.scenario.function.__name__ == "random_faults")
+    report = explore(prop.scenario, prop, by=replace(prop.scenario.bounds.by, runs=2))
+    assert report[prop].reason.startswith("no violation in 2 simulated runs")
+    assert report.evidence.counts["reads after a write"]

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
+	"fmt"
 	"reflect"
 	"slices"
 )
@@ -60,7 +61,7 @@ func encode(out []byte, v reflect.Value) []byte {
 		slices.SortFunc(items, bytes.Compare)
 		return append(out[:start], bytes.Join(items, nil)...)
 	}
-	panic("cannot hash a " + v.Type().String())
+	panic(fmt.Errorf("cannot hash a %s", v.Type()))
 }
 
 func fields(t reflect.Type) []int {
