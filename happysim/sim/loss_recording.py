@@ -26,6 +26,8 @@ class LossRecordingSimulation(Simulation):
     faults_until = 0
     # When and why the run was ended early, or "".
     cut_short = ""
+    # Whether the faults in force at a violation have ends, which a longer run would show.
+    has_planned_ends = True
 
     def run_with_faults(self, seconds: float) -> None:
         """Run the first phase, in which faults are injected."""

@@ -151,7 +151,7 @@ def course_of(
         return course(deadline, calm=until, has_overtime=False)
     begun = in_force(filterfalse(is_clock_start, simulation.schedule))
     ends: tuple[Choice, ...] = ()
-    if begun:
+    if begun and simulation.has_planned_ends:
         # Repeat the run to learn when the active faults end. Most of them end soon.
         with suppress(HandlerRaised, *noted_errors(simulation)):
             further = _simulation(world, (), knobs, trace=True).run(broken_at / NS)

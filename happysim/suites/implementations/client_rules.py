@@ -96,6 +96,10 @@ class _ClientRules:
         """Return the calls of `client` that have succeeded."""
         return [attempt for attempt in self.attempts(history, client) if attempt.succeeded]
 
+    def has_succeeded(self, world: World, client: Client) -> bool:
+        """Return whether the last call of `client` has succeeded."""
+        return any(attempt.succeeded for attempt in self.attempts(world.history, client)[-1:])
+
     def all_results(self, history: History) -> Iterator[Attempt]:
         """Yield the calls that have succeeded, client by client."""
         for client in self.clients:
@@ -293,6 +297,10 @@ class LockRules(_ClientRules):
         It holds the lock from a grant until its next call, which asks to release it.
         """
         return self._token(attempts[-1]) if attempts else None
+
+    def must_release(self, world: World, client: Client) -> bool:
+        """Return whether `client` was granted the lock, and no release has succeeded since."""
+        return self._held_token(self.results(world.history, client)) is not None
 
     def _grants(self, history: History) -> list[Grant]:
         """Return the grants of the lock, in the order in which they were asked for."""

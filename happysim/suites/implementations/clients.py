@@ -93,10 +93,10 @@ class Client:
     or after `calls_max` calls. Unless it `times_out`, it waits forever for a response. It saves all
     but its first `early_calls` for when `faulty_timeouts` are over, so that they show a recovery.
 
-    If it `chooses`, each operation begins at any server. `pause` gives its pause from the number of
-    its calls so far, the next operation, and the number of failures or denials in a row. It
-    hardly waits for the responses to its first `hasty_calls`, so these overlap. It begins after
-    `start` seconds.
+    If it `chooses`, each operation begins at any server; so does each retry if it also `stays`.
+    `pause` gives its pause from the number of its calls so far, the next operation, and the number
+    of failures or denials in a row. It hardly waits for the responses to its first `hasty_calls`,
+    so these overlap. It begins after `start` seconds.
 
     `loses_reply` says whether the reply to its next call is lost, given the number of its results
     so far and the operation. The client then hangs up before a reply can arrive, and retries much
@@ -168,7 +168,7 @@ class Interface:
                 pause = client.pause(made, operation, retries) if client.pause else pause
                 if pause:
                     yield sleep((pause[0] * self.timeout, pause[1] * self.timeout))
-                if client.chooses and not has_failed:
+                if client.chooses and (client.stays or not has_failed):
                     at = servers.index((yield choose(servers)))
                 request = self.read("request", self.request, operation)
                 # Only a call that follows a result goes to a server that is known to work.

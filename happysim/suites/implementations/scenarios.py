@@ -9,6 +9,8 @@ from zlib import crc32
 
 from happysim.suites.implementations import lost_replies, searches, simulations
 from happysim.suites.implementations.implementation import Implementation
+from happysim.suites.implementations.openings.cases import failovers, openings, possible
+from happysim.suites.implementations.openings.table import FAILOVERS
 from happysim.suites.implementations.options import Style
 from happysim.suites.implementations.subject import Specification, Subject
 from happysim.suites.protocols.stuck import is_tolerated
@@ -156,7 +158,20 @@ def _needs_stability(subject: Subject) -> str:
     return simulations.needs_of_leaders(subject) or _needs_healing(subject)
 
 
+def _must_fail_over(subject: Subject) -> bool:
+    """Return whether an election must survive what `FAILOVERS` do to it."""
+    if subject.spec.service.clients or not subject.lasting_crashes or _needs_stability(subject):
+        return False
+    # A simulated partition loses messages, which that of a search only delays.
+    faults = subject.env.faults
+    if faults and faults.partitions and not faults.drops and _searches_progress(subject):
+        return False
+    return bool(possible(subject, FAILOVERS))
+
+
 ROWS = (
+    Row("openings", _for(_SIMULATED, openings), possible),
+    Row("failovers", _for(_SIMULATED, failovers), _must_fail_over),
     Row("{size}_nodes_elections", _for(_SEARCHED, searches.elections), _elects_for_clients),
     Row("{size}_nodes", _for(_SEARCHED, searches.without_faults)),
     Row("{size}_nodes_crashes", _for(_SEARCHED, searches.with_faults), _chooses_faults),

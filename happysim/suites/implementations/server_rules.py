@@ -12,6 +12,7 @@ from happysim.errors import ScenarioError
 from happysim.invariants.accessors import Accessor, Accessors, shown
 from happysim.spec.evidence import Sometimes
 from happysim.spec.witness import Witness
+from happysim.suites.implementations.clients import Client
 from happysim.suites.implementations.commit_counters import commit_counter
 from happysim.suites.protocols.stuck import Goal
 from happysim.worlds.past import Past
@@ -305,6 +306,23 @@ def has_commit(read: Accessors, world: World) -> bool:
     """Return whether a server has committed a client's command."""
     servers = (each for each in world.nodes() if read.has("committed", each))
     return any(any(commands_in(read, "committed", each).values()) for each in servers)
+
+
+def has_committed_last(read: Accessors, world: World, client: Client) -> bool:
+    """Return whether a server has committed the last command that `client` has sent."""
+    for _, commands in _committed(read, world):
+        serials = [serial for name, serial in map(_parsed, commands) if name == client.name]
+        if serials and not world.has_called(client.name, max(serials) + 1):
+            return True
+    return False
+
+
+def term_of(read: Accessors, node: Any) -> Any:
+    """Return the term of `node`, or None if it has none."""
+    try:
+        return read.read("term", node) if read.has("term", node) else None
+    except ScenarioError:  # Only a leader must have one, and an invariant reads that.
+        return None
 
 
 def has_decision(read: Accessors, world: World) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field, replace
+from typing import Any
 
 from happysim.model.faults import Faults
 from happysim.spec.evidence import Sometimes
@@ -12,6 +13,7 @@ from happysim.suites.implementations.clients import Client
 from happysim.suites.implementations.first_steps import Read
 from happysim.suites.implementations.implementation import Implementation
 from happysim.suites.implementations.long_runs import Load
+from happysim.suites.implementations.openings.service import Service
 from happysim.suites.implementations.options import Style
 from happysim.suites.protocols.stuck import Goal, lasting
 from happysim.suites.suite import Check
@@ -44,6 +46,9 @@ class Specification:
         only_in_long_runs: The invariants and keywords that no other scenario checks.
         is_up: Whether the cluster has worked, as by a commit.
         has_leader: Likewise for a scenario without clients.
+        has_leads: Whether the user has given the accessor for `leaders`.
+        term: Returns the term of a server or None, if the user has given an accessor for that.
+        service: The clients of the openings.
     """
 
     safety: Mapping[str, Check | str]
@@ -65,6 +70,9 @@ class Specification:
     signs: Sequence[Sometimes] = ()
     lasting: Mapping[str, Goal] = field(default_factory=dict)
     only_in_long_runs: Sequence[str] = ()
+    has_leads: bool = False
+    term: Callable[[Any], Any] | None = None
+    service: Service = field(default_factory=Service)
 
 
 class Subject:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from functools import partial
+from itertools import repeat
 from math import inf
 from typing import Any, Unpack
 
@@ -29,6 +30,7 @@ from happysim.suites.implementations.first_steps import Read, if_misspelled
 from happysim.suites.implementations.founders import Founders
 from happysim.suites.implementations.implementation import Implementation
 from happysim.suites.implementations.long_runs import Load
+from happysim.suites.implementations.openings.service import READERS, WRITERS, Service, on_call
 from happysim.suites.implementations.options import Options
 from happysim.suites.implementations.scenarios import suite_for
 from happysim.suites.implementations.servers import Factory
@@ -158,12 +160,14 @@ def replicated_log(  # noqa: PLR0913 - each is a keyword that a user sets alone
     is_up = partial(server_rules.has_commit, read)
     spec = Specification(safety, goals, *everyone, reads=reads, load=load, is_up=is_up)
     spec = replace(spec, has_leader=partial(server_rules.has_leader, read))
+    has_written = _anywhere(partial(server_rules.has_committed_last, read))
+    spec = replace(spec, service=Service(on_call(WRITERS, clients.commands), [], has_written))
     if exactly_once is None:
         not_all = _always(witnessed(commits, server_rules.not_all_duplicates(read)))
         signs = [server_rules.repeated_commands(read)]
         spec = replace(spec, steady={"no_duplicates": not_all}, signs=signs)
     if leads:
-        spec = replace(spec, leaders=partial(server_rules.leaders, read))
+        spec = _with_leaders(spec, read, term)
         spec = _with_stability(tested, spec, read, stable)
     evidence = [*(founders.evidence if founders else ()), Sometimes("commits", has_commit)]
     return requiring_work(suite_for(tested, spec), evidence)
@@ -206,10 +210,10 @@ def consensus(
     goals = {"never_stuck": never_stuck}
     everyone = _at_every_server(clients.proposals)
     is_up = partial(server_rules.has_decision, read)
-    suite = suite_for(
-        tested, Specification(safety, goals, *everyone, reads=[decision], is_up=is_up)
-    )
-    return requiring_work(suite, [Sometimes("decisions", has_decided)])
+    writers = on_call(WRITERS, clients.proposals)
+    service = Service(writers, [], lambda world, _, server: has_decided(world, world[server]))
+    spec = Specification(safety, goals, *everyone, reads=[decision], is_up=is_up, service=service)
+    return requiring_work(suite_for(tested, spec), [Sometimes("decisions", has_decided)])
 
 
 def leader_election(
@@ -259,8 +263,8 @@ def leader_election(
         safety["single_leader"] = "exclusive=True"
     goals = {"never_stuck": never_stuck, "followers_agree": _needs(leader=leader) or agree}
     reads = _reads(read, leads=leads, term=term, leader=leader)
-    is_up, leaders = partial(server_rules.has_leader, read), partial(server_rules.leaders, read)
-    spec = Specification(safety, goals, reads=reads, leaders=leaders, is_up=is_up)
+    spec = Specification(safety, goals, reads=reads, is_up=partial(server_rules.has_leader, read))
+    spec = _with_leaders(spec, read, term)
     spec = _with_stability(tested, spec, read, stable)
     if stable and leader:
         spec = replace(spec, lasting={**spec.lasting, "followers_agree": agree})
@@ -315,9 +319,8 @@ def linearizable_store(  # noqa: PLR0913 - each is a keyword that a user sets al
     plans = ("write", "read") * 4, ("write", "read") * 4, ("read",) * 8
     everyone = _three(*(partial(clients.reads_and_writes, each, exactly_once) for each in plans))
     rules = StoreRules(interface, everyone, exactly_once, value)
-    linearizable = witnessed(rules.witness, rules.linearizable)
-    IS_NEWS.put(linearizable, rules.is_news)
-    safety, goals = {"linearizable": _always(linearizable)}, {"never_stuck": rules.never_stuck}
+    safety = _safety_of_store(rules)
+    goals = {"never_stuck": rules.never_stuck}
 
     def load_of(writers: list[Client], faulty: float) -> Load:
         busy = replace(rules, clients=writers)
@@ -330,6 +333,7 @@ def linearizable_store(  # noqa: PLR0913 - each is a keyword that a user sets al
 
     spec = Specification(safety, goals, *_racing(everyone, 3), load=load, is_up=rules.has_written)
     spec = replace(spec, only_in_long_runs=[f"keys={keys}"] if keys > 1 else [])
+    spec = replace(spec, service=_service_of_store(rules))
     retries = load_of(long_runs.unanswered_writers(exactly_once), 20)
     suite = suite_for(tested, replace(spec, takes_duplicates=exactly_once, retries=retries))
     return requiring_work(suite, [Sometimes("successful calls", interface.has_success, 0)])
@@ -425,6 +429,11 @@ def fenced_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
     retries = retries._replace(goals={}) if expires else retries
     spec = replace(spec, takes_duplicates=False, retries=retries)
     spec = replace(spec, only_in_long_runs=["mutual_exclusion"] if lease else [])
+    writers = on_call(WRITERS, partial(clients.holds, token_of))
+    readers = on_call(READERS, partial(clients.holds, token_of))
+    checks: Any = load_of([*writers, *readers], 0).safety
+    service = Service(writers, readers, _anywhere(rules.must_release), rules.must_release, checks)
+    spec = replace(spec, service=service)
     dying = replace(rules, clients=long_runs.dying(token_of, (lease or 0) / tested.timeout))
     outlasts = {"never_stuck": dying.outlasts_holders}
     deaths = Load(dying.clients, interface.has_success, {}, outlasts, 5)
@@ -486,6 +495,33 @@ def _single_leader(
         return _needs(term=term, leads=leads)
     check = partial(single_leader_per_term, term=term, leads=leads, of=Node)
     return founders.requiring_election(check, tested.is_benign)
+
+
+def _anywhere(has_written: Callable[[Any, Client], bool]) -> Callable[[Any, Client, str], bool]:
+    """Return `Service.has_written` for a success that does not depend on the server."""
+    return lambda world, client, server: has_written(world, client)
+
+
+def _safety_of_store(rules: StoreRules) -> dict[str, Check]:
+    linearizable = witnessed(rules.witness, rules.linearizable)
+    IS_NEWS.put(linearizable, rules.is_news)
+    return {"linearizable": _always(linearizable)}
+
+
+def _service_of_store(rules: StoreRules) -> Service:
+    def only(kind: str, name: str) -> Workload:
+        return clients.reads_and_writes(repeat(kind), rules.repeats, name)
+
+    writers = on_call(WRITERS, partial(only, "write"))
+    readers = on_call(READERS, partial(only, "read"))
+    safety = _safety_of_store(replace(rules, clients=[*writers, *readers]))
+    return Service(writers, readers, _anywhere(rules.has_succeeded), safety=safety)
+
+
+def _with_leaders(spec: Specification, read: Accessors, term: Accessor | None) -> Specification:
+    """Return `spec` for servers that say whether they lead, and perhaps in which `term`."""
+    spec = replace(spec, leaders=partial(server_rules.leaders, read), has_leads=True)
+    return spec if term is None else replace(spec, term=partial(server_rules.term_of, read))
 
 
 def _with_stability(

@@ -399,8 +399,10 @@ def _cost(by: Policy | None) -> int:
     """Rank a case with the strategy `by` by the usual cost of finding a bug, and of shrinking it.
 
     Small exhaustive searches come first, then guided runs, and then the searches for dead states,
-    which have the default strategy. Simulations cost the most.
+    which have the default strategy. Simulations cost the most, but for a suite's openings.
     """
+    if getattr(by, "comes_first", False):
+        return -1
     can = capabilities(by)
     is_late = by is None or getattr(by, "is_sample", False)
     return 3 if can.is_simulated else 1 if can.is_sampling else 2 if is_late else 0
