@@ -27,7 +27,7 @@ _BACK_OFF = 1.3
 class Role(Enum):
     """Some of the servers, by their part in an opening.
 
-    The first leader stays `OLD` to the end. `NEW` is a random follower, until one campaigns or is
+    `OLD` is the leader before the faults. `NEW` is a random follower, until one campaigns or is
     elected. `REST` is the third server, with any further ones.
     """
 
@@ -68,7 +68,7 @@ class Cluster:
         return role.among(self.servers)
 
     def assign(self, role: Role, server: str) -> None:
-        """Give `server` the `role`, in exchange for its own."""
+        """Give `server` the first place of `role`, in exchange for its own."""
         place = role.value[0]
         self.servers[self.servers.index(server)] = self.servers[place]
         self.servers[place] = server

@@ -63,7 +63,10 @@ class AwaitCluster(Step):
 
 @dataclass(frozen=True)
 class AwaitLeader(Step):
-    """Wait until one of the servers `among` leads. One of the `FOLLOWERS` becomes `NEW`."""
+    """Wait until one of the servers `among` leads.
+
+    One of the `FOLLOWERS` becomes `NEW`, and one of `ALL` becomes `OLD`.
+    """
 
     among: Role
     patience: float | None = None
@@ -71,8 +74,8 @@ class AwaitLeader(Step):
     def take(self, cluster: Cluster, faults: list[Fault]) -> None:
         began = cluster.now
         leader = _elect(cluster, cluster[self.among], self.patience or cluster.patience)
-        if leader and self.among is Role.FOLLOWERS:
-            cluster.assign(Role.NEW, leader)
+        if leader and self.among in (Role.FOLLOWERS, Role.ALL):
+            cluster.assign(self.among, leader)
             cluster.election_time = cluster.now - began
 
 
