@@ -101,6 +101,7 @@ small_cores := jobs nodes --for 3s
 small_counterexamples := raft/VoteNotSynced lock/NeverExpires
 small_crdts := bugs stops_at_tombstone --seeds 1
 small_default_budget := heartbeats --budget 2
+small_etcd_releases := 8243 --seeds 1 --only buggy
 small_explore := --quick
 small_find := --sets prefixed other stuck --first 3 --seconds 3
 small_half_fixes := paxos

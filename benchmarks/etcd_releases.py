@@ -1,0 +1,152 @@
+"""Checks releases of etcd's Raft that have a known bug, and later ones without it. It needs Go.
+
+    python benchmarks/etcd_releases.py [BUG ...] [--seeds 3] [--only buggy] [--reproduce]
+
+It builds the example's driver against each release, in `build/etcd`, and runs `happysim check -x`
+on the example's suite. CPU time includes the driver's processes and shrinking. The exit code is 1
+if most seeds miss a bug, or if a fixed release does not pass.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from functools import cache
+from pathlib import Path
+from typing import NamedTuple
+
+HERE = Path(__file__).resolve().parent
+EXAMPLES = HERE.parent / "examples" / "external"
+DRIVER = EXAMPLES / "etcd_raft"
+
+
+class Bug(NamedTuple):
+    """The `suite` and the driver's `flags` that show a bug, and a release with and without it."""
+
+    suite: str
+    flags: list[str]
+    buggy: str
+    fixed: str
+
+
+# By their numbers in etcd's tracker.
+BUGS = {
+    "7331": Bug("store", [], "v3.1.0", "v3.3.27"),
+    "8243": Bug("election", ["-pre-vote"], "v3.1.0", "v3.3.27"),
+    "20418": Bug("store", ["-repeat-reads"], "v3.6.0", "v3.7.0"),
+}
+# These have the library inside etcd's own module, which does not list its dependencies.
+OLD_RELEASES = ("v3.1.0", "v3.3.27")
+OLD_DEPENDENCIES = (
+    "github.com/gogo/protobuf v1.3.2",
+    "github.com/golang/protobuf v1.3.5",
+    "golang.org/x/net v0.65.0",
+)
+OLD_SPELLINGS = {
+    "go.etcd.io/raft/v3": "github.com/coreos/etcd/raft",
+    "Voters:": "Nodes:",
+    "NewRawNode(config)": "NewRawNode(config, nil)",
+    "BasicStatus()": "Status()",
+    "raft.ErrProposalDropped": "nil",
+}
+
+
+@cache
+def build(release: str, name: str, *sources: Path) -> Path:
+    """Build the program `name` from `sources` against `release`, and return its path."""
+    folder = HERE.parent / "build" / "etcd" / release / name
+    folder.mkdir(parents=True, exist_ok=True)
+    texts = {source.name: source.read_text() for source in sources}
+    modules = [f"go.etcd.io/raft/v3 {release}"]
+    if release in OLD_RELEASES:
+        modules = [f"github.com/coreos/etcd {release}+incompatible", *OLD_DEPENDENCIES]
+        for new, old in OLD_SPELLINGS.items():
+            texts = {file: text.replace(new, old) for file, text in texts.items()}
+    elif release == "v3.7.0":
+        texts["library.go"] = (HERE / "etcd_releases" / "library.go").read_text()
+    for file, text in texts.items():
+        (folder / file).write_text(text)
+    required = "".join(f"require {module}\n" for module in modules)
+    (folder / "go.mod").write_text(f"module {name}\ngo 1.26.0\n{required}")
+    command = ["go", "build", "-buildvcs=false", "-mod=mod", "-o", name, *texts]
+    subprocess.run(command, cwd=folder, check=True)
+    return folder / name
+
+
+def reproduce(number: str, release: str) -> bool:
+    """Return whether plain calls, without happysim, show the bug `number` in `release`."""
+    script = HERE / "reproductions" / "etcd_raft.go"
+    program = build(release, "reproduction", script, DRIVER / "types.go", DRIVER / "library.go")
+    is_shown = number in subprocess.check_output([program], text=True).split()
+    print(f"{number} in {release}, by plain calls: {'shown' if is_shown else 'not shown'}")
+    return is_shown
+
+
+def check(number: str, release: str, seed: int) -> int:
+    """Check `release` with the suite of the bug `number`. Print a line; return the exit code."""
+    bug = BUGS[number]
+    driver = [str(build(release, "driver", *sorted(DRIVER.glob("*.go")))), *bug.flags]
+    source = (EXAMPLES / "check_etcd_store.py").read_text()
+    source = source.replace("(name, COMMAND)", f"(name, {driver!r})")
+    command = [sys.executable, "-m", "happysim", "check", f"etcd.py::{bug.suite}"]
+    command += ["-x", "--json", "--workers=1", f"--seed={seed}"]
+    began = children_seconds()
+    with tempfile.TemporaryDirectory() as folder:
+        Path(folder, "etcd.py").write_text(source)
+        done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
+    seconds = children_seconds() - began
+    print(f"{number} in {release}, seed {seed}: {seconds:.0f} CPU s, {outcome(done)}", flush=True)
+    return done.returncode
+
+
+def outcome(done: subprocess.CompletedProcess[str]) -> str:
+    if done.returncode == 0:
+        return "passes"
+    if done.returncode != 1:
+        return f"exit code {done.returncode}\n{done.stderr}"
+    results = json.loads(done.stdout)["results"]
+    failed = [result["name"] for result in results if result["status"] == "failed"]
+    return f"violates {', '.join(failed)}"
+
+
+def children_seconds() -> float:
+    times = os.times()
+    return times.children_user + times.children_system
+
+
+def is_as_expected(number: str, options: argparse.Namespace) -> bool:
+    bug = BUGS[number]
+    if options.reproduce:
+        return reproduce(number, bug.buggy) and not reproduce(number, bug.fixed)
+    is_found = True
+    if options.only != "fixed":
+        codes = [check(number, bug.buggy, seed) for seed in range(1, options.seeds + 1)]
+        is_found = codes.count(1) > options.seeds / 2
+    if options.only != "buggy" and check(number, bug.fixed, 1) != 0:
+        return False
+    return is_found
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
+    parser.add_argument("bugs", nargs="*", metavar="BUG", help=f"some of {', '.join(BUGS)}")
+    parser.add_argument("--seeds", type=int, default=3, help="for each buggy release")
+    parser.add_argument("--only", choices=["buggy", "fixed"], help="check only these releases")
+    parser.add_argument("--reproduce", action="store_true", help="use plain calls, not happysim")
+    options = parser.parse_args()
+    if unknown := set(options.bugs) - set(BUGS):
+        parser.error(f"there is no bug {min(unknown)}; choose from {', '.join(BUGS)}")
+    if shutil.which("go") is None:
+        print("skipped: this needs Go, to build the driver for etcd's Raft")
+        return 0
+    results = [is_as_expected(number, options) for number in options.bugs or BUGS]
+    return int(not all(results))
+
+
+if __name__ == "__main__":
+    sys.exit(main())
