@@ -96,3 +96,16 @@ def test_the_store_on_etcd_is_linearizable_under_random_faults() -> None:
     report = explore(prop.scenario, prop, by=replace(prop.scenario.bounds.by, runs=2))
     assert report[prop].reason.startswith("no violation in 2 simulated runs")
     assert report.evidence.counts["reads after a write"]
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("etcd")
+@pytest.mark.parametrize("seed", [1, 2, 3])
+def test_one_opening_shows_the_stale_read_after_a_repeated_read_index(seed: int) -> None:
+    """`benchmarks/reproductions/etcd_raft.go` shows this bug of the library by plain calls."""
+    example = runpy.run_path(str(EXAMPLES / "check_etcd_store.py"))
+    example["COMMAND"].append("-repeat-reads")
+    prop = next(each for each in example["store"] if each.name.endswith("[openings]"))
+    by = prop.scenario.bounds.by
+    kinds = [kind for kind in by.kinds if "late replies" in kind.description]
+    assert check(prop, by=replace(by, kinds=kinds, runs=1, seed=seed)).broken

@@ -9,6 +9,8 @@ from functools import partial
 from typing import ClassVar
 
 from happysim.model.declared import Declared
+from happysim.model.latency import NS_PER_S, constant
+from happysim.model.link import Link
 from happysim.model.network import unordered
 from happysim.sim.adversary.steered_run import OutOfSteps, SteeredRun
 from happysim.sim.faults.disk import LoseUnsynced
@@ -130,10 +132,15 @@ def _knobs_of(subject: Subject, opening: Opening, calm: float | None) -> Knobs:
         faults=tuple(at(0, LoseUnsynced(server)) for server in forgetful),
         calm=calm,
         core="",
+        link=_with_mean_latency if opening.keeps_order else None,
         description=opening.name,
         simulation=partial(SteeredRun, partial(_steer, subject, opening), _RUN_STEPS),
         allowed=tuple(Randomly(kind, 1, lasting_max_ns=pause_max_ns) for kind in kinds),
     )
+
+
+def _with_mean_latency(link: Link) -> Link:
+    return link.with_(latency=constant(link.latency.mean_ns / NS_PER_S))
 
 
 def _steer(subject: Subject, opening: Opening, run: SteeredRun) -> None:

@@ -64,11 +64,15 @@ def _has_leases(subject: Subject) -> bool:
 
 
 class Opening(NamedTuple):
-    """One run. A counterexample shows its `name`. `when` says whether it suits the protocol."""
+    """One run. A counterexample shows its `name`. `when` says whether it suits the protocol.
+
+    If it `keeps_order`, all latencies are equal, so no message overtakes one that was held back.
+    """
 
     name: str
     steps: Sequence[Step]
     when: Callable[[Subject], bool] = _has_majority
+    keeps_order: bool = False
 
 
 _DEPOSE = AwaitCluster(), Links(cut_off=OLD), AwaitLeader(FOLLOWERS)
@@ -207,9 +211,10 @@ OPENINGS = (
             Links(apart=(OLD, NEW)),
             Wait(0.5),
             Links(late=[(FOLLOWERS, OLD)]),
+            Read(OLD, 0),
             Wait(),
             Links(apart=(OLD, ALL)),
-            AwaitLeader(FOLLOWERS),
+            Write(FOLLOWERS),
             Read(OLD, MOMENT),
             Links(apart=(OLD, REST), late=[(OLD, NEW)]),
             Wait(),
@@ -217,6 +222,7 @@ OPENINGS = (
             Wait(),
         ],
         _reads,
+        keeps_order=True,
     ),
     Opening(
         "a lease ends during its release",
