@@ -1,5 +1,6 @@
 """Locks on PostgreSQL, correct and with one planted bug each."""
 
+import asyncio
 import time
 from functools import partial
 
@@ -79,6 +80,24 @@ class FlagInRow(Leader):
         return db.execute("update lease set owner = 'me' where owner is null").rowcount
 
 
+class LeaseLeader:
+    """Renews a lease of 5 s every 2 s, and stops leading if a reply takes `timeout` seconds."""
+
+    leads = False
+    timeout = 2
+
+    async def run(self, name):
+        db = await asyncpg.connect(host="db.example")
+        take = f"{TAKE % '$1'} where until < now() or owner = $1 returning true"
+        while True:
+            self.leads = bool(await db.fetchval(take, name, timeout=self.timeout))
+            await asyncio.sleep(2)
+
+
+class NoTimeout(LeaseLeader):
+    timeout = None
+
+
 session = partial(on_postgres, release=unlock, expiry=None)
 lease = partial(on_postgres, token=lambda row: row[0], expiry=5)
 leader = partial(on_postgres, holds="app.leads", expiry=None)
@@ -87,10 +106,12 @@ CORRECT = {
     "advisory_async": partial(session, acquire=try_advisory, release=asyncpg.Connection.close),
     "lease_row": partial(lease, acquire=take_lease, release=free_own),
     "advisory_leader": partial(leader, worker=Leader),
+    "lease_leader": partial(leader, worker=LeaseLeader, expiry=5),
 }
 BUGS = {
     "advisory_in_autocommit": partial(session, acquire=partial(advisory, "pg_advisory_xact_lock")),
     "read_then_take": partial(lease, acquire=read_then_take, release=free_own),
     "frees_any_lease": partial(lease, acquire=take_lease, release=free_any),
     "flag_in_row": partial(leader, worker=FlagInRow),
+    "renewal_hangs": partial(leader, worker=NoTimeout, expiry=5),
 }

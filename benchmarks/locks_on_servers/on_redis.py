@@ -6,7 +6,9 @@ from functools import partial
 
 import redis
 import redis.asyncio
+from redis.backoff import NoBackoff
 from redis.lock import Lock
+from redis.retry import Retry
 
 from happysim import redis_server, suites
 
@@ -82,12 +84,15 @@ def delete_own(grant):
 
 
 class Leader:
-    """Renews a lease of 3 s every second."""
+    """Renews a lease of 3 s every second, and ends if a reply takes a second."""
 
     leads = False
 
+    def connect(self):
+        return redis.Redis(host="redis.example", socket_timeout=1, retry=Retry(NoBackoff(), 0))
+
     def run(self, name):
-        store = redis.Redis(host="redis.example")
+        store = self.connect()
         while True:
             self.leads = bool(
                 self.renew(store, name) or store.set("leader", name, nx=True, px=3000)
@@ -96,6 +101,13 @@ class Leader:
 
     def renew(self, store, name):
         return store.eval(RENEW_OWN, 1, "leader", name, 3000)
+
+
+class WaitsTooLong(Leader):
+    """The driver's default timeout and retries outlast the lease."""
+
+    def connect(self):
+        return redis.Redis(host="redis.example")
 
 
 class NeverRenews(Leader):
@@ -121,5 +133,6 @@ BUGS = {
     "get_then_set": partial(by_hand, acquire=get_then_set),
     "token_before_lock": partial(by_hand, acquire=token_before_lock, token="token"),
     "token_from_get_and_set": partial(by_hand, acquire=token_from_get_and_set, token="token"),
+    "waits_too_long": partial(on_redis, worker=WaitsTooLong, holds="app.leads", expiry=3),
     "never_renews": partial(on_redis, worker=NeverRenews, holds="app.leads", expiry=3),
 }

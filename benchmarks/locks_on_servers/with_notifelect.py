@@ -20,4 +20,4 @@ class Worker:
 db = postgres_server("db", setup="CREATE SEQUENCE seq_notifelect START 1")
 election = partial(suites.server_lock, db, worker=Worker, holds="app.outcome.winner", expiry=25)
 CORRECT = {}
-BUGS = {"notifelect_paused": partial(election, pauses=True)}
+BUGS = {"notifelect_paused": partial(election, pauses=True, partitions=False)}

@@ -30,6 +30,9 @@ class Offer(NamedTuple):
         strand: The thread, task or connection that waits for it. For a fault, its type.
         site: The line of code that waits for it, or the shape of its message. It is the same in
             every run and process.
+        sender: For the arrival or the loss of a packet, the program that has sent it.
+        receiver: The program that this packet is for.
+        side: For a partition, the programs on one side.
     """
 
     kind: OfferKind
@@ -37,6 +40,9 @@ class Offer(NamedTuple):
     program: str
     strand: Hashable
     site: Hashable = None
+    sender: str = ""
+    receiver: str = ""
+    side: tuple[str, ...] = ()
 
 
 class PickKind(enum.Enum):

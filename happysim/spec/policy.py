@@ -102,6 +102,7 @@ class Capabilities:
         is_sampling: It makes a limited number of random runs, and then reports `stopped == "runs"`.
             A program's large random draws are then sampled by runs too, and a replay whose trace no
             longer fails tries this policy before the portfolio.
+        samples_draws: Its own runs sample those draws, so no further runs follow them.
         is_depth_first: It is exhaustive and reaches deep states early, so such a replay tries it
             instead of the portfolio.
         has_all_searches: Under a `Timing`, it both looks for a proof and makes runs.
@@ -129,6 +130,7 @@ class Capabilities:
     seconds_max: float | None = None
     confirms_schedules: bool = False
     is_sampling: bool = False
+    samples_draws: bool = field(default=False, kw_only=True)
     is_depth_first: bool = False
     has_all_searches: bool = False
     has_schedule: bool = False

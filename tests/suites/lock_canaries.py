@@ -41,6 +41,11 @@ class Lease:
     async def renew(self):
         return await self.ask("EVAL", IF_OWN, 0, self.name, "expire", "lock", LEASE)
 
+    async def keep(self, worker):
+        """Return whether `worker` still leads. A timeout ends it."""
+        async with asyncio.timeout(1):
+            return await self.renew()
+
     async def free(self):
         await self.ask("EVAL", IF_OWN, 0, self.name, "del", "lock")
 
@@ -137,6 +142,51 @@ class NeverRenews(Lease):
         return True
 
 
+class RenewsWithoutTimeout(Lease):
+    async def keep(self, worker):
+        return await self.renew()
+
+
+class BelievesLateReply(Lease):
+    """Its worker steps down in time, but leads again when the reply comes."""
+
+    async def keep(self, worker):
+        watchdog = asyncio.get_running_loop().call_later(1, setattr, worker, "leads", False)
+        is_renewed = await self.renew()
+        watchdog.cancel()
+        return is_renewed
+
+
+class UsesWholeLease(Lease):
+    """A correct lock, whose worker leads until exactly a lease after its last request."""
+
+    async def take(self):
+        self.asked = time.monotonic()
+        return await super().take()
+
+    async def keep(self, worker):
+        deadline = self.asked + LEASE
+        self.asked = time.monotonic()
+        async with asyncio.timeout(deadline - self.asked):
+            return await self.renew()
+
+
+class ResumesWithoutToken(Fenced):
+    """After a restart it finds its own name, and goes on with the token 0."""
+
+    async def take(self):
+        self.token = 0
+        return await self.ask("GET", "lock") == self.name or await super().take()
+
+
+class SetsExpiryLater(Lease):
+    async def take(self):
+        await self.ask("INCR", "attempts")
+        return await self.ask("SETNX", "lock", self.name) and await self.ask(
+            "EXPIRE", "lock", LEASE
+        )
+
+
 class LapsesEarly(Lease):
     """Its key lives for only half of the lease."""
 
@@ -153,6 +203,13 @@ class FreesInTwoSteps(Lease):
     async def free(self):
         if await self.ask("GET", "lock") == self.name:
             await self.ask("DEL", "lock")
+
+
+class FreesInFourSteps(FreesInTwoSteps):
+    async def free(self):
+        await self.ask("INCR", "releases")
+        if await self.ask("EXISTS", "lock"):
+            await super().free()
 
 
 class SleepsThroughExpiry(Lease):
@@ -220,7 +277,7 @@ class Worker:
     async def run(self, name):
         self.lock = lock = self.kind(name, True)
         while True:
-            self.leads = bool(await (lock.renew() if self.leads else lock.take()))
+            self.leads = bool(await (lock.keep(self) if self.leads else lock.take()))
             await lock.sleep(1)
 
 

@@ -24,6 +24,7 @@ POSTGRES_BUGS = {
     "read_then_take": "mutual_exclusion[contention]",
     "frees_any_lease": "mutual_exclusion[late_release]",
     "flag_in_row": "never_stuck[dead_holder]",
+    "renewal_hangs": "mutual_exclusion[cut_off_holder]",
 }
 
 
@@ -77,11 +78,53 @@ def test_a_pause_breaks_a_correct_lease() -> None:
 
 def test_pauses_are_tried_only_with_tokens_or_on_request() -> None:
     def paused(name, **options):
-        return {each for each in members(on_redis.CORRECT[name](**options)) if "pauses" in each}
+        return {each for each in members(on_redis.CORRECT[name](**options)) if "pause" in each}
 
     assert paused("set_nx") == paused("token_from_incr", pauses=False) == set()
-    assert paused("set_nx", pauses=True) == {"mutual_exclusion[pauses]"}
-    assert paused("token_from_incr") == {"fencing_unique[pauses]"}
+    assert paused("set_nx", pauses=True) == {
+        "mutual_exclusion[pauses]",
+        "mutual_exclusion[paused_holder]",
+    }
+    assert paused("token_from_incr") == {"fencing_unique[pauses]", "fencing_unique[paused_holder]"}
+
+
+def test_after_a_cut_only_a_worker_must_be_exclusive() -> None:
+    def checked(suite):
+        return {name.partition("[")[0] for name in members(suite) if "cut_off_holder" in name}
+
+    leader = on_redis.CORRECT["renewing_leader"]
+    assert checked(leader()) == {"mutual_exclusion", "never_stuck"}
+    assert checked(on_redis.CORRECT["token_from_incr"]()) == {"fencing_monotonic", "never_stuck"}
+    assert checked(leader(partitions=False)) == checked(leader(expiry=None)) == set()
+
+
+def test_planned_runs_come_before_the_search_and_the_random_runs() -> None:
+    suite = on_redis.CORRECT["token_from_incr"]()
+    assert [*dict.fromkeys(member.scenario.function.__name__ for member in suite)][:7] == [
+        "simultaneous_start",
+        "cut_off_holder",
+        "killed_holder",
+        "paused_holder",
+        "late_release",
+        "release_at_expiry",
+        "two_clients",
+    ]
+
+
+@slow
+def test_the_random_backoff_of_a_driver_adds_no_runs_to_the_planned_one() -> None:
+    member = on_redis.CORRECT["set_nx"]()["never_stuck[cut_off_holder]"]
+    assert explore(member.scenario, member).steps < 100
+
+
+@slow
+@needs_postgres
+@pytest.mark.parametrize("name", ["lease_leader", "advisory_leader"])
+def test_a_correct_leader_on_postgres_may_be_cut_off(name) -> None:
+    on_postgres = pytest.importorskip("benchmarks.locks_on_servers.on_postgres")
+    suite = on_postgres.CORRECT[name](expiry=5)
+    assert "never_stuck[cut_off_holder]" in suite.left_out
+    assert check(suite["mutual_exclusion[cut_off_holder]"]).unknown
 
 
 def test_workers_may_overlap_after_a_lost_reply_only_if_their_lock_has_no_expiry() -> None:
@@ -97,6 +140,8 @@ def test_a_worker_without_expiry_is_told_that_lost_replies_are_left_out() -> Non
 
 def test_each_scenario_that_does_not_apply_is_left_out_with_its_reason() -> None:
     assert on_redis.CORRECT["token_from_incr"](expiry=None, pauses=False).left_out == {
+        "cut_off_holder": "expiry=",
+        "paused_holder": "pauses=True",
         "pauses": "pauses=True",
         "late_release": "expiry=",
         "release_at_expiry": "expiry=",
@@ -115,7 +160,7 @@ def test_each_scenario_has_its_own_seed_and_the_users_changes_them_all(monkeypat
 
     monkeypatch.setattr(Uniform, "explore", lambda policy: policy.seed)
     lock = on_redis.CORRECT["set_nx"]
-    assert len(seeds(lock()) | seeds(lock(seed=2))) == 2 * 8
+    assert len(seeds(lock()) | seeds(lock(seed=2))) == 2 * 11
     assert seeds(lock(), seed=2) == seeds(lock(seed=2))
 
 
@@ -153,6 +198,9 @@ def test_a_misspelled_accessor_is_an_error_and_not_a_violation() -> None:
         ({"worker": on_redis.Leader}, "acquire= and release=, or worker= and holds="),
         ({"expiry": 0}, "expiry=0; give seconds above 0"),
         ({"token": 3}, "token=3"),
+        ({"network": None}, "takes no network=: .* give a server latency="),
+        ({"faults": None}, "takes no faults=: .* pauses= and partitions="),
+        ({"lease": 5}, "takes no lease="),
     ],
 )
 def test_a_bad_argument_is_named(changes, message) -> None:

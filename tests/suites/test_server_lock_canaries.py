@@ -25,9 +25,35 @@ class Canary(NamedTuple):
     kind: type
     styles: tuple[str, ...]
     twin: type = locks.Fenced
+    # The number of the planned run that must catch it.
+    run: int = 0
 
 
-CANARIES = [
+PLANNED = [
+    Canary("mutual_exclusion", "simultaneous_start", locks.GetsThenSets, ALL, run=1),
+    Canary("mutual_exclusion", "cut_off_holder", locks.RenewsWithoutTimeout, WORKERS, run=1),
+    Canary(
+        "mutual_exclusion",
+        "cut_off_holder",
+        locks.BelievesLateReply,
+        WORKERS,
+        locks.UsesWholeLease,
+        run=2,
+    ),
+    Canary("fencing_monotonic", "cut_off_holder", locks.SavesTokenLate, LOCKS, run=1),
+    Canary("never_stuck", "cut_off_holder", locks.SleepsThroughExpiry, ALL, run=1),
+    Canary("never_stuck", "killed_holder", locks.SleepsThroughExpiry, ALL, run=1),
+    Canary("mutual_exclusion", "killed_holder", locks.CleansUpAfterRestart, ALL, run=1),
+    Canary("fencing_monotonic", "killed_holder", locks.ResumesWithoutToken, ALL, run=2),
+    Canary("fencing_unique", "paused_holder", locks.SavesTokenLate, LOCKS, run=1),
+    Canary("fencing_unique", "paused_holder", locks.RereadsToken, WORKERS, run=1),
+    Canary("mutual_exclusion", "late_release", locks.FreesAnyLock, LOCKS, run=1),
+    Canary("mutual_exclusion", "release_at_expiry", locks.FreesInTwoSteps, LOCKS, run=2),
+    Canary("mutual_exclusion", "release_at_expiry", locks.FreesInFourSteps, LOCKS, run=4),
+    Canary("never_stuck", "dead_holder", locks.SleepsThroughExpiry, ALL, run=1),
+    Canary("never_stuck", "dead_holder", locks.SetsExpiryLater, LOCKS, run=3),
+]
+SAMPLED = [
     Canary("never_stuck", "two_clients", locks.TidiesWakeUp, LOCKS, locks.Waking),
     Canary("fencing_unique", "pauses", locks.SavesTokenLate, LOCKS),
     Canary("fencing_unique", "pauses", locks.RereadsToken, WORKERS),
@@ -39,23 +65,21 @@ CANARIES = [
     Canary("mutual_exclusion", "overlapping_requests", locks.StaggersItsRace, ALL),
     Canary("never_stuck", "overlapping_requests", locks.TidiesWakeUp, LOCKS, locks.Waking),
     Canary("mutual_exclusion", "long_hold", locks.LapsesEarly, LOCKS),
-    Canary("mutual_exclusion", "late_release", locks.FreesAnyLock, LOCKS),
-    Canary("mutual_exclusion", "release_at_expiry", locks.FreesInTwoSteps, LOCKS),
     Canary("mutual_exclusion", "dead_holder_latecomers", locks.BreaksStaleLock, LOCKS),
-    Canary("never_stuck", "dead_holder", locks.SleepsThroughExpiry, ALL),
     Canary("mutual_exclusion", "restarts", locks.CleansUpAfterRestart, WORKERS),
     Canary("mutual_exclusion", "lost_replies", locks.FailsOpen, ALL),
 ]
+CANARIES = PLANNED + SAMPLED
 SAMPLE = {("two_clients", "sync"), ("late_release", "async")}
 
 
-def cases(fields):
+def cases(fields, canaries=CANARIES):
     """Return the distinct `fields` of the canaries as parameters, in each of their styles."""
     found = {}
-    for canary in CANARIES:
+    for canary in canaries:
         for style in canary.styles:
             values = [getattr(canary, each) for each in fields]
-            name = "-".join([*(getattr(each, "__name__", each) for each in values), style])
+            name = "-".join([*(getattr(each, "__name__", str(each)) for each in values), style])
             marks = () if (canary.scenario, style) in SAMPLE else slow
             found[name] = pytest.param(*values, style, id=name, marks=marks)
     return pytest.mark.parametrize((*fields, "style"), found.values())
@@ -74,7 +98,18 @@ def test_every_scenario_has_a_canary(style) -> None:
 
 
 @pytest.mark.slow
-@cases(("invariant", "scenario", "kind"))
+@cases(("invariant", "scenario", "kind", "run"), PLANNED)
+def test_a_planned_run_catches_its_canary(invariant, scenario, kind, run, style) -> None:
+    for seed in range(1, 1 + sized(1, 3)):
+        suite = locks.suite(kind, style, has_token=invariant.startswith("fencing"), seed=seed)
+        member = suite[f"{invariant}[{scenario}]"]
+        report = explore(member.scenario, member)
+        assert report[member].broken
+        assert report.runs == run
+
+
+@pytest.mark.slow
+@cases(("invariant", "scenario", "kind"), SAMPLED)
 def test_a_canary_is_caught(invariant, scenario, kind, style) -> None:
     suite = locks.suite(kind, style, has_token=invariant.startswith("fencing"))
     verdict = check(suite[f"{invariant}[{scenario}]"])
@@ -121,7 +156,7 @@ def test_runs_count_their_handovers(kind, has_handovers) -> None:
     ("scenario", "wanted"),
     [("dead_holder", "takeovers"), ("lost_replies", "drops")][: sized(1, None)],
 )
-def test_two_runs_show_what_a_scenario_with_a_fault_is_for(scenario, wanted, seed) -> None:
+def test_the_first_run_shows_what_a_scenario_with_a_fault_is_for(scenario, wanted, seed) -> None:
     member = locks.suite(locks.Lease, "sync")[f"never_stuck[{scenario}]"]
-    by = replace(member.scenario.bounds.by, runs=2, seed=seed)
+    by = replace(member.scenario.bounds.by, runs=1, seed=seed)
     assert explore(member.scenario, member, by=by).evidence.counts.get(wanted)

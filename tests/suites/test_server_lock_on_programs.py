@@ -11,6 +11,7 @@ from functools import partial
 import pytest
 
 from happysim import check, program, rpc, suites
+from happysim.errors import HappysimError
 from happysim.model.note import NoteKind
 from happysim.suites import Suite
 
@@ -135,12 +136,18 @@ class Leader(Session):
     """A worker that does not expect its server to be down."""
 
     leads = False
+    timeout = 1
 
     async def run(self):
         self.reader, self.writer = await asyncio.open_connection("locks", PORT)
         while True:
-            self.leads = bool(await self.ask("acquire"))
+            async with asyncio.timeout(self.timeout):
+                self.leads = bool(await self.ask("acquire"))
             await asyncio.sleep(1)
+
+
+class Hangs(Leader):
+    timeout = None
 
 
 class Threads(Calls):
@@ -289,3 +296,79 @@ def test_a_majority_of_several_servers_grants_the_lock():
 
     assert check(lock(1)).broken
     assert check(lock(2)).unknown
+
+
+@pytest.mark.parametrize("delay", [0, pytest.param(3, marks=slow)])
+def test_a_leader_that_waits_for_ever_when_it_is_cut_off_is_found(delay):
+    election = suite(Sessions(delay=delay), WORKERS, worker=Hangs)
+    verdict = check(election["mutual_exclusion[cut_off_holder]"])
+    assert verdict.broken
+    assert "is cut off" in verdict.reason
+
+
+@slow
+@pytest.mark.parametrize("clients", [SESSIONS, WORKERS], ids=["sessions", "workers"])
+def test_a_lease_that_ends_only_with_its_connection_is_found(clients):
+    lock = suite(Sessions(NeverLapses), clients)
+    assert check(lock["never_stuck[cut_off_holder]"]).broken
+    assert check(lock["never_stuck[killed_holder]"]).unknown
+
+
+@slow
+@pytest.mark.parametrize("scenario", ["cut_off_holder", "killed_holder"])
+@pytest.mark.parametrize("clients", [SESSIONS, WORKERS], ids=["sessions", "workers"])
+def test_random_runs_after_the_planned_ones_accuse_no_correct_lock(clients, scenario):
+    lock = suite(Sessions(), clients, effort="thorough")
+    assert check(members_in(scenario, lock), max_worlds=2500).unknown
+
+
+@slow
+def test_a_lease_ends_between_two_requests_of_a_release():
+    class Store(FreesAnyLock):
+        def owner(self):
+            return self.holder
+
+    async def release(name):
+        if await rpc.call("locks", "owner", timeout=1) == name:
+            await call_release(name)
+
+    lock = suite(Calls(Store, delay=3), CALLS, release=release)
+    assert check(lock["mutual_exclusion[release_at_expiry]"], max_worlds=200).broken
+
+
+@slow
+@pytest.mark.parametrize(("timeout", "is_broken"), [(1, False), (2 * LEASE, True)])
+def test_a_leader_is_cut_off_from_all_of_several_servers(timeout, is_broken):
+    names = "a", "b", "c"
+
+    class Majority:
+        leads = False
+
+        async def run(self, name):
+            await asyncio.sleep(int(name[1]) / 10)
+            while True:
+                calls = [rpc.call(server, "acquire", name, timeout=timeout) for server in names]
+                self.leads = sum(map(bool, await asyncio.gather(*calls))) >= 2
+                await asyncio.sleep(2)
+
+    servers = [program(name, Calls()) for name in names]
+    election = suites.server_lock(servers, worker=Majority, holds="app.leads", expiry=LEASE)
+    assert check(members_in("cut_off_holder", election)).broken == is_broken
+
+
+def test_a_misspelled_accessor_ends_the_first_run_early_and_later_scenarios_at_once():
+    election = suite(Sessions(), WORKERS, holds="app.laeds")
+    for scenario, states in ("simultaneous_start", 100), ("restarts", 2):
+        with pytest.raises(HappysimError, match="did you mean 'leads'"):
+            check(election[f"mutual_exclusion[{scenario}]"], max_worlds=states)
+
+
+@slow
+def test_a_worker_may_set_its_attribute_only_after_some_leases():
+    class Late:
+        async def run(self, name):
+            await asyncio.sleep(2 * LEASE)
+            self.leads = name == "c1"
+            await asyncio.Event().wait()
+
+    assert check(members_in("simultaneous_start", suite(Calls(), WORKERS, worker=Late))).unknown

@@ -261,7 +261,13 @@ class LiveWalks:
         limit = policy.steps if most is None else min(policy.steps, most - self.worlds - 1)
         skip = [at for at, each in enumerate(search.properties) if each in checker.findings]
         start, sample = self.walker.beginning(random)
-        walked = self.walker.walk(policy.guide(random), start, sample, limit.__gt__, skip)
+        guide = policy.guide(random)
+
+        def should_continue(steps: int) -> bool:
+            # A guide that follows a plan may end its run.
+            return steps < limit and not getattr(guide, "is_done", False)
+
+        walked = self.walker.walk(guide, start, sample, should_continue, skip)
         self.worlds, self.steps = self.worlds + walked.steps + 1, self.steps + walked.steps
         self.depth, self.seen = max(self.depth, walked.steps + 1), walked.seen
         if walked.suspect is not None and not self._takes_as_evidence(walked.suspect):

@@ -94,6 +94,8 @@ def with_samples(report: Report, bounds: Bounds, progress: Progress | None) -> R
     """
     if any(prop.sort.is_of_runs for prop in report.verdicts):
         return _without_holds(report)
+    if capabilities(bounds.by).samples_draws:
+        return report
     is_random = report.stopped == "runs" and capabilities(bounds.by).is_sampling
     undecided = [
         prop

@@ -1,6 +1,7 @@
 """The invariants of `server_lock`. They read the contenders only through two accessors."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
+from difflib import get_close_matches
 from itertools import pairwise, permutations
 from operator import attrgetter
 from typing import Any, NamedTuple
@@ -16,6 +17,8 @@ from happysim.worlds.world import World
 
 TITLE, TIMER, NAMES = "suites.server_lock", "timer", ("c1", "c2", "c3")
 _NEVER_GETS = "never gets a true value from acquire= or holds="
+# The ratio of `difflib` from which a name looks misspelled, as "laeds" does beside "leads".
+_LIKENESS = 0.8
 
 
 class Rule(NamedTuple):
@@ -40,17 +43,21 @@ class Rules:
         # whether it held the lock when it last ran.
         self._past = Past[Any](((), False), self._updated, name=TITLE, programs=True)
         self.has_token = bool(token)
-        held = Witness(self._was_held, "no contender ever held the lock", name="grants")
+        # The error of `holds`, which each later scenario would need a long run to show again.
+        self._bad_accessor = ""
+        held = Witness(self.was_held, "no contender ever held the lock", name="grants")
         replaced = Witness(self._was_replaced, "no dead holder was ever replaced", name="takeovers")
         handed_over = Witness(
             self._was_handed_over, "the lock was never handed over", name="handovers"
         )
+        succeeded = Witness(self._was_succeeded, "no holder was ever replaced", name="takeovers")
         elected = Witness(self._has_outcome, held.lack, name=held.name)
         self.exclusive = Rule("mutual_exclusion", self.mutual_exclusion, held)
         self.unique = Rule("fencing_unique", self.fencing_unique, held)
         self.monotonic = Rule("fencing_monotonic", self.fencing_monotonic, held)
         self.recovers = Rule("never_stuck", self.never_stuck, held)
         self.replaces = Rule("never_stuck", self.never_stuck, replaced)
+        self.succeeds = Rule("never_stuck", self._succeeds, succeeded)
         self.takes_turns = Rule("never_stuck", self._takes_turns, handed_over)
         self.elects = Rule("never_stuck", self._elects, elected)
 
@@ -59,7 +66,12 @@ class Rules:
         counted = SOMETIMES.of(scenario.function)
         if not any(sometimes.name == "handovers" for sometimes in counted):
             SOMETIMES.put(scenario.function, [Sometimes("handovers", self._has_held, 2), *counted])
-        function = lambda world: rule.holds(world)  # noqa: E731, PLW0108 - methods take no attributes
+
+        def function(world: World) -> bool | str:
+            if self._bad_accessor:
+                raise ScenarioError(self._bad_accessor)
+            return rule.holds(world)
+
         function.__name__, function.__doc__ = rule.name, rule.holds.__doc__
         return make_property(function, scenario, {}, rule.witness, self._past)
 
@@ -86,7 +98,8 @@ class Rules:
     def _has_held(self, world: World, each: Any) -> bool:
         return each.name in NAMES and bool(self._past.of(world, each.name)[0])
 
-    def _was_held(self, world: World, first: int = 0) -> bool:
+    def was_held(self, world: World, first: int = 0) -> bool:
+        """Return whether a contender has held the lock, not counting the `first` so many."""
         return any(self._has_held(world, each) for each in _contenders(world)[first:])
 
     def _was_replaced(self, world: World) -> bool:
@@ -95,16 +108,44 @@ class Rules:
         is_replaced = died_holding and any(map(self._is_holder, others))
         return is_replaced or self.never_stuck(world) is not True
 
+    def _was_succeeded(self, world: World) -> bool:
+        return (
+            bool(_absent(world) and self.has_successor(world)) or self._succeeds(world) is not True
+        )
+
     def _was_handed_over(self, world: World) -> bool:
         holders = [each for each in _contenders(world) if _count(each, "grants")]
         return len(holders) > 1 or self._takes_turns(world) is not True
 
     def _has_outcome(self, world: World) -> bool:
-        return self._was_held(world) or self._elects(world) is not True
+        return self.was_held(world) or self._elects(world) is not True
 
-    def first_holds(self, world: World) -> bool:
-        """Return whether the first contender holds the lock."""
-        return self._is_holder(world[NAMES[0]])
+    def holders(self, world: World) -> list[str]:
+        """Return the names of the contenders that hold the lock."""
+        return [holder.name for holder in filter(self._is_holder, _contenders(world))]
+
+    def releasing(self, world: World) -> Sequence[str]:
+        """Return the name of the first contender, from the end of its hold up to its own end."""
+        first = world[NAMES[0]]
+        is_past_hold = self._has_held(world, first) and not self._is_holder(first)
+        return NAMES[:1] if is_past_hold and not _has_finished(first) else ()
+
+    def has_successor(self, world: World) -> bool:
+        """Return whether the lock has had a second holder."""
+        return sum(self._has_held(world, contender) for contender in _contenders(world)) > 1
+
+    def hits_holder(self, world: World) -> bool:
+        """Return whether the run's one fault comes in the timer's first span, and after a grant.
+
+        The deadline of a successor is fixed. And a cut of a waiter could delay its grant beyond the
+        lease, as a pause does.
+        """
+        if not all(self._has_held(world, world[name]) for name in _cut_off(world)):
+            return False
+        if not _count(world[TIMER], "passed"):
+            return True
+        left = world.faults_left
+        return not (left["partitions"] or left["crashes"])
 
     def has_contenders(self, world: World) -> bool:
         """Return whether a contender still has a turn to take, or is about to start."""
@@ -114,7 +155,32 @@ class Rules:
 
     def awaits_leader(self, world: World) -> bool:
         """Return whether the timer's first span still lasts, or no worker has held the lock yet."""
-        return not (_count(world[TIMER], "passed") and self._was_held(world))
+        passed = _count(world[TIMER], "passed")
+        if not passed:
+            return True
+        if self.was_held(world):
+            return False
+        self._check_holds(world, is_overdue=passed > 1)
+        return True
+
+    def _check_holds(self, world: World, *, is_overdue: bool) -> None:
+        """Raise the error of `holds` if it can read no worker.
+
+        A worker may set its attribute only once it has won. So unless a leader `is_overdue`, that
+        takes a name that looks misspelled.
+        """
+        workers = [worker for worker in _contenders(world) if worker.is_up]
+        if not workers or any(self._holds.has("holds", worker) for worker in workers):
+            return
+        try:
+            self._holds.read("holds", workers[0])
+        except ScenarioError as error:
+            similar = _similar_name(error.__cause__)
+            if similar or is_overdue:
+                self._bad_accessor = (
+                    f"{error}; did you mean {similar!r}?" if similar else str(error)
+                )
+                raise ScenarioError(self._bad_accessor) from error.__cause__
 
     def is_worth_running(self, world: World) -> bool:
         """Return whether a run of workers may still show that a dead one blocks the others.
@@ -128,8 +194,14 @@ class Rules:
 
     def mutual_exclusion(self, world: World) -> bool | str:
         """No two contenders hold the lock at the same time."""
-        holders = [each.name for each in _contenders(world) if self._is_holder(each)]
-        return len(holders) < 2 or f"{holders[0]} and {holders[1]} both hold the lock"
+        holders = self.holders(world)
+        if len(holders) < 2:
+            return True
+        problem = f"{holders[0]} and {holders[1]} both hold the lock"
+        for name in _cut_off(world):
+            if name in holders:
+                problem += f"; {name} is cut off, and needs a deadline other than TCP's own"
+        return problem
 
     def fencing_unique(self, world: World) -> bool | str:
         """No two contenders get the same token, and the tokens of each one grow."""
@@ -155,10 +227,21 @@ class Rules:
         waiting = [
             each for each in _contenders(world)[1:] if each.is_up and not _has_finished(each)
         ]
-        if _count(world[TIMER], "passed") < 2 or not waiting or self._was_held(world, 1):
+        if _count(world[TIMER], "passed") < 2 or not waiting or self.was_held(world, 1):
             return True
         servers = (each for each in world.nodes() if each.name not in NAMES)
         return _is_any_down(servers) or self._stuck(waiting[0], _NEVER_GETS)
+
+    def _succeeds(self, world: World) -> bool | str:
+        """A holder that is dead or cut off does not block the others for ever."""
+        if _count(world[TIMER], "passed") < 2 or self.has_successor(world):
+            return True
+        absent = _absent(world)
+        if not any(self._has_held(world, world[name]) for name in absent):
+            return True
+        others = [program for program in world.nodes() if program.name not in absent]
+        waiting = [other for other in others if other.name in NAMES and not _has_finished(other)]
+        return not waiting or _is_any_down(others) or self._stuck(waiting[0], _NEVER_GETS)
 
     def _takes_turns(self, world: World) -> bool | str:
         """Without faults, the lock is taken again after each release, until nobody wants it."""
@@ -177,7 +260,7 @@ class Rules:
 
     def _elects(self, world: World) -> bool | str:
         """Without faults, some worker gets the lock."""
-        if _count(world[TIMER], "passed") < 2 or self._was_held(world):
+        if _count(world[TIMER], "passed") < 2 or self.was_held(world):
             return True
         return _is_any_down(world.nodes()) or self._stuck(_contenders(world)[0], _NEVER_GETS)
 
@@ -186,6 +269,14 @@ class Rules:
             self._holds.read("holds", waiter)  # Raises if the accessor is misspelled.
         advice = f"if that may take over {self.patience:g} s, raise patience="
         return f"{waiter.name} {problem}; {advice}"
+
+
+def _similar_name(error: BaseException | None) -> str:
+    """Return the existing attribute that is spelled almost like the one that `error` misses."""
+    if not isinstance(error, AttributeError) or not error.name:
+        return ""
+    names = [name for name in dir(error.obj) if name != error.name]
+    return "".join(get_close_matches(error.name, names, 1, _LIKENESS))
 
 
 def _count(program: Any, name: str) -> int:
@@ -197,6 +288,22 @@ def _contenders(world: World) -> list[Any]:
     """Return the contenders by name, but with one that has crashed first."""
     found = [each for each in world.nodes() if each.name in NAMES]
     return sorted(found, key=_has_crashed, reverse=True)
+
+
+def acquiring(world: World) -> Sequence[str]:
+    """Return the name of the first contender, up to its first grant."""
+    first = world[NAMES[0]]
+    return NAMES[:1] if first.is_up and not _count(first, "grants") else ()
+
+
+def _cut_off(world: World) -> list[str]:
+    """Return the name of the contender that a partition has cut off, if any."""
+    return [side[0] for side in world.happysim_sides() if len(side) == 1]
+
+
+def _absent(world: World) -> list[str]:
+    """Return the names of the contenders that are cut off, or else of those that are down."""
+    return _cut_off(world) or [down.name for down in filter(_has_crashed, _contenders(world))]
 
 
 def _has_finished(contender: Any) -> bool:

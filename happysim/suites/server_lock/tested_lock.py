@@ -13,6 +13,7 @@ from typing import Any
 from happysim.errors import ScenarioError
 from happysim.programs.config import US_PER_S
 from happysim.programs.program import Program, program
+from happysim.programs.servers.postgres.engine import Postgres
 from happysim.sandbox.annotations import signature
 from happysim.suites.server_lock.contenders import (
     Limits,
@@ -64,7 +65,13 @@ class LockUnderTest:
         return not all(each.happysim_config.server for each in self.servers)
 
     @property
-    def _startup(self) -> float:
+    def has_postgres(self) -> bool:
+        """Whether a server is PostgreSQL."""
+        machines = (server.happysim_config.server for server in self.servers)
+        return any(machine and machine.kind is Postgres for machine in machines)
+
+    @property
+    def startup(self) -> float:
         """The seconds that the servers may take to start."""
         return self.patience / 2 if self.has_programs else 0
 
@@ -94,7 +101,7 @@ class LockUnderTest:
             errors=faults.drops + faults.pauses,
             slowest=expiry / 2 if faults.drops else 0,
             slices=5 if name in (faults.crashable or ()) else 1,
-            startup=self._startup,
+            startup=self.startup,
             cues=NAMES[1 : len(row.plan)] if has_cue and is_first else (),
             awaits_cue=has_cue and not is_first,
         )
@@ -104,18 +111,21 @@ class LockUnderTest:
         elif row.long_hold:
             # A client's own timeout may end so long a wait.
             limits = limits._replace(errors=inf, retry=row.long_hold / 2)
+        elif faults.partitions:
+            limits = limits._replace(errors=inf)
         acquire = partial(self.acquire, *_name_for(self.acquire, name))
         return program(name, contender(acquire, self.release, turns, limits), daemon=True)
 
     def _worker(self, name: str, row: Row) -> Program:
-        worker, has_errors = self.worker, row.faults.drops or row.faults.pauses
+        worker = self.worker
+        has_errors = row.faults.drops or row.faults.pauses or row.faults.partitions
         target = worker(*_name_for(worker, name)) if isinstance(worker, type) else worker
         made = program(name, target, *_name_for(getattr(target, "run", target), name), daemon=True)
         main = made.happysim_config.main
         if self.has_programs:
             # A worker that a fault has stopped may still say that it leads, so it must stay down.
             errors = ConnectionRefusedError if has_errors else OSError
-            main = until_connected(main, errors, self._startup)
+            main = until_connected(main, errors, self.startup)
         return _with(made, main=until_error(main) if has_errors else main)
 
 

@@ -173,9 +173,14 @@ class Recording(Journal):
         program = option.subject if type(option.subject) is str else ""
         if method in _OF_LOOPS:
             return Offer(OfferKind.EVENT, name, program, (program, "loop"))
-        return Offer(
-            OfferKind.REPAIR if method in _REPAIRS else OfferKind.FAULT, name, program, method
-        )
+        if method in _REPAIRS:
+            return Offer(OfferKind.REPAIR, name, program, method)
+        fault = Offer(OfferKind.FAULT, name, program, method)
+        if method == "partition":
+            return fault._replace(side=option.subject)
+        if option.is_of_event and (packet := state.timeline.event(option.subject).packet):
+            return fault._replace(sender=packet.end.other.owner, receiver=packet.end.owner)
+        return fault
 
     def _arrival(self, packet: packets.Packet, text: str, name: _Name) -> Offer:
         """Describe the arrival of `packet` as an option for the strategy that guides the run.
@@ -189,7 +194,8 @@ class Recording(Journal):
         elif self._starts[end.server].server is not None:
             program, strand = end.client, self._client_of(end)
         shape = _VALUE.sub("", text[:_SITE_CHARACTERS].removesuffix(")")).removesuffix(" (")
-        return Offer(OfferKind.EVENT, name, program, strand, (packet.host, shape))
+        site = packet.host, shape
+        return Offer(OfferKind.EVENT, name, program, strand, site, end.other.owner, end.owner)
 
     def _client_of(self, end: End) -> Hashable:
         """Return an identifier for the client of the server connection `end`, to schedule it by.
