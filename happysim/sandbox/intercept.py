@@ -136,7 +136,8 @@ FUNCTIONS: dict[str, dict[str, str]] = {
     "random": {
         "chance": "random uniform triangular randint randrange randbytes getrandbits choice "
         "choices sample shuffle gauss normalvariate lognormvariate expovariate vonmisesvariate "
-        "gammavariate betavariate paretovariate weibullvariate binomialvariate seed setstate"
+        "gammavariate betavariate paretovariate weibullvariate binomialvariate seed setstate "
+        "getstate"
     },
     "resource": {"time": "getrusage"},
     "numpy.random": {

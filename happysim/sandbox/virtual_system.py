@@ -200,9 +200,17 @@ def _draw(name: str) -> _Call:
     return draw
 
 
+def _get_state(system: VirtualSystem, caller: FrameType) -> Any:
+    """Emulate `random.getstate`. The state has to decide all later draws, so they need a seed."""
+    if system.seeded is None:
+        system.seeded = random.Random(system.default_seed())
+    return system.seeded.getstate()
+
+
 def _set_state(system: VirtualSystem, caller: FrameType, state: Any) -> None:
-    system.seeded = random.Random(0)
-    system.seeded.setstate(state)
+    generator = random.Random(0)
+    generator.setstate(state)
+    system.seeded = generator
 
 
 def _entropy(system: VirtualSystem, caller: FrameType, size: int, flags: int = 0) -> bytes:
@@ -265,6 +273,7 @@ _CALLS: dict[str, _Call] = {
     "datetime.utcnow": _utc_now,
     **{f"random.{name}": _draw(name) for name in FUNCTIONS["random"]["chance"].split()},
     "random.seed": lambda system, caller, *given, **named: system.seed(*given, **named),
+    "random.getstate": _get_state,
     "random.setstate": _set_state,
     "os.urandom": _entropy,
     "os.getrandom": _entropy,

@@ -90,6 +90,23 @@ def test_a_call_has_the_same_result_in_both(run, name) -> None:
     assert run(function) == expected
 
 
+@pytest.mark.parametrize("run", [in_a_program, in_an_adopted_object])
+@pytest.mark.parametrize("seeds", [[], [3], [None]])
+def test_a_saved_state_repeats_the_draws_after_it(run, seeds) -> None:
+    def draws_twice():
+        for seed in seeds:
+            random.seed(seed)
+        random.gauss()
+        saved = random.getstate()
+        first = random.gauss(), random.random(), random.randrange(6)
+        random.setstate(saved)
+        return first, (random.gauss(), random.random(), random.randrange(6))
+
+    first, second = run(draws_twice)
+    assert first == second
+    assert run(draws_twice) == (first, second)
+
+
 def test_no_monotonic_clock_shows_the_date() -> None:
     assert in_a_program(lambda: time.monotonic()) == 90
     assert in_an_adopted_object(lambda: time.monotonic()) == 86_400 + 90
