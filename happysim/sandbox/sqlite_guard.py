@@ -8,6 +8,7 @@ its cached statements again. A connection that checked code does not use is left
 from __future__ import annotations
 
 import gc
+import re
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -27,10 +28,19 @@ _METHODS = {
         *("commit", "rollback", "__exit__", "backup", "blobopen", "deserialize", "close"),
     ),
 }
-# From sqlite3.h: some results and actions. The last are READ, SELECT, FUNCTION and RECURSIVE.
+# From sqlite3.h: some results and actions. The last are READ, SELECT and RECURSIVE.
 _OK, _DENY = 0, 1
 _PRAGMA, _TRANSACTION, _ATTACH, _SAVEPOINT = 19, 22, 24, 32
-_READS = (20, 21, 31, 33)
+_READS = (20, 21, 33)
+_FUNCTION = 31
+# DELETE, INSERT and UPDATE.
+_ROW_CHANGES = (9, 18, 23)
+# The start of a statement that changes no rows.
+_QUERY = re.compile(
+    r"(\s|--[^\n]*|/\*.*?\*/)*+"
+    r"(select|values|explain|pragma|with(?!.*\b(into|update|delete)\b))\b",
+    re.IGNORECASE | re.DOTALL,
+)
 # The pragmas that change something without an argument, and those that only read with one.
 _WRITING_PRAGMAS = frozenset({"optimize", "wal_checkpoint", "incremental_vacuum"})
 _READING_PRAGMAS = frozenset(
@@ -101,7 +111,8 @@ def _guarded(kind: type, name: str) -> Callable[..., Any]:
         files = files_of(connection)
         if files is None:  # The method raises the usual error.
             return method(owner, *args, **kwargs)
-        authorizer = _Authorizer(connection, title, _kind_of_data(connection, files))
+        is_query = name == "execute" and bool(args and _QUERY.match(str(args[0])))
+        authorizer = _Authorizer(connection, title, _kind_of_data(connection, files), is_query)
         if name in ("backup", "blobopen", "deserialize", "close"):
             authorizer.permit_write()
             return method(owner, *args, **kwargs)
@@ -127,7 +138,8 @@ def _kind_of_data(connection: Any, files: list[str]) -> str | None:
 class _Authorizer:
     """Asks before the call `title` on `connection` changes data of this `kind`, or any file."""
 
-    def __init__(self, connection: Any, title: str, kind: str | None) -> None:
+    def __init__(self, connection: Any, title: str, kind: str | None, is_query: bool) -> None:
+        self._is_query = is_query
         self._connection, self._title, self._kind = connection, title, kind
         self._users_own: Any = None
         self._rejection: BaseException | None = None
@@ -180,6 +192,11 @@ class _Authorizer:
         if action == _PRAGMA:
             pragma = str(name).lower()
             return pragma in _WRITING_PRAGMAS if value is None else pragma not in _READING_PRAGMAS
+        if action in _ROW_CHANGES:
+            # On its first use, a virtual table compiles writes that a query never runs.
+            return not self._is_query
+        if action == _FUNCTION:
+            return value == "optimize"  # It rewrites the index of an FTS3 or FTS4 table.
         return action not in _READS
 
 

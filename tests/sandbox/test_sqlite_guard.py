@@ -275,3 +275,42 @@ def test_the_files_of_a_connection_are_not_taken_for_another_librarys(tmp_path, 
     db.executescript(f"pragma journal_mode = wal; {INSERT}")
     with closing(sqlite3.connect(tmp_path / "empty")):
         assert in_handler(lambda: len(table)).holds
+
+
+@pytest.fixture
+def virtual_tables(tmp_path):
+    """Return a connection that has not used its virtual tables yet."""
+    with closing(filled(tmp_path / "data")) as first:
+        for module in ("fts4", "fts5", "rtree"):
+            first.execute(f"create virtual table {module} using {module}(a, b, c)")
+    with closing(sqlite3.connect(tmp_path / "data")) as connection:
+        yield connection
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "select * from json_each('[1]')",
+        "/* why */ SELECT * from fts5 where fts5 match 'a'",
+        "with found as (select * from rtree) select * from found",
+        "select * from fts4, pragma_table_info('t')",
+        "pragma table_info(rtree)",
+        f"explain {INSERT}",
+    ],
+)
+def test_the_first_query_of_a_virtual_table_is_a_read(virtual_tables, sql):
+    assert in_handler(lambda: virtual_tables.execute(sql).fetchall()).holds
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "insert into fts5 select 1, 2, 3",
+        "with one as (select 1, 2, 3) replace into rtree select * from one",
+        "-- select\ndelete from t",
+        "select optimize(fts4) from fts4",
+    ],
+)
+def test_a_write_that_resembles_a_query_is_rejected(virtual_tables, sql):
+    with pytest.raises(HappysimError, match="not allowed"):
+        in_handler(lambda: virtual_tables.execute(sql))
