@@ -131,7 +131,7 @@ VOLATILE = {
         ("set synchronous_commit = off", "PostgreSQL's synchronous_commit"),
         ("select current_setting('max_connections')", "PostgreSQL's max_connections"),
         ("select crypt_in_c()", "PostgreSQL's crypt_in_c()"),
-        ("select txid_current()", "PostgreSQL's txid_current()"),
+        ("select txid_current()", "transaction IDs on demand"),
         ("select ctid from t", "PostgreSQL's ctid"),
     ],
 )

@@ -89,6 +89,16 @@ INTERNALS = TABLE.approximated(
     "PostgreSQL's {} showed the private server, whose rows and sessions are restored between steps",
     "ctid cmin cmax pg_locks pg_settings pg_prepared_statements pg_stats reltuples relpages",
 )
+TRANSACTION_IDS = TABLE.approximated(
+    "Transaction IDs and snapshots",
+    "transaction IDs on demand",
+    "a transaction in PostgreSQL got its ID when it first asked for that, and not at its first "
+    "write; a snapshot listed only such transactions",
+    "pg_current_xact_id pg_current_xact_id_if_assigned pg_current_snapshot pg_snapshot_xmin "
+    "pg_snapshot_xmax pg_snapshot_xip pg_visible_in_snapshot txid_current txid_current_if_assigned "
+    "txid_current_snapshot txid_snapshot_xmin txid_snapshot_xmax txid_snapshot_xip "
+    "txid_visible_in_snapshot",
+)
 UNKNOWN = TABLE.approximated(
     "Any other statement, setting, or volatile or system function, and `CONCURRENTLY`",
     "PostgreSQL's {}",
@@ -137,10 +147,11 @@ REJECTED_IN_USE = (
         pattern=r"\b(x(min|max)|pg_stat_\w+|pg_blocking_pids|tablesample)\b",
     ),
     TABLE.rejected(
-        "Snapshot and WAL functions, and random ones other than `random()` and UUIDs",
+        "`pg_export_snapshot`, `pg_xact_status`, WAL functions, and random ones other than "
+        "`random()` and UUIDs",
         _DIFFERS,
         pattern=r"\b(setseed|gen_salt|random_normal|array_s(huffle|ample)|uuidv[47]"
-        r"|pgp_\w+_encrypt\w*|txid_(current_\w+|status)|pg_current_(snapshot|wal_\w+|xact_id_\w+)"
+        r"|pgp_\w+_encrypt\w*|txid_status|pg_current_wal_\w+"
         r"|pg_export_snapshot|pg_xact_status|pg_postmaster_start_time)(?=\s*\()",
     ),
 )

@@ -164,6 +164,43 @@ def test_exact_features_behave_as_on_a_plain_server(plain):
     assert found == replies(plain, lines)
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("level", ["read committed", "repeatable read"])
+def test_snapshots_order_transactions_as_on_a_plain_server(plain, level):
+    write = "insert into outbox default values"
+    read = """select id, writer < pg_snapshot_xmin(s), writer < pg_snapshot_xmax(s),
+        pg_visible_in_snapshot(writer, s), (select count(*) from pg_snapshot_xip(s)),
+        writer = pg_current_xact_id_if_assigned(), txid_current_snapshot()::text = s::text
+        from outbox, pg_current_snapshot() s order by id"""
+    begin = f"begin isolation level {level}"
+    steps = [write, begin, write, f"@{write}", f"@{begin}", "commit", f"@{write}", write]
+    steps += ["@rollback", begin, "savepoint s", write, f"@{write}", "rollback to s", write, "end"]
+    lines = ["create table outbox (id serial, writer xid8 default pg_current_xact_id())"]
+    for step in steps:
+        lines += [step, read, f"@{read}"]
+    expected = replies(plain, lines)
+    assert expected[-1][0] == "SELECT 6"
+    for _ in range(2):
+        found = run_programs(postgres_server("db"), program("ann", replies, URL, lines))["ann"]
+        assert found == expected
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("condition", "skips"),
+    [("true", True), ("writer < pg_snapshot_xmin(pg_current_snapshot())", False)],
+)
+def test_an_outbox_skips_a_row_unless_it_waits_for_older_transactions(condition, skips):
+    setup = "create table outbox (id serial, writer xid8 default pg_current_xact_id())"
+    write = ["begin", "insert into outbox default values", "commit"]
+    relay = program("ann", replies, URL, [f"select id from outbox where {condition} order by 1"])
+    writers = [program(name, replies, URL, write) for name in ("bob", "eve")]
+    found, _ = searched(postgres_server("db", setup=setup), relay, *writers)
+    read = [rows for [(_, rows, _)] in found]
+    assert [(1,), (2,)] in read
+    assert ([(2,)] in read) == skips
+
+
 def test_each_exact_feature_is_compared():
     assert set(STATEMENTS.names) <= set(re.findall(r"^@?(\w+)", EXACT, re.MULTILINE))
     assert set(FUNCTIONS.names) <= set(re.findall(r"(\w+)\(", EXACT))

@@ -32,6 +32,52 @@ _IS_UNDONE = """(object_type in ('trigger', 'policy', 'rule')
         'table', 'table column', 'table constraint', 'index', 'sequence', 'view',
         'materialized view', 'function', 'procedure', 'type')) is true"""
 
+# Real transaction IDs differ between runs, so a transaction that asks for its ID gets the next of a
+# sequence. A file has the real ID for each, because a table would hide those of open transactions.
+# Its entries from other runs belong to transactions that have ended, as all do at a restored state.
+_TRANSACTION_IDS = """create unlogged sequence happysim.xids start 1000;
+create function happysim.real_xids() returns xid8[] language sql as $$
+    select coalesce(pg_read_file('happysim_xids', 0, 100000000, true), '{}')::xid8[] $$;
+create function pg_catalog.txid_current() returns int8 security definer language plpgsql as $$
+declare
+    reals xid8[] := happysim.real_xids();
+    shown int := array_position(reals, happysim_pg_current_xact_id());
+begin
+    if shown is null then
+        select setval('happysim.xids', last_value + 1) into shown from happysim.xids;
+        reals[shown] := happysim_pg_current_xact_id();
+        execute format('copy (select %L) to %L',
+            reals, current_setting('data_directory') || '/happysim_xids');
+    end if;
+    return shown;
+end $$;
+create function pg_catalog.pg_current_xact_id() returns xid8 language sql as $$
+    select txid_current()::text::xid8 $$;
+create function pg_catalog.txid_current_if_assigned() returns int8 language sql as $$
+    select txid_current() where happysim_txid_current_if_assigned() is not null $$;
+create function pg_catalog.pg_current_xact_id_if_assigned() returns xid8 language sql as $$
+    select txid_current_if_assigned()::text::xid8 $$;
+create function pg_catalog.pg_current_snapshot() returns pg_snapshot
+stable security definer language plpgsql as $$
+declare
+    reals xid8[] := happysim.real_xids();
+    own int := (select at from generate_subscripts(reals, 1) at
+        where reals[at] = happysim_pg_current_xact_id_if_assigned());
+    others int[] := array(select at from generate_subscripts(reals, 1) at
+        where at is distinct from own
+        and not pg_visible_in_snapshot(reals[at], happysim_pg_current_snapshot()));
+    ended int := (select last_value from happysim.xids);
+begin
+    while ended = own or ended = any(others) loop
+        ended := ended - 1;
+    end loop;
+    others := array(select at from unnest(others) at where at < ended);
+    return format('%s:%s:%s',
+        least(own, others[1], ended + 1), ended + 1, array_to_string(others, ','));
+end $$;
+create function pg_catalog.txid_current_snapshot() returns txid_snapshot stable language sql as $$
+    select pg_current_snapshot()::text::txid_snapshot $$;"""
+
 # In single-user mode, a statement ends at a semicolon and an empty line.
 SCRIPT = f"""
 set allow_system_table_mods = on;
@@ -41,7 +87,9 @@ grant usage on schema happysim to public;
 create table happysim.pids (real int primary key, shown int);
 update pg_proc set proname = 'happysim_' || proname where pronamespace = 11 and (
     proname like 'pg\\_sleep%' or pronargs = 0 and proname in (
-        'random', 'gen_random_uuid', 'pg_backend_pid', 'txid_current', 'pg_current_xact_id'));
+        'random', 'gen_random_uuid', 'pg_backend_pid', 'txid_current', 'pg_current_xact_id',
+        'txid_current_if_assigned', 'pg_current_xact_id_if_assigned', 'txid_current_snapshot',
+        'pg_current_snapshot'));
 
 create function happysim.unique_hex() returns text language plpgsql as $$ begin
     raise info sqlstate '{UNIQUE.decode()}';
@@ -75,16 +123,7 @@ create or replace view pg_catalog.pg_locks as
         mode, granted, fastpath, waitstart
     from pg_lock_status() left join happysim.pids on real = pid order by 12, 1, 13, 9, 3;
 
-create unlogged sequence happysim.xids start 1000;
-create function pg_catalog.txid_current() returns int8 security definer language plpgsql as $$ begin
-    if coalesce(current_setting('happysim.xid', true), '') = '' then
-        perform set_config('happysim.xid', setval('happysim.xids', last_value + 1)::text, true)
-            from happysim.xids;
-    end if;
-    return current_setting('happysim.xid');
-end $$;
-create function pg_catalog.pg_current_xact_id() returns xid8 language sql as $$
-    select txid_current()::text::xid8 $$;
+{_TRANSACTION_IDS}
 
 create function happysim.on_ddl() returns event_trigger security definer language plpgsql as $$
 declare made record; begin

@@ -90,6 +90,8 @@ def features_of(sql: str, definitions: str, volatile: Mapping[str, str]) -> Feat
     notes = [rows.UNKNOWN.note(each) for each in unknown]
     words = set(_WORD.findall(everything))
     notes += [rows.INTERNALS.note(each) for each in rows.INTERNALS.names if each in words]
+    if not called.isdisjoint(rows.TRANSACTION_IDS.names):
+        notes.append(rows.TRANSACTION_IDS.note())
     if queries > 1:
         notes.append(rows.SEVERAL.note())
     if may_write and commits and queries > 0:
@@ -126,8 +128,10 @@ def _unknown_settings(statements: list[tuple[str, str]], text: str) -> Iterator[
 def _is_unknown(function: str, volatile: Mapping[str, str]) -> bool:
     """Return whether `function` is a volatile or system SQL function not listed as exact.
 
-    The result is False for `random()`, which adds its own note to the verdict.
+    The result is False for `random()`, and for transaction IDs, which add their own notes.
     """
+    if function in rows.TRANSACTION_IDS.names:
+        return False
     if function in rows.FUNCTIONS.names or function == "random" or volatile.get(function):
         return False
     return function in volatile or bool(_OF_SYSTEM.fullmatch(function))
