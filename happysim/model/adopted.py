@@ -114,7 +114,9 @@ class Adopted(View):
             return bool(mine == theirs)
         if isinstance(other, Adopted):
             return held.now() == other._happysim.now()
-        return mine is other or held.now() == Snapshot.of(other, is_own=True)
+        return mine is other or held.now() == Snapshot.of(
+            other, is_own=True, interns=held.snapshot.interns, finds_aliases=True
+        )
 
     def __repr__(self) -> str:
         """Show the object's state, because its class has no `__repr__` or one with an address."""
@@ -237,7 +239,7 @@ class _Adopt:
 
     Two adopted objects are the same state if everything that they hold is equal. Equal copies of an
     immutable value, such as a frozen dataclass or a `UUID`, become one object, unless a method of
-    the object or its parts compares variables with `is`, or uses `id`.
+    the object or its parts, or a function that it names, compares variables with `is` or uses `id`.
 
     A crash restores the object as it was adopted, unless the field is `durable`. A draw from the
     `random` module with at most 64 outcomes is a nondeterministic choice. A larger draw has one
@@ -304,12 +306,14 @@ def constructed(
     keywords: Any,
     outside: Outside = _AT_START,
     is_value: bool = False,
+    interns: bool = True,
 ) -> tuple[Any, Adopted]:
     """Return the object that `function` creates, from the clock `outside`, and a copy's proxy."""
     rebind_from(function)
-    maker, parts = AdoptedState(Snapshot(None), outside, is_value), list[Any]()
+    maker = AdoptedState(Snapshot(None, aliases=None if interns else ()), outside, is_value)
+    parts: list[Any] = []
     made = maker.run((), function, arguments, keywords)
-    snapshot = snapshot_of(made, lambda: tuple(maker.calls), parts)
+    snapshot = snapshot_of(made, lambda: tuple(maker.calls), parts, interns, is_value)
     proxy = _adopted(snapshot, maker.outside, parts, maker.arguments)
     proxy._happysim.has_read_clock = maker.has_read_clock
     if OBSERVED.by is not None:
@@ -327,7 +331,7 @@ def _adopted(
     for code in constants_in(snapshot.tree):
         rebind_from(code)
     made = Adopted(snapshot, *outside)
-    made._happysim._sharing = Sharing((), source)
+    made._happysim._sharing = Sharing((), source, interns=snapshot.interns)
     made._happysim.sharing.copied_from(parts, given)
     return made
 

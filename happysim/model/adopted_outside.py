@@ -104,6 +104,8 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
     # The object, unless the call creates it, and what a connected one has sent and synced so far.
     target: tuple[Any, ...] = ()
     effects: Sized = ()
+    # See `Snapshot.of`. It applies to what a connected object sends and saves.
+    interns = True
     _readings = 0
     # By kind of rejected call. The object has no host, so the advice for handlers would not help.
     _ADVICE: ClassVar[dict[str, str]] = {

@@ -57,7 +57,10 @@ class Sharing:
         source: The argument of `adopt(object)`. It is meant to be copied, so it is not shared.
     """
 
-    def __init__(self, recorded: Iterable[SharedPart], source: Any = None) -> None:
+    def __init__(
+        self, recorded: Iterable[SharedPart], source: Any = None, *, interns: bool
+    ) -> None:
+        self._interns = interns
         self._recorded, self._source = list(recorded), source
         # For a new object: the values that its parts were copied from, by their number.
         self._originals: dict[int, Any] = {}
@@ -114,7 +117,7 @@ class Sharing:
     def attach(self, made: Any) -> None:
         """Find the shared parts in `made`, the live object."""
         if self._recorded or self._originals:
-            parts = parts_of(made)
+            parts = parts_of(made, self._interns)
             self._copies = [_copy(parts[number], *place) for number, *place in self._recorded]
             self._unplaced = [(parts[number], each) for number, each in self._originals.items()]
             self._recorded, self._originals = [], {}
@@ -230,10 +233,10 @@ class Sharing:
                     yield from ((field, "", it) for it in (*originals, *value._happysim.parts()))
 
 
-def parts_of(value: Any) -> list[Any]:
+def parts_of(value: Any, interns: bool) -> list[Any]:
     """Return the objects in `value` that have an identity, in the order of its snapshot."""
     parts: list[Any] = []
-    Snapshot.of(value, is_own=True, parts=parts)
+    Snapshot.of(value, is_own=True, parts=parts, interns=interns)
     return parts
 
 

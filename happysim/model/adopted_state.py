@@ -125,7 +125,7 @@ class AdoptedState:
     @property
     def sharing(self) -> Sharing:
         if self._sharing is None:
-            self._sharing = Sharing(self.snapshot.shared)
+            self._sharing = Sharing(self.snapshot.shared, interns=self.snapshot.interns)
         return self._sharing
 
     @property
@@ -145,13 +145,13 @@ class AdoptedState:
 
     def parts(self) -> list[Any]:
         """Return the objects in the live copy, if there is one."""
-        return parts_of(self._object) if self.is_live else []
+        return parts_of(self._object, self.snapshot.interns) if self.is_live else []
 
     def _replayed(self) -> Any:
         origin, *calls = self.snapshot.history
         made = origin.repeat() if isinstance(origin, _Call) else origin.copy()
         repeat_calls(calls, made)
-        found = Snapshot.of(made, is_own=True).tree
+        found = Snapshot.of(made, is_own=True, interns=self.snapshot.interns).tree
         if found != self.snapshot.tree:
             was, now = Texts(self.snapshot.tree).by_path, Texts(found).by_path
             path = next((each for each in was if was[each] != now.get(each)), "")
@@ -191,6 +191,7 @@ class AdoptedState:
         seed, has_raised = "" if target else given, True
         around = AdoptedSandbox(self.outside, seed, None, () if self._is_value else None)
         around.target = target
+        around.interns = self.snapshot.interns
         if host is not None:
             around._host = host
         try:
@@ -250,7 +251,9 @@ class AdoptedState:
         """Return a snapshot of the object's current state, and append its objects to `parts`."""
         if self._object is ABSENT:
             return self.snapshot.sharing(())
-        found = snapshot_of(self._object, self._history, parts)
+        found = snapshot_of(
+            self._object, self._history, parts, self.snapshot.interns, self._is_value
+        )
         for value in filter(_is_opaque, self._results if found.is_opaque else ()):
             raise _lost_changes(self._object, found, value)
         return found
@@ -327,9 +330,19 @@ def _lost_changes(made: Any, now: Snapshot, result: Any) -> ProtocolError:
     )
 
 
-def snapshot_of(made: Any, calls_of: Callable[[], Any], parts: list[Any] | None) -> Snapshot:
+def snapshot_of(
+    made: Any,
+    calls_of: Callable[[], Any],
+    parts: list[Any] | None,
+    interns: bool = True,
+    is_value: bool = False,
+) -> Snapshot:
     """Take a snapshot of `made`. If it cannot be copied, `calls_of()` gives its history."""
-    found = Snapshot.of(made, is_own=True, parts=parts)
+    # Aliases would separate the replicas of a CRDT by the routes on which their items arrived.
+    finds_aliases = not (is_value and interns)
+    found = Snapshot.of(
+        made, is_own=True, parts=parts, interns=interns, finds_aliases=finds_aliases
+    )
     if not found.uncopied:
         return found
     history = calls_of()
@@ -344,7 +357,7 @@ def snapshot_of(made: Any, calls_of: Callable[[], Any], parts: list[Any] | None)
             f"{_why_replayed(made, found)}; but one call had an argument that cannot be saved, "
             "such as the host or the node. Pass plain data, and send what the call returns"
         )
-    return Snapshot(found.tree, found.uncopied, found.is_opaque, history)
+    return Snapshot(found.tree, found.uncopied, found.is_opaque, history, aliases=found.aliases)
 
 
 def _why_replayed(made: Any, snapshot: Snapshot) -> str:

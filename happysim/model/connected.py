@@ -8,6 +8,7 @@ from dataclasses import KW_ONLY
 from functools import lru_cache
 from typing import Any, ClassVar
 
+from happysim.content.snapshots.identity_use import identity_use
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import ProtocolError, ScenarioError
 from happysim.model import connected_calls
@@ -98,7 +99,10 @@ class Connected(Node):
         saved = None if self.saved is None else self.saved._happysim.snapshot
         outside = Outside(self._clock_ns or 0, self._draws)
         arguments = self._kind(), values, saved
-        self.impl = constructed(connected_calls.constructed, arguments, {}, outside)[1]
+        interns = not identity_use(type(self)).depends
+        self.impl = constructed(
+            connected_calls.constructed, arguments, {}, outside, interns=interns
+        )[1]
         self._perform(host, connected_calls.first_effects(), is_first=True)
 
     @on.foreign

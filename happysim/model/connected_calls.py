@@ -162,7 +162,7 @@ class Effects:
             value = tuple([attribute("durable", self.made, path) for path in durable])
         else:
             value = self._read("durable", durable)
-        found = Snapshot.of(value, is_own=True, parts=parts)
+        found = Snapshot.of(value, is_own=True, parts=parts, interns=self._sandbox.interns)
         if found.uncopied or (value is not self.made and any(it is self.made for it in parts)):
             held = f"a {found.uncopied}" if found.uncopied else "the whole object"
             raise FreezeError(
@@ -198,7 +198,7 @@ class Effects:
         """Send `message` to `to`, unless it is None."""
         if message is not None:
             to = to.copy() if type(to) in (list, set) else to
-            self.events.append(Sent(to, Foreign.of(message, "connect")))
+            self.events.append(Sent(to, Foreign.of(message, "connect", self._sandbox.interns)))
 
 
 class _Running(threading.local):

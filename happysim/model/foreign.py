@@ -18,10 +18,10 @@ class Foreign:
     content: Snapshot
 
     @classmethod
-    def of(cls, sent: Any, where: str) -> Foreign:
+    def of(cls, sent: Any, where: str, interns: bool = True) -> Foreign:
         """Take a snapshot of `sent`. Raises `ProtocolError` if it cannot be copied."""
         try:
-            content = Snapshot.of(sent)
+            content = Snapshot.of(sent, interns=interns)
         except FreezeError as error:
             raise ProtocolError(f"{where}: {error}") from None
         if content.uncopied:

@@ -2,22 +2,22 @@
 
 Otherwise states would differ in which copy each reference points to. Copies become one object, and
 not separate ones, so that `is` stays true where it was, and a graph of values keeps its size.
+Nothing is interned if code could notice that; see `identity_use.py`.
 """
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
-from functools import cache, lru_cache
+from functools import cache
 from itertools import chain
-from types import CodeType, FunctionType
 from typing import Any, TypeVar
 from weakref import WeakSet
 
+from happysim.content.snapshots.identity_use import package_of
 from happysim.content.snapshots.tree import address_of
 from happysim.content.stable_set import StableFrozenSet
-from happysim.sandbox.cpython import EXACT_ATOMS, instructions, nested_code
+from happysim.sandbox.cpython import EXACT_ATOMS
 
 _T = TypeVar("_T")
 _Readers = Mapping[type, Callable[[Any], tuple[Any, ...]]]
@@ -31,10 +31,6 @@ _STANDARD = {
     "pathlib": {"PosixPath", "PurePosixPath", "PureWindowsPath", "WindowsPath"},
     "uuid": {"UUID"},
 }
-# Packages that use `is` only in ways that interning cannot affect.
-_TRUSTED = sys.stdlib_module_names | {"attr", "happysim", "pydantic"}
-_CONSTRUCTORS = "__init__", "__post_init__", "__attrs_post_init__", "__new__", "__setstate__"
-_COMPARISONS = "__eq__", "__ne__", "__lt__", "__le__", "__gt__", "__ge__"
 _CACHES: WeakSet[Any] = WeakSet()
 
 
@@ -67,19 +63,11 @@ def snapshot_cache(function: Callable[..., _T]) -> Callable[..., _T]:
     return cached
 
 
-def interned_classes(kinds: tuple[type, ...]) -> frozenset[type]:
-    """Return those of a snapshot's `kinds` to intern: none, if their code could notice that."""
-    found = frozenset(filter(_is_immutable, kinds))
-    if found and any(map(_depends_on_identity, kinds)):
-        return frozenset()
-    return found
-
-
-def _is_immutable(kind: Any) -> bool:
+def is_immutable(kind: Any) -> bool:
     """Return whether the instances of `kind` are immutable, and compared by value."""
     if kind.__eq__ is object.__eq__:
         return False
-    if kind.__name__ in _STANDARD.get(_package_of(kind), ()):
+    if kind.__name__ in _STANDARD.get(package_of(kind), ()):
         return True
     own = vars(kind)
     # A plain subclass of a frozen dataclass can have further attributes, which may change.
@@ -88,44 +76,6 @@ def _is_immutable(kind: Any) -> bool:
     if "__attrs_attrs__" in own:
         return bool(kind.__setattr__.__name__ == "_frozen_setattrs")
     return "__pydantic_validator__" in own and bool(own.get("model_config", {}).get("frozen"))
-
-
-def _package_of(defined: type | FunctionType) -> str:
-    return str(defined.__module__).partition(".")[0]
-
-
-@lru_cache(maxsize=4096)
-def _depends_on_identity(kind: type) -> bool:
-    """Return whether a method of `kind` may distinguish equal objects, or change a frozen one."""
-    bases = [base for base in kind.__mro__ if _package_of(base) not in _TRUSTED]
-    for name, member in (item for base in bases for item in vars(base).items()):
-        function: Any = member.fget if isinstance(member, property) else member
-        while hasattr(function, "__wrapped__") and not isinstance(function, type):
-            function = function.__wrapped__
-        if type(function) is not FunctionType or name in _COMPARISONS:
-            continue
-        # A method that a decorator generated has no file, and depends on the version of Python.
-        is_generated = function.__code__.co_filename.startswith(("<string>", "<attrs "))
-        if is_generated or _package_of(function) in _TRUSTED:
-            continue
-        for code in nested_code(function.__code__):
-            is_mutator = "__setattr__" in code.co_names and name not in _CONSTRUCTORS
-            if is_mutator or _compares_identities(code):
-                return True
-    return False
-
-
-def _compares_identities(code: CodeType) -> bool:
-    """Return whether `code` uses `id`, or `is` other than with a constant or a global."""
-    is_after_global = False
-    for step in instructions(code):
-        if step.opname == "LOAD_GLOBAL" and step.argval == "id":
-            return True
-        if step.opname == "IS_OP" and not is_after_global:
-            return True
-        if step.opname not in ("LOAD_ATTR", "EXTENDED_ARG"):
-            is_after_global = step.opname in ("LOAD_CONST", "LOAD_GLOBAL")
-    return False
 
 
 def copies_among(values: list[Any], content_of: _Readers) -> dict[int, Any]:

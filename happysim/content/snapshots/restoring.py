@@ -19,9 +19,10 @@ from happysim.sandbox import itertools_state
 from happysim.sandbox.cpython import EXACT_ATOMS, slots_of
 
 
-def restored(root: Tree) -> Any:
+def restored(root: Tree, walk: Restorer | None = None) -> Any:
     """Return a new object built from the tree `root`. Its sets iterate in canonical order."""
-    walk = _Restorer() if _MAKER is None else _NativeRestorer()
+    if walk is None:
+        walk = Restorer() if _MAKER is None else _NativeRestorer()
     made = walk.make(root)
     for container, items in walk.hashed:
         container.clear()
@@ -52,7 +53,9 @@ def error(kind: type[BaseException], arguments: tuple[Any, ...]) -> BaseExceptio
     return made
 
 
-class _Restorer:
+class Restorer:
+    """Walks a tree once, and builds its object."""
+
     def __init__(self) -> None:
         self.numbered: dict[int, Any] = {}
         self.count = 0
@@ -159,7 +162,7 @@ class _Restorer:
         return weakref.ref(set() if target is None else self.make(target), self.make(callback))
 
 
-class _NativeRestorer(_Restorer):
+class _NativeRestorer(Restorer):
     """Leaves plain data and plain objects to the native library."""
 
     def make(self, part: Tree) -> Any:
@@ -199,14 +202,14 @@ _RULES: dict[str, Callable[..., Any]] = {
     tree.ADDRESS: lambda walk, target: id(walk.make(target)),
     tree.TUPLE: lambda walk, kind, *items: tuple.__new__(kind.value, map(walk.make, items)),
     tree.FROZENSET: lambda walk, *elements: StableFrozenSet(map(walk.make, elements)),
-    tree.METHOD: _Restorer.method,
-    tree.WEAK: _Restorer.weak,
-    tree.LIST: _Restorer.of_list,
-    tree.DICT: _Restorer.of_dict,
-    tree.SET: _Restorer.of_set,
-    tree.INSTANCE: _Restorer.instance,
-    tree.REDUCED: _Restorer.reduced,
-    tree.FUNCTION: _Restorer.function,
-    tree.CELL: _Restorer.cell,
-    **{kind.__name__: partial(_Restorer.view, kind=kind) for kind in tree.VIEWS},
+    tree.METHOD: Restorer.method,
+    tree.WEAK: Restorer.weak,
+    tree.LIST: Restorer.of_list,
+    tree.DICT: Restorer.of_dict,
+    tree.SET: Restorer.of_set,
+    tree.INSTANCE: Restorer.instance,
+    tree.REDUCED: Restorer.reduced,
+    tree.FUNCTION: Restorer.function,
+    tree.CELL: Restorer.cell,
+    **{kind.__name__: partial(Restorer.view, kind=kind) for kind in tree.VIEWS},
 }

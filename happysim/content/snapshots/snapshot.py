@@ -8,6 +8,7 @@ from typing import Any
 
 from happysim.content.describe import describe, digest
 from happysim.content.freeze import Frozen, element_text, freeze_as_atom
+from happysim.content.snapshots.aliases import Aliases, AliasRestorer, with_aliases
 from happysim.content.snapshots.interning import Format
 from happysim.content.snapshots.restoring import restored
 from happysim.content.snapshots.text import DisplayedTexts, Texts
@@ -30,6 +31,7 @@ class Snapshot:
     If a part cannot be copied, `uncopied` names its class and `history` records how the object was
     produced. If that part cannot even be inspected (`is_opaque`), snapshots with different
     histories are unequal. `shared` lists the parts that an adopted object shares with its node.
+    `aliases` is None, unless the code of an adopted object depends on the identity of its values.
     """
 
     def __init__(
@@ -39,11 +41,13 @@ class Snapshot:
         is_opaque: bool = False,
         history: Hashable = None,
         shared: tuple[SharedPart, ...] = (),
+        aliases: Aliases | None = None,
     ) -> None:
         self.tree, self.uncopied, self.is_opaque = tree, uncopied, is_opaque
         self.history: Any = history if uncopied else None
         self.shared = shared
-        self._key = tree, history if is_opaque else None, shared
+        self.aliases = aliases
+        self._key = tree, history if is_opaque else None, shared, aliases
         self._hash = hash(self._key)
 
     @classmethod
@@ -55,6 +59,8 @@ class Snapshot:
         is_own: bool = False,
         leaves: tuple[type, ...] = (),
         parts: list[Any] | None = None,
+        interns: bool = True,
+        finds_aliases: bool = False,
     ) -> Snapshot:
         """Take a snapshot of `value`. With `is_own`, it is copied even if it has a global name.
 
@@ -62,10 +68,13 @@ class Snapshot:
         immutable classes that compare by value; copies share their instances. The objects that have
         a number in the tree are appended to `parts`, in order. Raises `FreezeError` if `value`
         holds an external resource, such as a socket.
+
+        Unless it `interns`, code other than that of `value` depends on the identity of its parts.
+        If any code does and it `finds_aliases`, a copy also shares tuples as `value` does.
         """
         name = type(value).__name__
         try:
-            tree, walk = built(value if is_own else None, leaves, value)
+            tree, walk = built(value if is_own else None, leaves, value, interns)
         except ExternalResource as refused:
             raise FreezeError(
                 f"{name}{refused.path} holds a {refused.kind.__name__}, which cannot be part of "
@@ -75,21 +84,35 @@ class Snapshot:
             raise FreezeError(f"{name} is nested too deeply; use a flatter structure") from None
         if parts is not None:
             parts += walk.numbered()
+        aliases: Aliases | None = None
+        if finds_aliases and (not interns or walk.identity_use().depends):
+            aliases = ()
+            if not walk.uncopied:  # Otherwise the replay of its calls restores them.
+                tree, aliases = with_aliases(value, tree, walk)
         if not walk.uncopied:
-            return cls(tree)
+            return cls(tree, aliases=aliases)
         uncopied = walk.uncopied[0][1].__name__
-        return cls(tree, uncopied, any(tag == OPAQUE for tag, _ in walk.uncopied), history)
+        is_opaque = any(tag == OPAQUE for tag, _ in walk.uncopied)
+        return cls(tree, uncopied, is_opaque, history, aliases=aliases)
+
+    @property
+    def interns(self) -> bool:
+        """The argument of `of` for the later states of this object."""
+        return self.aliases is None
 
     def sharing(self, shared: tuple[SharedPart, ...]) -> Snapshot:
         """Return the same state with the `shared` parts."""
         if shared == self.shared:
             return self
-        return Snapshot(self.tree, self.uncopied, self.is_opaque, self.history, shared)
+        return Snapshot(
+            self.tree, self.uncopied, self.is_opaque, self.history, shared, self.aliases
+        )
 
     def copy(self) -> Any:
         """Return a new object with this state. Raises `FreezeError` if a class prevents that."""
+        walk = AliasRestorer(self.aliases) if self.aliases else None
         try:
-            return sandboxed(None, restored, self.tree)
+            return sandboxed(None, restored, self.tree, walk)
         except exception_or_panic() as error:
             raise FreezeError(
                 f"cannot copy {self!r:.60}: {error!r}; a subclass of a class written in C needs a "
@@ -103,7 +126,14 @@ class Snapshot:
         return self._hash
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return Snapshot, (self.tree, self.uncopied, self.is_opaque, self.history, self.shared)
+        return Snapshot, (
+            self.tree,
+            self.uncopied,
+            self.is_opaque,
+            self.history,
+            self.shared,
+            self.aliases,
+        )
 
     def __repr__(self) -> str:
         return "".join(self._written() if Format.is_legacy else self._text)

@@ -24,7 +24,8 @@ from typing import Any
 from happysim.content.codec import native_part
 from happysim.content.snapshots import restoring, tree
 from happysim.content.snapshots.constants import Scope
-from happysim.content.snapshots.interning import Format, copies_among, interned_classes
+from happysim.content.snapshots.identity_use import IdentityUse, identity_use
+from happysim.content.snapshots.interning import Format, copies_among, is_immutable
 from happysim.content.snapshots.tree import Constant, Tree, address_of
 from happysim.content.stable_set import StableFrozenSet, StableSet
 from happysim.errors import DeterminismError
@@ -107,6 +108,8 @@ class TreeBuilder:
     _by_id: Mapping[int, Any] = types.MappingProxyType({})
     _originals: Mapping[int, Any] = types.MappingProxyType({})
     _is_sorting = False
+    _functions: tuple[Any, ...] = ()
+    interns = True
 
     def __init__(
         self, own: Any = None, leaves: tuple[type, ...] = (), *, checks_constants: bool = True
@@ -118,7 +121,8 @@ class TreeBuilder:
         self._seen: dict[int, tuple[int, Any]] = {}
         self._classes: dict[type, Constant] = {}
         self.plans: dict[type, tuple[int, Constant | None]] = {}
-        self._large: set[int] = set()
+        # The integers that may be the `id` of an object.
+        self.large: set[int] = set()
         # The targets of weak references, or None if this walk does not follow them.
         self._weakly: list[Any] | None = []
 
@@ -132,18 +136,32 @@ class TreeBuilder:
             # A target that is only weakly reachable would die at once in a copy.
             if (self._seen.keys() & map(address_of, self._weakly)) - strongly._seen.keys():
                 self.uncopied.append((tree.WEAK, weakref.ref))
-        if self._large:
-            held = (each for _, each in self._seen.values())
-            self._by_id = {id(each): each for each in held if id(each) in self._large}
+        if self.large:
+            held = self.identified()
+            self._by_id = {id(each): each for each in held if id(each) in self.large}
         if not (self._by_id or self._finds_copies()):
             return found
-        self._seen.clear()
+        self.restart()
         return self.take(value)
+
+    def restart(self) -> None:
+        """Prepare for a second walk over the same object."""
+        self._seen.clear()
+
+    def identity_use(self) -> IdentityUse:
+        """Return the use of identity by the classes and functions that the walk has seen."""
+        return identity_use(*self._classes, *self._functions)
+
+    def _note_function(self, function: Any) -> None:
+        if function not in self._functions:
+            self._functions += (function,)
 
     def _finds_copies(self) -> bool:
         """Return whether the walk saw equal immutable objects, which the next walk interns."""
         readers = _readers(*self._classes)
         if not readers or self._weakly or Format.is_legacy:
+            return False
+        if not self.interns or self.identity_use().depends:
             return False
         values = [held for _, held in self._seen.values() if type(held) in readers]
         if len(values) < 2:
@@ -159,12 +177,16 @@ class TreeBuilder:
         """Return the objects that have a number in the tree, in the order of their numbers."""
         return [each for _, each in self._seen.values()]
 
+    def identified(self) -> list[Any]:
+        """Return the objects whose stored `id` follows them into a copy."""
+        return self.numbered()
+
     def take_by_rule(self, value: Any) -> Tree:
         """Return the tree of `value`, by the rule for its class."""
         kind: type = type(value)
         if kind in EXACT_ATOMS:
             if kind is int and value >= _ADDRESS_MIN:
-                self._large.add(value)
+                self.large.add(value)
                 if value in self._by_id:
                     return tree.ADDRESS, self.take(self._by_id[value])
             return value
@@ -279,12 +301,15 @@ class TreeBuilder:
     def function(self, value: Any) -> Tree:
         code = value.__code__
         if "<locals>" not in code.co_qualname:
+            self._note_function(value)
             return _constant(value, value.__qualname__)
         if (named := self._constants.get(address_of(value))) is not None:
+            self._note_function(value)
             return named
         self._enter(value)
         parts = value.__closure__, value.__defaults__, value.__kwdefaults__, vars(value) or None
         home = Constant(value.__globals__, "globals")
+        self._note_function(_without_state(code, home))
         return tree.FUNCTION, self.shared(code), home, *map(self.take, parts)
 
     def cell(self, value: Any) -> Tree:
@@ -299,6 +324,7 @@ class TreeBuilder:
     def method_in_c(self, value: Any) -> Tree:
         owner = value.__self__
         if owner is None or isinstance(owner, types.ModuleType):
+            self._note_function(value)
             # Look it up by name, because it may be patched by now: `clock=time.monotonic`.
             return Constant(intercepted(getattr(owner, value.__name__, value)), value.__name__)
         if _id(value) in REPLACED:  # `random.random`, a method of a hidden generator
@@ -325,6 +351,13 @@ class TreeBuilder:
 _constant = lru_cache(maxsize=1024)(Constant)
 
 
+@lru_cache(maxsize=1024)
+def _without_state(code: types.CodeType, home: Constant) -> types.FunctionType:
+    """Return one function for all closures of `code`, with the globals `home` and empty cells."""
+    cells = tuple(types.CellType() for _ in code.co_freevars)
+    return types.FunctionType(code, home.value, closure=cells)
+
+
 def _outline(value: Any) -> str:
     """Return a shallow sort key for `value`: the text of its primitive attributes or items."""
     held = value if isinstance(value, tuple) else attributes_of(value).values()
@@ -333,8 +366,8 @@ def _outline(value: Any) -> str:
 
 @lru_cache(maxsize=4096)
 def _readers(*kinds: Any) -> dict[type, Callable[[Any], tuple[Any, ...]]]:
-    """Return a function that lists an instance's parts, for those of `kinds` that are interned."""
-    return {kind: _reader(kind) for kind in interned_classes(kinds)}
+    """Return a function that lists an instance's parts, for those of `kinds` that are values."""
+    return {kind: _reader(kind) for kind in kinds if is_immutable(kind)}
 
 
 def _reader(kind: Any) -> Callable[[Any], tuple[Any, ...]]:
@@ -467,13 +500,17 @@ _TAKER = native_part("TreeTaker")
 _TAKER = _TAKER and _TAKER(Constant(tuple, "tuple"), REPLACED, _FLAGS)
 
 
-def built(own: Any, leaves: tuple[type, ...], value: Any) -> tuple[Tree, TreeBuilder]:
+def built(
+    own: Any, leaves: tuple[type, ...], value: Any, interns: bool
+) -> tuple[Tree, TreeBuilder]:
     """Return the tree of `value`, and the `TreeBuilder(own, leaves)` that has walked it."""
     if _TAKER is not None:
         try:
             walk: TreeBuilder = NativeTreeBuilder(own, leaves)
+            walk.interns = interns
             return walk.whole(value), walk
         except (ExternalResource, RecursionError):
             pass  # The walk below raises it in full.
     walk = TreeBuilder(own, leaves)
+    walk.interns = interns
     return walk.whole(value), walk

@@ -30,7 +30,7 @@ _READERS = ("time", "monotonic", "perf_counter", "clock_gettime")
 DATES = {"datetime.now", "datetime.utcnow"}
 CLOCKS = {"time.sleep", *DATES, *(f"time.{it}{unit}" for it in _READERS for unit in ("", "_ns"))}
 _PICKING = ("random.choice", "random.choices", "random.sample", "random.shuffle")
-_SEEDING = ("random.seed", "random.setstate")
+_SEEDING = ("random.seed", "random.getstate", "random.setstate")
 
 
 class Use(enum.Enum):
@@ -136,7 +136,8 @@ class Recorder:
         """Return `run()`, which makes `call` on the object `made`, and record how that went."""
         sandbox: Any = here.sandbox
         sandbox.emulate = partial(_emulated, call, sandbox)
-        call.before = None if call.use is Use.CREATE else Snapshot.of(made, is_own=True)
+        snapshot_of = partial(Snapshot.of, is_own=True, interns=sandbox.interns)
+        call.before = None if call.use is Use.CREATE else snapshot_of(made)
         try:
             result = run()
         except (exception_or_panic(), SystemExit) as error:
@@ -152,7 +153,7 @@ class Recorder:
         finally:
             del sandbox.emulate
             call.now_ns += sandbox.host_ahead_ns
-            call.after = Snapshot.of(made, is_own=True)
+            call.after = snapshot_of(made)
 
 
 def _copy(value: Any) -> Any:

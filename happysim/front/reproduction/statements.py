@@ -131,7 +131,9 @@ class Statements:
         held, used = first.held, set(used)
         places = [it for it in self.variables if not self._number or it[0] == self._node]
         places = [it for it in places if self.variables[it] not in used]
-        last = Snapshot.of(held.object, is_own=True) if held.is_live else held.snapshot
+        last = held.snapshot
+        if held.is_live:
+            last = Snapshot.of(held.object, is_own=True, interns=last.interns)
         ends = [it for it in places if it in after and after[it].snapshot.tree == last.tree]
         if first.use is Use.CREATE:
             return self.variables[ends[0]] if ends else self.expressions.fresh("made")

@@ -1,6 +1,6 @@
 //! Takes and restores snapshots of plain objects; see `happysim/content/snapshots/`.
 //!
-//! `TreeBuilder.take_by_rule` and `_Restorer.make_by_rule` specify the results. They are called for each part
+//! `TreeBuilder.take_by_rule` and `Restorer.make_by_rule` specify the results. They are called for each part
 //! that is not handled here, and call back for its children. A walk's state stays in those Python objects.
 
 use std::cell::Cell;
