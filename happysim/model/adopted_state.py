@@ -13,8 +13,8 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Generator
 from contextlib import suppress
-from functools import partial
-from types import GeneratorType
+from functools import lru_cache, partial
+from types import FunctionType, GeneratorType
 from typing import Any, NamedTuple, Protocol
 
 from happysim.content.snapshots.snapshot import Snapshot
@@ -67,7 +67,8 @@ class _Call(NamedTuple):
 
     def repeat(self, *target: Any) -> Any:
         assert self.given is not None
-        function, arguments, keywords = _recorded(self).given.copy()
+        given = _recorded(self).given
+        function, arguments, keywords = _lasting_copy(given) or given.copy()
         sandbox = AdoptedSandbox(self.outside, repeated=self.drawn, readings=self.readings)
         try:
             return sandboxed(sandbox, partial(function, *target, *arguments, **keywords))
@@ -91,6 +92,26 @@ def _recorded(call: Any) -> Any:
     if type(call.given) is tuple:
         return call._replace(given=Snapshot.of(call.given, leaves=_LEAVES))
     return call
+
+
+@lru_cache(maxsize=1024)
+def _lasting_copy(given: Snapshot) -> Any:
+    """Return one copy of `given` for all replays of its call, or None if a call could change it."""
+    function, arguments, keywords = given.copy()
+    if keywords or not _is_constant((function, arguments)):
+        return None
+    return function, arguments, keywords
+
+
+def _is_constant(value: Any) -> bool:
+    kind = type(value)
+    if kind is tuple:
+        return all(map(_is_constant, value))
+    if kind is partial:
+        return not value.keywords and _is_constant((value.func, value.args))
+    if kind is FunctionType:
+        return "<locals>" not in value.__code__.co_qualname  # Copies share such a function.
+    return kind in FIELD_ATOMS or kind in (type, Snapshot)
 
 
 def repeat_calls(calls: list[Any], made: Any) -> None:

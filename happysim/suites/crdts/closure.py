@@ -32,6 +32,8 @@ _CALL, _REPEATED_CALL, _DELIVERY, _EQUATION = 50, 500, 1, 5
 _CHARACTERS_PER_UNIT = 4
 # The search can stop after each state of a replica. A step takes so many of those parts.
 _PARTS_PER_STEP = 20
+# A part also ends after this much work, which a few equations take if replicas are rebuilt.
+_PART_WORK = 20_000
 # The equations of `merge`, each with the most replicas that it takes.
 _MERGE_LAWS = (
     (Law.COMMUTATIVE, equations.commutativity, 2),
@@ -69,6 +71,7 @@ class _Numbered:
 
     def __init__(self, data_type: DataType, assumed: set[str]) -> None:
         self.work = 0
+        self.has_opaque = False
         self.values: list[Any] = []
         self._data_type, self._assumed = data_type, assumed
         self._numbers: dict[Saved | Snapshot, int] = {}
@@ -95,6 +98,7 @@ class _Numbered:
 
     def _price_of(self, crdt: int) -> int:
         snapshot = self.values[crdt].snapshot
+        self.has_opaque |= snapshot.is_opaque
         size = len(repr(snapshot.tree)) // _CHARACTERS_PER_UNIT
         return _CALL + size + _REPEATED_CALL * len(snapshot.history or ())
 
@@ -191,6 +195,11 @@ class Closure:
     def states(self) -> int:
         """The number of distinct states of single replicas."""
         return len(self._states)
+
+    @property
+    def merges_opaque(self) -> bool:
+        """Whether each merge gives a new state, which is rebuilt from all the merges before it."""
+        return self._definition.is_state_based and self._crdt.has_opaque
 
     def step(self) -> None:
         """Do a little more work. If the user's code raises, all laws are suspected."""
@@ -329,7 +338,7 @@ class Closure:
                 names = [self._names[each] for each in replicas]
                 first, *others = (objects[each] for each in replicas)
                 for crdt in first:
-                    self._check_equation(law, equation, names, product([crdt], *others))
+                    yield from self._check_equation(law, equation, names, product([crdt], *others))
                     yield
 
     def _check_equation(
@@ -338,7 +347,8 @@ class Closure:
         equation: Callable[..., str | None],
         names: list[str],
         groups: Iterable[tuple[int, ...]],
-    ) -> None:
+    ) -> Iterator[None]:
+        began = self._crdt.work
         for group in groups:
             if law not in self.laws:
                 return
@@ -346,6 +356,9 @@ class Closure:
                 self._checked.add((law, group))
                 if equation(self._crdt, dict(zip(names, group, strict=True))):
                     self._suspect(law)
+                if self._crdt.work - began > _PART_WORK:
+                    began = self._crdt.work
+                    yield
 
     def _check_agreement(self, states: list[dict[_Local, None]]) -> None:
         """Compare the states of different replicas that have seen the same updates."""

@@ -21,6 +21,9 @@ from happysim.suites.crdts.execution_runs import NOTHING, Run, Subject
 from happysim.suites.crdts.executions import Step
 from happysim.suites.crdts.replicas import ReplicaHost
 
+# The most stale states of a run that are made by repeating it. The last ones matter most.
+_REPEATS_MAX = 2
+
 
 class _NoOption(BaseException):
     """Aborts an update that calls `choose` without any option."""
@@ -50,7 +53,8 @@ class LiveRun(Run):
     """A run on plain objects, which it changes in place.
 
     Unless it `copies`, a replica is given the sender's own object if that has not changed since.
-    A stale state that cannot be copied is not delivered.
+    Of the stale states that cannot be copied, a few are taken from a repetition of the run up to
+    there. The others are not delivered.
     """
 
     def __init__(self, subject: Subject, steps: Sequence[Step], copies: bool) -> None:
@@ -95,6 +99,8 @@ class LiveRun(Run):
     def _received(self, replica: int, payload: Any, seconds: int) -> None:
         if type(payload) is _Copies:
             payload = payload.snapshot.copy()
+        elif type(payload) is _Stale:
+            payload = payload.state
         elif self._definition.is_state_based:
             payload = self._payload(payload)
         crdt, call = self._objects[replica], self._sandboxes[replica].call
@@ -113,7 +119,18 @@ class LiveRun(Run):
             return step.replica
         is_whole = not self.subject.conventions.merges_states
         snapshot = Snapshot.of(self._payload(step.replica), is_own=is_whole)
-        return NOTHING if snapshot.uncopied else _Copies(snapshot)
+        if not snapshot.uncopied:
+            return _Copies(snapshot)
+        return NOTHING if self._copies else self._repeated(step)
+
+    def _repeated(self, step: Step) -> Any:
+        """Return the state after `step` from a second run that ends there, or `NOTHING`."""
+        end = self.steps.index(step) + 1
+        if sum(later in self._saved for later in self.steps[end:]) >= _REPEATS_MAX:
+            return NOTHING
+        again = _Repetition(self, end)
+        again.to_end()
+        return _Stale(again._payload(step.replica))
 
     def _payload(self, replica: int) -> Any:
         if self.subject.conventions.merges_states:
@@ -133,6 +150,26 @@ class LiveRun(Run):
         values = {at: self._read(at, self._definition.value) for at in self._objects}
         snapshot = Snapshot.of(values)
         return values if snapshot.uncopied else dict(snapshot.copy())
+
+
+class _Repetition(LiveRun):
+    """Repeats the steps of the run `first` before the index `end`, with its stale states."""
+
+    def __init__(self, first: LiveRun, end: int) -> None:
+        super().__init__(first.subject, first.steps[:end], copies=False)
+        self._earlier = first._messages
+
+    def _state(self, step: Step) -> Any:
+        return self._earlier[step][0] if step in self._earlier else NOTHING
+
+    def _differ(self, one: int, other: int) -> bool:
+        return False
+
+
+class _Stale(NamedTuple):
+    """A payload that all its receivers share."""
+
+    state: Any
 
 
 class _Copies(NamedTuple):

@@ -74,8 +74,7 @@ class Sample:
         self, runs: int | None, workers: int | None, executor: Any, tick: Callable[[], None]
     ) -> None:
         if runs is None:
-            is_slow = self.sampler.mode is Mode.EXACT or self.sampler.is_rebuilt
-            runs = _EXACT_RUNS if is_slow else RUNS
+            runs = self._default_runs()
         with closing(self._jobs(runs, workers, executor, tick)) as jobs:
             for numbers, of_worker in jobs:
                 left, batch = numbers, of_worker
@@ -86,6 +85,14 @@ class Sample:
                         return
                     left, batch = left[batch.runs.total() :], None
                     tick()
+
+    def _default_runs(self) -> int:
+        sampler = self.sampler
+        if sampler.mode is Mode.EXACT:
+            return _EXACT_RUNS
+        if sampler.merges_rebuilt:
+            return RUNS // 2  # Its proof covers little, so the sample gets that time.
+        return _EXACT_RUNS if sampler.is_rebuilt else RUNS
 
     def idle_updates(self, effective: Collection[int]) -> set[int]:
         """Return the update functions that never change a replica, and are not known `effective`.

@@ -28,6 +28,10 @@ _TRIALS, _TRIAL_STEPS = 12, 40
 _REBUILT_STEPS_MAX = 18
 # One in so many runs is exact, and checks the equations too.
 _RUNS_PER_EXACT_RUN = 200
+# If rebuilt replicas are merged, the proof checks few equations, so more runs are exact.
+_RUNS_PER_SHORT_RUN = 40
+# The steps of such a run. Its work is exponential in its merges.
+_SHORT_STEPS = 12
 # Two replicas take so many turns to show whether their states grow exponentially, to more than so
 # many characters.
 _TURNS_TRIED, _STATE_TEXT_MAX = 24, 10_000
@@ -90,10 +94,22 @@ class Sampler:
         )
         return in_sandbox(cls(subject, shape, seed, laws)._fitted)
 
+    @property
+    def merges_rebuilt(self) -> bool:
+        """Whether the CRDT is state-based, and its replicas cannot be copied."""
+        return self.is_rebuilt and self.shape.is_state_based
+
+    def _is_exact(self, number: int) -> bool:
+        period = _RUNS_PER_SHORT_RUN if self.merges_rebuilt else _RUNS_PER_EXACT_RUN
+        return number % period == 0
+
     def execution(self, number: int) -> list[Step]:
         """Return the steps of the run with that `number`."""
+        shape = self.shape
+        if self.merges_rebuilt and self._is_exact(number):
+            shape = shape._replace(steps_max=_SHORT_STEPS)
         return random_execution(
-            self.shape, Draws((abs(self.seed) << 33) + (number << 1) + (self.seed < 0))
+            shape, Draws((abs(self.seed) << 33) + (number << 1) + (self.seed < 0))
         )
 
     def run(self, steps: list[Step]) -> Run:
@@ -123,7 +139,7 @@ class Sampler:
 
     def _add_run(self, batch: Batch, number: int) -> None:
         steps = self.execution(number)
-        if number % _RUNS_PER_EXACT_RUN == 0 and self.suits_exact_run(steps):
+        if self._is_exact(number) and self.suits_exact_run(steps):
             run: Run = ExactRun(self.subject, steps)
             batch.is_suspect = bool(self.failures(run))
         else:
@@ -172,7 +188,10 @@ class Sampler:
         # The same for all seeds, so that a class has one mode.
         trial_shape = shape._replace(steps_max=trial_steps)
         trials = [random_execution(trial_shape, Draws(number)) for number in range(_TRIALS)]
-        for mode in Mode.SHARED, Mode.COPIED:
+        modes = [Mode.SHARED]
+        if not sampler.merges_rebuilt or self.subject.conventions.merges_states:
+            modes.append(Mode.COPIED)
+        for mode in modes:
             live = replace(sampler, mode=mode)
             if all(map(live._is_exact_on, trials)):
                 return live

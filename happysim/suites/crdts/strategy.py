@@ -45,6 +45,9 @@ from happysim.suites.crdts.sampler import in_sandbox
 
 # The states of the first search, and of those for suspected laws before and after the sample.
 _FIRST_STATES, _QUICK_STATES, _STATES_MAX = 100, 2000, 200_000
+# Those for suspected laws if opaque replicas are merged, which takes some 10 ms for each state.
+_OPAQUE_QUICK_STATES = 200
+_OPAQUE_STATES_MAX = 1000
 # In nominal microseconds: the work of the proof before the sample, and its limit.
 _FIRST_WORK, _WORK_MAX = 5_000_000, 30_000_000
 # If the user's code is far slower than its price, these CPU seconds end the proof and the sample.
@@ -172,13 +175,21 @@ class _Search(TurnLoop):
             is_timed = self.bounds.has_time_limit
             self._search_states(Bfs(), self._properties, _FIRST_STATES)
             yield from self._prove(_FIRST_WORK)
-            self._search_states(Bfs(), self._suspects(), _QUICK_STATES)
+            quick = _QUICK_STATES
+            most = _STATES_MAX
+            work_max = _WORK_MAX
+            if self._closure is not None and self._closure.merges_opaque:
+                quick = _OPAQUE_QUICK_STATES
+                most = _OPAQUE_STATES_MAX
+                # Each further update takes many times the work of all before it.
+                if self._closure.updates_covered < self._data_type.definition.operations - 1:
+                    work_max = _FIRST_WORK
+            self._search_states(Bfs(), self._suspects(), quick)
             if self._suspects() or not self._has_violation:
                 self._make_runs()
             if not self._has_violation:
-                yield from self._prove(math.inf if is_timed else _WORK_MAX)
-            most = None if is_timed else _STATES_MAX
-            self._search_states(self._policy.plain, self._suspects(), most)
+                yield from self._prove(math.inf if is_timed else work_max)
+            self._search_states(self._policy.plain, self._suspects(), None if is_timed else most)
 
     @property
     def _needs_plain_search(self) -> bool:
@@ -382,8 +393,9 @@ class _Search(TurnLoop):
             after = f" after {count_of(self.counts().worlds, 'state')}"
             return Unknown(prop, reason=Stop(stopped, after=after).reason)
         tried = []
-        if self._closure is not None and self._laws.get(prop) in self._closure.laws:
-            tried.append(f"any execution of {count_of(self._closure.updates_covered, 'update')}")
+        closure = self._closure
+        if closure and closure.updates_covered and self._laws.get(prop) in closure.laws:
+            tried.append(f"any execution of {count_of(closure.updates_covered, 'update')}")
         elif self._searched is not None:
             tried.append(count_of(self._searched.worlds, "state"))
         if self._sample is not None:
