@@ -15,6 +15,7 @@ from collections.abc import Callable
 from types import FrameType
 from typing import Any, TypeVar
 
+from happysim.content.codec import native_part
 from happysim.programs.errors import Discarded
 from happysim.programs.frames import callers, package_of
 from happysim.sandbox.finalizers import FINALIZERS
@@ -25,6 +26,7 @@ _T = TypeVar("_T")
 _acquire, _release = _thread.LockType.acquire, _thread.LockType.release
 # The waiting thread wakes up at this interval, in seconds, to let a watchdog interrupt it.
 _POLL_SECONDS = 0.1
+_FOREVER = -1
 HANG_SECONDS = 30.0
 # After the first number of `Gone` errors, the next is raised in the handler that catches one. After
 # the second, the thread is left asleep.
@@ -64,6 +66,29 @@ class Hangs(Exception):
         self.frames = frames
 
 
+class _Turn:
+    """A binary semaphore, on which one thread waits until it may run."""
+
+    def __init__(self) -> None:
+        self._lock = _thread.allocate_lock()
+        _acquire(self._lock)
+
+    def give(self) -> None:
+        _release(self._lock)
+
+    def take(self, seconds: float) -> bool:
+        """Wait for `give`. Return False after `seconds`, unless those are `_FOREVER`."""
+        return _acquire(self._lock, True, seconds)
+
+    def give_and_take(self, own: _Turn, seconds: float) -> bool:
+        """Give this turn, and then take the turn `own`."""
+        _release(self._lock)
+        return _acquire(own._lock, True, seconds)
+
+
+_new_turn: Callable[[], _Turn] = native_part("Turn") or _Turn
+
+
 class Strand:
     """A real thread that is used as a coroutine: it runs `body` only while a `resume` waits.
 
@@ -72,9 +97,8 @@ class Strand:
 
     def __init__(self, body: Callable[[], None]) -> None:
         self._body: Callable[[], None] | None = body
-        self._mine, self._theirs = _thread.allocate_lock(), _thread.allocate_lock()
-        _acquire(self._mine)
-        _acquire(self._theirs)
+        self._mine = _new_turn()
+        self._theirs = _new_turn()
         self._ident = self._pid = self._unwinds = 0
         self._is_running = self.is_gone = self.is_done = False
         self._request: Callable[[], None] | None = None
@@ -102,16 +126,20 @@ class Strand:
         self._is_running = True
         if self._request is None:
             self.stack = None
+        sandbox = here.sandbox
         try:
-            if self._ident:
-                _release(self._mine)
-            else:
-                self._ident = sandboxed(None, _thread.start_new_thread, self._main, ())
             # A signal handler or a finalizer that runs here is not a thread of the program.
-            sandboxed(None, self._wait)
+            here.sandbox = None
+            if not self._ident:
+                self._ident = _thread.start_new_thread(self._main, ())
+                self._wait()
+            elif not self._mine.give_and_take(self._theirs, _POLL_SECONDS):
+                self._wait()
         except BaseException:
             self._interrupt()
             raise
+        finally:
+            here.sandbox = sandbox
         if self._error is not None:
             error, self._error = self._error, None
             raise error
@@ -134,7 +162,7 @@ class Strand:
 
     def _wait(self) -> None:
         waited, modules = 0.0, len(sys.modules)
-        while not _acquire(self._theirs, True, _POLL_SECONDS):
+        while not self._theirs.take(_POLL_SECONDS):
             waited += _POLL_SECONDS
             if modules != len(sys.modules):  # A long series of imports is not a hang.
                 waited, modules = 0.0, len(sys.modules)
@@ -151,11 +179,11 @@ class Strand:
         if self._is_running and self._ident:
             error = ctypes.py_object(Gone)
             ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(self._ident), error)
-            _acquire(self._theirs, True, 1.0)
+            self._theirs.take(1.0)
         elif not self.is_done and self._ident:
-            _acquire(self._theirs, True, _POLL_SECONDS)
-            _release(self._mine)
-            _acquire(self._theirs, True, 1.0)
+            self._theirs.take(_POLL_SECONDS)
+            self._mine.give()
+            self._theirs.take(1.0)
 
     # -- called by the body ----------------------------------------------------------------------
 
@@ -179,8 +207,7 @@ class Strand:
 
     def _hand_back(self) -> None:
         self._is_running = False
-        _release(self._theirs)
-        _acquire(self._mine)
+        self._theirs.give_and_take(self._mine, _FOREVER)
 
     def _run_request(self) -> None:
         request: Any = self._request
@@ -204,7 +231,7 @@ class Strand:
         finally:
             del body
             self.is_done, self._is_running = True, False
-            _release(self._theirs)
+            self._theirs.give()
 
 
 _MAIN = Strand._main.__code__

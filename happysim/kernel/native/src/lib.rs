@@ -45,6 +45,7 @@ mod tables;
 #[cfg(test)]
 mod tests;
 mod timeline;
+mod turn;
 mod views;
 mod walk;
 mod watcher;
@@ -297,6 +298,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<stable_fields::StableFields>()?;
     module.add_class::<state_sets::StateSetSearch>()?;
     module.add_class::<timeline::Timeline>()?;
+    module.add_class::<turn::Turn>()?;
     module.add_class::<watcher::Watcher>()?;
     module.add_class::<guided::GuidedRuns>()?;
     module.add_class::<walk::Walks>()
