@@ -31,11 +31,6 @@ def is_collection_rare() -> bool:
     return gc.get_threshold()[0] >= _RARE
 
 
-def collections() -> int:
-    """Return how often the collector has run in this process."""
-    return sum(each["collections"] for each in gc.get_stats())
-
-
 def no_collection(has_programs: bool) -> AbstractContextManager[None]:
     """Suspend the collector for runs of a world that `has_programs`.
 

@@ -63,21 +63,39 @@ class Subjects(Accessors):
         if not _is_program(node):
             return bool(node.is_up)
         # The node of a program is also up before the program begins, and may be after it ends.
-        own = _view(node).happysim_local()
-        return (if_ended if own.is_done else own.is_up) and not self._lack(node)
+        view = _view(node)
+        own = view.happysim_local()
+        is_running = if_ended if own.is_done else own.is_up
+        return is_running and self._has_value(self._first_role, view)
 
     def has(self, role: str, node: Any) -> bool:
         """Return whether `node` is running, and has a value of `role` now."""
         if not _is_program(node):
             return super().has(role, node)
-        return _view(node).happysim_local().is_up and not self._lack(node, role)
+        view = _view(node)
+        return view.happysim_local().is_up and self._has_value(role, view)
+
+    def _has_value(self, role: str, view: Any) -> bool:
+        if hasattr(type(view), "happysim_lacks") and view.happysim_lacks(self._key(role)):
+            return False
+        return not self._lack(view, role)
+
+    def _key(self, role: str) -> tuple[str, Hashable]:
+        """Return the key under which the states of a program cache the value of `role`."""
+        accessor = self._given[role]
+        return role, self if accessor.__hash__ is None else accessor
+
+    @property
+    def _first_role(self) -> str:
+        # A term is read only of a leader.
+        return "leads" if "leads" in self._given else next(iter(self._given))
 
     def read(self, role: str, node: Any) -> Any:
         """Return the value of `role`, such as "term", on a node or program."""
         if not _is_program(node):
             return super().read(role, node)
         accessor, view = self._given[role], _view(node)
-        key = role, accessor if isinstance(accessor, Hashable) else self
+        key = self._key(role)
         try:
             if hasattr(view, "happysim_access"):
                 return view.happysim_access(key, partial(self._value, role))
@@ -115,15 +133,15 @@ class Subjects(Accessors):
         is_truth = role in ("leads", "holds") and not isinstance(value, set | frozenset)
         if is_truth:
             return bool(value)
+        if type(value) in EXACT_ATOMS:
+            return value
         is_flat = type(value) is list and EXACT_ATOMS.issuperset(map(type, value))
         return value.copy() if is_flat else deepcopy(value)
 
     def _lack(self, program: Any, role: str = "") -> _Lacks | None:
         """Return why `program` is not covered now, or has no value of `role`; or else None."""
-        # A term is read only of a leader.
-        first = "leads" if "leads" in self._given else next(iter(self._given))
         try:
-            self.read(role or first, program)
+            self.read(role or self._first_role, program)
         except _Lacks as error:
             return error
         return None

@@ -14,6 +14,7 @@ from typing import Any
 from happysim.model.raised import Place, Stack, error_stack
 from happysim.programs.comprehensions import function_name
 from happysim.programs.library import library_of
+from happysim.sandbox.finalizers import ON_COLLECTION
 from happysim.sandbox.ownership import Owner, Ownership
 from happysim.sandbox.ownership import package_of as package_of  # noqa: PLC0414 - a re-export
 from happysim.sandbox.rejecting_sandbox import is_free, is_free_module
@@ -93,10 +94,10 @@ def is_aside(is_write: bool = False) -> bool:
     """
     # This runs at every switch point, so it does not use `callers`, and skips most frames.
     frame: FrameType | None = sys._getframe(1)
-    hooks = gc.callbacks
+    has_hooks = len(gc.callbacks) > gc.callbacks.count(ON_COLLECTION)
     while frame is not None and (module := frame.f_globals.get("__name__")) != _RUNNER:
         if (
-            (hooks or is_free_module(module))
+            (has_hooks or is_free_module(module))
             and is_free(frame, is_write)
             and not _runs_a_file(frame)
         ):

@@ -71,6 +71,10 @@ class _Finalizers:
     def __init__(self) -> None:
         # Each blocks the network for C extensions, and returns the function that undoes this.
         self.of_compiled_code: list[Callable[[], Callable[[], None]]] = []
+        # Each is called when a collection starts, and may keep objects from it.
+        self.before_collection: list[Callable[[], None]] = []
+        # How often the collector has started since the first step of a program.
+        self.collections = 0
         # The identifiers of finished threads of programs.
         self.finished: set[int] = set()
         # Those that were waited for once, and may never end.
@@ -137,6 +141,9 @@ class _Finalizers:
             self._undo_io = intercept_io()
             if self._has_garbage:
                 self._cut_collector_off()
+            self.collections += 1
+            for prepare in self.before_collection:
+                prepare()
             return
         self._undo_io()
         self._collecting = self._interrupted = None

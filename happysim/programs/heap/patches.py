@@ -11,16 +11,18 @@ import dis
 import os
 import re
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache
+from itertools import repeat
 from logging import Logger
-from operator import itemgetter
+from operator import is_, itemgetter
 from types import CodeType, ModuleType
 from typing import Any, Protocol
 
 from happysim.programs.frames import is_aside
 from happysim.programs.heap.changes import differ
 from happysim.programs.heap.places import Entries, Held, Items, Place
+from happysim.sandbox.patching import ABSENT
 
 # The opcodes, without inline caches, that `a.b.c = d` and `a.b.c += d` have in common.
 _ASSIGNMENT = re.compile(
@@ -56,48 +58,84 @@ class OneAttribute(Place):
             type.__delattr__(self.owner, self.name)
 
 
-class Patches(dict[Place, Held | None]):
-    """The attributes that one run has monkeypatched, each mapped to the value that is swapped out.
+class Patches:
+    """The attributes and containers that one run may have monkeypatched.
 
-    While the run executes, that is the unpatched value. While it is paused, that is the patch, or
-    None if there is no patch, so that the run sees what other code assigns meanwhile.
+    If it has not patched one, it sees what other code assigns while it is paused.
     """
+
+    def __init__(self) -> None:
+        # The content of each location outside the run, as of its latest step.
+        self._unpatched: dict[Place, Held] = {}
+        # The content inside the run, as of its latest pause, if that differs.
+        self._patched: dict[Place, Held] = {}
+        # Each run tracks several globals of modules, so those are compared all at once.
+        self._spaces: list[dict[str, Any]] = []
+        self._names: list[str] = []
+        self._values: list[Any] = []
+        self._other_places: list[Place] = []
 
     def follow(self, owner: Any, name: str) -> bool:
         """Track `owner.name`, so that a patch of it is undone whenever this run is paused.
 
         Return False if it is already tracked, or if `owner` has no attribute dict.
         """
-        is_new = not any(each.owner is owner and each.name == name for each in self)
-        if is_new := is_new and _space(owner) is not None:
-            place = OneAttribute(name, owner)
-            self[place] = place.first
-            for each in WHEN_FOLLOWED:
-                each(owner, name)
-        return is_new
+        is_known = any(place.owner is owner and place.name == name for place in self._unpatched)
+        if is_known or _space(owner) is None:
+            return False
+        place = OneAttribute(name, owner)
+        self._unpatched[place] = place.first
+        if issubclass(type(owner), ModuleType):
+            self._spaces.append(vars(owner))
+            self._names.append(name)
+            self._values.append(vars(owner).get(name, ABSENT))
+        else:
+            self._other_places.append(place)
+        for callback in WHEN_FOLLOWED:
+            callback(owner, name)
+        return True
 
     def follow_items(self, items: list[Any] | dict[Any, Any]) -> None:
         """Track the content of `items`, as `follow` does an attribute."""
-        if not any(each.owner is items for each in self):
+        if not any(place.owner is items for place in self._unpatched):
             place = Entries("", items) if isinstance(items, dict) else Items("", items)
-            self[place] = place.first
+            self._unpatched[place] = place.first
+            self._other_places.append(place)
 
-    def swap(self, is_pausing: bool) -> None:
-        """Swap the patched and unpatched values of attributes, when the run resumes or pauses."""
-        for place, other in self.items():
-            self[place] = now = place.read()
-            if other is not None and differ(now, other):
-                place.write(other)
-            elif is_pausing:
-                self[place] = None
+    def swap_in(self) -> None:
+        """Apply the patches, because the run resumes."""
+        if changed := self._changed():
+            self._unpatched.update(changed)
+            self._values = list(self._globals())
+        for place, held in self._patched.items():
+            if differ(place.read(), held):
+                place.write(held)
+        self._patched = {}
+
+    def swap_out(self) -> None:
+        """Undo the patches, because the run pauses."""
+        self._patched = self._changed()
+        for place in self._patched:
+            place.write(self._unpatched[place])
 
     def parts(self) -> list[Any]:
         """Return the owner, name and value of each patch that is in effect, for the fingerprint."""
-        return [
-            (place.owner, place.name, now)
-            for place, other in self.items()
-            if other is not None and differ(now := place.read(), other)
-        ]
+        return [(place.owner, place.name, held) for place, held in self._changed().items()]
+
+    def _globals(self) -> Iterator[Any]:
+        return map(dict.get, self._spaces, self._names, repeat(ABSENT))
+
+    def _changed(self) -> dict[Place, Held]:
+        """Return the content of each location that differs from the unpatched one."""
+        suspects: Iterable[Place] = self._unpatched
+        if all(map(is_, self._globals(), self._values)):
+            suspects = self._other_places
+        found = {}
+        for place in suspects:
+            held = place.read()
+            if differ(held, self._unpatched[place]):
+                found[place] = held
+        return found
 
 
 class _Run(Protocol):

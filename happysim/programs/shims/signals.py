@@ -22,7 +22,9 @@ from happysim.sandbox.signals import INTERRUPT_DELAYS, CtrlC
 _NAMES = "SIGALRM SIGVTALRM SIGPROF SIGXCPU SIGTERM SIGHUP SIGQUIT SIGUSR1 SIGUSR2"
 _SIGNALS = [int(getattr(signal, each)) for each in _NAMES.split() if hasattr(signal, each)]
 # An exception in these would leave the process half inside a run.
-_SWAPPING = frozenset({"Instance.__enter__", "Instance.__exit__", "Isolation.extend"})
+_SWAPPING = frozenset(
+    {"SwappedRun.__enter__", "SwappedRun.__exit__", "SwappedRun.swap_out", "Isolation.extend"}
+)
 # The loops of the runs that are executing, and the exception that a handler has raised during one.
 _ENTERED: list[Any] = []
 _RAISED: list[BaseException] = []

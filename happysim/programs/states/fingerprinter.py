@@ -282,7 +282,8 @@ def fill_running(local: LocalState, instance: Instance, keys: list[int]) -> None
     local.has_fired_timer = loop.has_fired_timer
     local.keys = tuple(range(len(keys)))
     local.pending = tuple([loop.pending[key][0] for key in keys])
-    local.twins = tuple(twins(loop, keys)) if loop.threads.all else ()
+    if len(loop.threads.all) > 1:
+        local.twins = tuple(twins(loop, keys))
     local.ports = frozenset(loop.network.bound)
     if loop.mail is not None:
         local.awaits, local.reads = tuple(loop.mail.open), loop.mail.is_read

@@ -6,21 +6,17 @@ A turn is one iteration of the event loop.
 from __future__ import annotations
 
 import asyncio
-import gc
 import sys
 import warnings
-from asyncio import events
 from collections.abc import Callable
 from contextlib import nullcontext
 from functools import partial
 from itertools import filterfalse, islice
 from typing import Any, TypeVar
-from weakref import WeakMethod, WeakValueDictionary
+from weakref import WeakMethod, ref
 
-from happysim.content.garbage_collection import collections, is_collection_rare
 from happysim.model.note import Note, NoteKind, assumption
 from happysim.model.uncaught import LIKELY_BUGS, Fate
-from happysim.programs.compiled_code_guard import GUARD
 from happysim.programs.errors import Discarded, ProgramError, is_assertion
 from happysim.programs.frames import is_aside, name_of, own_frame, place
 from happysim.programs.internal_errors import rejection
@@ -30,27 +26,23 @@ from happysim.programs.net.network_loop import ProgramLoop
 from happysim.programs.pending_event import Pending
 from happysim.programs.scheduler import UNSCHEDULED, Scheduler
 from happysim.programs.shims import signals
-from happysim.programs.shims.captures import follow_streams, isolate_fixture
+from happysim.programs.shims.captures import isolate_fixture
 from happysim.programs.shims.files.virtual_disk import Disk, VirtualDisk
 from happysim.programs.shims.table import install_shims
-from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.programs.shims.unseeded_generators import redirect
 from happysim.programs.states.cancellation import cancellable
 from happysim.programs.states.error_location import with_location
 from happysim.programs.states.isolation import Isolation
+from happysim.programs.states.lingering import LINGERING
 from happysim.programs.states.main_function import run_main
+from happysim.programs.states.swapped_run import SwappedRun
 from happysim.programs.states.teardown import (
     end_tasks_and_threads,
-    mark_coroutines,
 )
 from happysim.programs.threads.executor import WORKER_IDENTITY_WORDS, TransientWorkers
-from happysim.programs.threads.locks import SCHEDULED
 from happysim.programs.threads.switching import NeedsThread
 from happysim.sandbox.finalizers import FINALIZERS
 from happysim.sandbox.intercept import here, sandboxed
-from happysim.sandbox.output import mute_streams
-from happysim.sandbox.patching import PATCHES, SHIMS
-from happysim.sandbox.uninterrupted import uninterrupted
 
 _T = TypeVar("_T")
 # The kinds of input. Their arguments are, in order: the disk; the key of the due event; a packet;
@@ -64,7 +56,7 @@ _SPIN_US = 50_000
 _PYTEST_OUTCOMES = {"Skipped": "skip", "XFailed": "xfail"}
 
 
-class Instance:
+class Instance(SwappedRun):
     """One run of a program. Its code runs only inside `with instance:`."""
 
     def __init__(self, isolation: Isolation, patience: int = 200) -> None:
@@ -74,10 +66,11 @@ class Instance:
         polling for an event.
         """
         self.patience, self.is_polling = patience, False
+        LINGERING.end()
         isolation.check_threads()
         install_shims()
         signals.wrap_handlers()
-        self.isolation, self.config = isolation, isolation.config
+        self.config = isolation.config
         self.loop = ProgramLoop(self.config)
         if "when" in isolation.reachable.words:  # as in `timeout.reschedule(timeout.when() + 1)`
             self.loop.clock.keep_time()
@@ -91,11 +84,7 @@ class Instance:
         )
         # The keys of the pending events, in the order of this run's local state.
         self.keys: list[int] = []
-        self.sandbox = ProgramSandbox(self.loop)
-        self.sandbox.stored_ids = isolation.stored_ids
-        follow_streams(self.sandbox)
-        for owner, name in isolation.reachable.assigned:
-            self.sandbox.patches.follow(owner, name)
+        super().__init__(isolation, self.loop)
         # Any attributes of the loop beyond this count were added by the program.
         self._of_loop = len(vars(self.loop))
         self.main: Any = None
@@ -103,23 +92,15 @@ class Instance:
         self.has_turned = False
         self.was_cancelled = self.has_exited = False
         self.failed = self.loop.failed
-        # The same object in all steps, because generators hold it and so it is in their
-        # fingerprint.
-        self._finalizer = self._finalize
-        self.changed, self._origins = sandboxed(None, isolation.fresh), 0
-        self.loop.threads.prepare = self._prepare_thread
         if isolation.thread_data.holders and "threads" not in self.config.allows:
             self.sandbox.locks.on_use = self._check_lock
         # The key of the timer that a loop waits for after it has spun for long; see `_spin_on`.
         self._spinning = 0
-        self._outer_task: Any = None
         # For `paused_instances.py`: the fingerprint since the last step, if known; whether a
         # property has read this instance since; and the proxies for its objects, by `id`.
         self.mark: Any = None
         self.was_read = False
-        # Whether a search has paused it, and the number of garbage collections at its last step.
-        self.is_pooled, self._collections = False, 0
-        self.proxies = WeakValueDictionary[int, Any]()
+        self.proxies: dict[int, ref[Any]] = {}
         # The results of operations on proxies since the last step.
         self.reads: dict[Any, Any] = {}
         # In a simulation: the method that reads its clock, which goes on after the last step. It is
@@ -128,68 +109,9 @@ class Instance:
         # The same method once a test has read this instance, because it may keep only a proxy.
         self.kept_reader: Callable[[], int] | None = None
 
-    @uninterrupted
-    def __enter__(self) -> Instance:
-        PATCHES.require(SHIMS)
-        signals.defer_interrupts()
-        hooks = sys.get_asyncgen_hooks()
-        self._outer = here.sandbox, events._get_running_loop(), hooks, gc.isenabled()
-        self._outer_trace = sys.gettrace()
-        # Finalizers would run at moments that differ from run to run.
-        gc.disable()
-        # A collection frees the run's cyclic garbage, which a replay would keep. Outside a search,
-        # collections are too frequent to repeat the run for each.
-        if self.is_pooled and self._collections != collections() and is_collection_rare():
-            self.changed.version = -1
-        if type(here.sandbox) is not ProgramSandbox:  # which may have redirected them
-            mute_streams(self.isolation.reachable.names)
-        self.sandbox.settings.enter()
-        self.changed = self.isolation.swap(self.changed)
-        self.sandbox.patches.swap(is_pausing=False)
-        sys.set_asyncgen_hooks(None, self._finalizer)
-        self._outer_task = _swap_task(self._outer[1], None)
-        events._set_running_loop(self.loop)
-        self._origins = mark_coroutines()
-        SCHEDULED.__enter__()
-        GUARD.arm()
-        here.sandbox, self.loop.is_entered = self.sandbox, True
-        signals.enter(self.loop)
-        return self
-
-    @uninterrupted
-    def __exit__(self, *error: object) -> None:
-        here.sandbox, loop, hooks, collects = self._outer
-        if self.loop.is_over or self.loop.aborted_by:  # `Gone` may have replaced it.
-            sys.settrace(self._outer_trace)
-        GUARD.disarm()
-        SCHEDULED.__exit__()
-        sys.set_coroutine_origin_tracking_depth(self._origins)
-        self.loop.is_entered, self.loop.scheduler = False, UNSCHEDULED
-        events._set_running_loop(loop)
-        _swap_task(loop, self._outer_task)
-        self._outer_task = None
-        sys.set_asyncgen_hooks(*hooks)
-        self.sandbox.patches.swap(is_pausing=True)
-        self.changed = self.isolation.swap(self.changed)
-        self.sandbox.settings.leave()
-        FINALIZERS.expect_garbage()
-        self._collections = collections()
-        if collects:
-            gc.enable()
-        signals.leave(self.loop)
-
-    def _prepare_thread(self) -> None:
-        sys.set_asyncgen_hooks(None, self._finalizer)
-        mark_coroutines()
-        here.sandbox = self.sandbox
-
     def _check_lock(self, lock: Any) -> None:
         if (thread := self.isolation.thread_data.holders.get(id(lock))) and not is_aside():
             self.sandbox.reject_outside_thread(thread)
-
-    def _finalize(self, generator: Any) -> None:
-        if self.loop.is_entered:
-            self.loop.create_task(generator.aclose())
 
     def stored_on_loop(self) -> list[Any]:
         """Return the objects that the program has stored on its loop, such as a task factory."""
@@ -205,11 +127,6 @@ class Instance:
         if executor is not None and (type(executor) is not TransientWorkers or executor._threads):
             found.append(executor)
         return [*found, factory] if factory or any(found) else []
-
-    @property
-    def is_stale(self) -> bool:
-        """True if this paused instance cannot be resumed, as after an import by another one."""
-        return self.changed.version != self.isolation.version
 
     def call_inside(self, function: Callable[..., _T], *args: Any) -> _T:
         """Return `function(*args)`, called with this run's globals and sandbox in effect."""
@@ -488,16 +405,6 @@ class Instance:
             each()
         if self.sandbox.disk is not None:
             sandboxed(None, self.sandbox.disk.close)
-
-
-def _swap_task(loop: Any, task: Any) -> Any:
-    """Make `task` the current task of `loop`, and return the previous one.
-
-    From Python 3.14 on, a thread has one current task, which a nested run must set aside.
-    """
-    if loop is None or sys.version_info < (3, 14):
-        return None
-    return vars(asyncio.tasks)["_swap_current_task"](loop, task)
 
 
 def _is_busy(task: Any) -> bool:

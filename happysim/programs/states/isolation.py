@@ -52,6 +52,7 @@ from happysim.programs.shims.table import install_shims
 from happysim.programs.shims.time_and_random import program_id
 from happysim.programs.shims.virtual_descriptors import guard_ctypes
 from happysim.programs.states import late_imports
+from happysim.programs.states.lingering import LINGERING
 from happysim.sandbox.cpython import dict_of
 from happysim.sandbox.intercept import is_exempt, sandboxed
 from happysim.sandbox.open_files import reject_unguarded
@@ -86,6 +87,7 @@ class Isolation:
     """The initial globals of one program, and the means to swap a run's changes in and out."""
 
     def __init__(self, config: ProgramConfig) -> None:
+        LINGERING.end()
         self.config, self.context = config, copy_context()
         # A list, so that a run can have its own copies of them.
         self.arguments = list(config.arguments)

@@ -18,6 +18,7 @@ from happysim.programs.states.deadlock import deadlock_of
 from happysim.programs.states.fingerprinter import fill_running
 from happysim.programs.states.instance import Instance
 from happysim.programs.states.isolation import Isolation
+from happysim.programs.states.lingering import LINGERING
 from happysim.programs.states.local_state import LocalState, Move
 from happysim.programs.states.recording_scheduler import Answer
 from happysim.programs.states.replay import (
@@ -36,6 +37,7 @@ from happysim.sandbox.watchdog import end_if_late
 # One instance runs, and the others trail it for properties that compare two states.
 _INSTANCES_MAX = 3
 _BLANK = LocalState("")
+_Accessor = Callable[[LocalState, Instance], Any]
 
 
 class _Cache(Protocol):
@@ -59,6 +61,8 @@ class LiveLocal(LocalState):
     is_live = True
     ends, details, waits, steps = _BLANK.ends, _BLANK.details, _BLANK.waits, _BLANK.steps
     waiters: tuple[tuple[Hashable, Hashable], ...] = ()
+    # The keys of the accessors that have read an attribute which the program has not set yet.
+    lacking: frozenset[Hashable] = frozenset()
 
     def __init__(self, name: str, steps: LiveSteps) -> None:
         # Not the base class's constructor, which is slow: the defaults are on the classes.
@@ -90,6 +94,16 @@ def _texts(instance: Instance) -> tuple[str, ...]:
     return (*globals_text(changes), *waiting)
 
 
+def _evaluate(key: Hashable, accessor: _Accessor, local: LiveLocal, instance: Instance) -> None:
+    """Store the outcome of `accessor` in the state `local`, which `instance` is in."""
+    try:
+        local.results[key] = sandboxed(instance.sandbox, accessor, local, instance)
+    except AttributeError as error:
+        if error.obj is None:
+            raise
+        local.lacking |= {key}
+
+
 class LiveSteps:
     """Takes the steps of one program in one random run, without caching them.
 
@@ -101,11 +115,13 @@ class LiveSteps:
         self._cache, self._stabilizes, self._shows_tasks = cache, stabilizes, shows_tasks
         self._instances: dict[LocalState, Instance] = {}
         self._names: list[str] = []
+        # Whether the instance stays swapped in after a step, and no accessor is evaluated yet.
+        self._lingers = False
         # Where its states are looked up by name.
         self.known = cache.known
         # By key: the accessors of invariants that have read it. Each step evaluates them, while the
         # program's globals are in place anyway.
-        self.accessors: dict[Hashable, Callable[[LocalState, Instance], Any]] = {}
+        self.accessors: dict[Hashable, _Accessor] = {}
 
     def before_start(self, down: LocalState) -> LocalState:
         """Return a copy of `down`, a stopped program's state, whose steps bypass the cache."""
@@ -115,7 +131,8 @@ class LiveSteps:
 
     def step(self, local: LocalState, step_input: tuple[Any, ...], scheduler: Scheduler) -> Step:
         """Run the program from the state `local` on one event, `step_input`, without caching."""
-        end_if_late()
+        if LINGERING.run is None:  # The program may have patched the clock.
+            end_if_late()
         answers: list[Answer] = []
         while True:
             try:
@@ -149,6 +166,8 @@ class LiveSteps:
 
         If there is none, return a new instance and the whole path.
         """
+        if local in self._instances:
+            return self._instances.pop(local), []
         path = []
         while local not in self._instances and local.incoming:
             path.append(local.incoming[0])
@@ -167,6 +186,7 @@ class LiveSteps:
         self, local: LocalState, step_input: tuple[Any, ...], answers: list[Answer], live: Scheduler
     ) -> Step:
         instance, path = self._nearest(local)
+        instance.lingers = self._lingers
         step = None
         with instance:
             try:
@@ -215,17 +235,19 @@ class LiveSteps:
         after.incoming.append(move)
         self.known[after.name] = after
         self._names.append(after.name)
-        if self.accessors and not instance.config.is_app:
+        if not self._lingers:
             self._evaluate_accessors(after, instance)
         return Step(after, move, origins, move.sent, move.records, None, instance.is_polling)
 
-    def _evaluate_accessors(self, local: LocalState, instance: Instance) -> None:
+    def _evaluate_accessors(self, local: LiveLocal, instance: Instance) -> None:
+        if not self.accessors or instance.config.is_app:
+            return
         loop = instance.loop
         loop.scheduler = UNSCHEDULED
         for key, accessor in [*self.accessors.items()]:
             with suppress(Exception):  # It is raised again if an invariant asks in this state.
                 if key not in local.results:  # One accessor may have called another.
-                    local.results[key] = sandboxed(instance.sandbox, accessor, local, instance)
+                    _evaluate(key, accessor, local, instance)
         if isinstance(loop.aborted_by, ProgramError):
             loop.aborted_by = None
 

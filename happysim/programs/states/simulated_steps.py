@@ -11,25 +11,24 @@ import gc
 import sys
 from collections.abc import Callable
 from contextlib import suppress
-from types import CodeType, FrameType, FunctionType, ModuleType
 from typing import Any
-from weakref import WeakMethod, ref
+from weakref import WeakMethod
 
 from happysim.programs.errors import StartAgain
-from happysim.programs.heap.fingerprint import Opaque
 from happysim.programs.heap.places import Items
 from happysim.programs.heap.stable_hashes import unstable_in_sets
-from happysim.programs.loop import Future, Task
+from happysim.programs.packets import LETTER
 from happysim.programs.scheduler import Scheduler
 from happysim.programs.shims.files.virtual_disk import Disk
-from happysim.programs.states.fingerprinter import FRAGILE, NOT_MISSED
+from happysim.programs.states.fingerprinter import FRAGILE
 from happysim.programs.states.instance import Instance
+from happysim.programs.states.lingering import LINGERING
 from happysim.programs.states.live_steps import LiveLocal, LiveSteps
 from happysim.programs.states.local_state import LocalState
 from happysim.programs.states.replay import Step
+from happysim.programs.states.run_objects import HOLD_WEAKLY, keep_weak_targets, objects_of
 from happysim.programs.states.transition_cache import TransitionCache
 from happysim.programs.states.views.program_view import ProgramView
-from happysim.programs.threads.fingerprint import paused, read_stack
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.panics import exception_or_panic
 
@@ -52,6 +51,9 @@ class SimulatedSteps(LiveSteps):
         self.known, self._now = {}, None if now is None else WeakMethod(now)
         self._down = LiveLocal("down", self)
         self._has_changed = False
+        # The states before and after the steps since the last `_pause`, or None.
+        self._first: Any = None
+        self._last: Any = None
 
     def down(self, disk: Disk) -> LocalState:
         """Return the state of the program while it is not running, with the files in `disk`."""
@@ -60,14 +62,48 @@ class SimulatedSteps(LiveSteps):
             self._down.disk = disk
         return self._down
 
+    def __enter__(self) -> None:
+        """Begin a series of steps, between which the program stays swapped in."""
+        self._lingers = True
+
+    def __exit__(self, *error: object) -> None:
+        self._lingers = False
+        self._pause()
+
     def step(self, local: LocalState, step_input: tuple[Any, ...], scheduler: Scheduler) -> Step:
-        step, cache = super().step(local, step_input, scheduler), self._cache
-        if step.after in self._instances and self._disturbs_a_loop(self._instances[step.after]):
-            self.close_instances()
-        cache.sending_steps += bool(step.sent)
-        if step.sent and cache.sending_steps in _REPEATED:
-            sandboxed(None, cache.encodings, step.after.first_path(), 0)
+        if LINGERING.run is None and self._last is not None:  # Another run has come between.
+            self._pause()
+        step = super().step(local, step_input, scheduler)
+        self._first = self._first or local
+        self._last = step.after
+        if step.sent:
+            cache = self._cache
+            cache.sending_steps += 1
+            if cache.sending_steps in _REPEATED:
+                sandboxed(None, cache.encodings, step.after.first_path(), 0)
+        # Histories and messages to nodes hold the user's objects, whose code may run next.
+        if not self._lingers or step.records or any(sent.kind == LETTER for sent in step.sent):
+            self._pause()
         return step
+
+    def _pause(self) -> None:
+        """Evaluate the accessors after the latest step, and swap the program out."""
+        first = self._first
+        last = self._last
+        self._first = self._last = None
+        instance = self._instances.get(last)
+        try:
+            if instance is not None:
+                instance.lingers = False
+                if self.accessors and LINGERING.run is instance:
+                    sandboxed(None, instance.call_inside, self._evaluate_accessors, last, instance)
+        finally:
+            if LINGERING.run is not None:
+                sandboxed(None, LINGERING.end)
+        if first is not None and not self._has_changed:
+            self._has_changed = not self._looks_alike(first, last)
+        if instance is not None and self._disturbs_a_loop(instance):
+            self.close_instances()
 
     def _disturbs_a_loop(self, instance: Instance) -> bool:
         """Return whether `instance` was iterating over a container when that was swapped out.
@@ -75,10 +111,12 @@ class SimulatedSteps(LiveSteps):
         An iterator holds a reference, so the search for one is repeated only for a new count.
         """
         held = [e.owner for e in instance.changed if type(e) is Items or not e.is_namespace]
+        if not held:
+            return False
         counts = {id(e): sys.getrefcount(e) for e in held if not issubclass(type(e), list)}
         if counts.items() <= self._cache.unlooped:
             return False
-        found: Any = instance.call_inside(sandboxed, None, _objects_of, instance)
+        found = sandboxed(None, objects_of, instance)
         loops = [
             e for e in found if type(e) in FRAGILE and counts.keys() & map(id, gc.get_referents(e))
         ]
@@ -94,17 +132,13 @@ class SimulatedSteps(LiveSteps):
         made.clock_reader = self._now
         return made
 
-    def _record(self, instance: Instance, *step: Any) -> Step:
-        made = super()._record(instance, *step)
-        self._has_changed = self._has_changed or not self._looks_alike(made.move.before, made.after)
-        return made
-
-    def _looks_alike(self, before: LocalState, after: LocalState) -> bool:
+    def _looks_alike(self, before: LiveLocal, after: LiveLocal) -> bool:
         """Return whether the program runs in both states, and each accessor gives equal values."""
         if not (_is_running(before) and _is_running(after)):
             return False
+        keys = self.accessors.keys() - (before.lacking & after.lacking)
         try:
-            return all(before.results[key] == after.results[key] for key in self.accessors)
+            return all(before.results[key] == after.results[key] for key in keys)
         except exception_or_panic():  # An accessor has raised, or its values cannot be compared.
             return False
 
@@ -132,44 +166,27 @@ class SimulatedSteps(LiveSteps):
         count = cache.live_count = cache.live_count + 1
         size = len(loop.tasks) + len(loop.threads.all) + len(loop.network.ends)
         if count <= _YOUNG_STEPS or size > cache.largest or not count & (count - 1):
-            found = _objects_of(instance)
-            # The collector must not clear weak references between steps, so their targets are kept
-            # until the next. A program with an object that only they reach is walked every time.
-            weak = [ref.__call__(each) for each in found if issubclass(type(each), ref)]
-            instance.reads[ref] = weak = [e for e in weak if not issubclass(type(e), NOT_MISSED)]
-            is_lost = {*map(id, weak)}.difference(map(id, found), cache.isolation.reachable.names)
-            cache.largest = -1 if is_lost or cache.largest < 0 else max(size, cache.largest)
-            if kinds := unstable_in_sets(found, cache.isolation.reachable.names):
-                cache.isolation.stabilize(kinds)
-                raise StartAgain
+            cache.largest = max(size, cache.largest)
+            self._walk(instance)
+        if cache.holds_weakly:
+            HOLD_WEAKLY.add(instance)
         return f"live {len(self.known)}"
+
+    def _walk(self, instance: Instance) -> None:
+        """Look for weak references in `instance`. Raises `StartAgain` if a set is unstable."""
+        isolation = self._cache.isolation
+        old = isolation.reachable.names
+        found = objects_of(instance)
+        targets = {*map(id, keep_weak_targets(instance, found))}.difference(old)
+        if targets and not self._cache.holds_weakly:
+            self._cache.holds_weakly = not targets.issubset(map(id, found))
+        if kinds := unstable_in_sets(found, old):
+            isolation.stabilize(kinds)
+            raise StartAgain
 
 
 def _is_running(local: LocalState) -> bool:
     return type(local) is LiveLocal and local.is_up and not local.is_done
-
-
-def _objects_of(instance: Instance) -> list[Any]:
-    """Return the objects that the run `instance` has made, and that it can still reach."""
-    loop, old = instance.loop, instance.isolation.reachable.names
-    found: list[Any] = [at.changes(held) for at, held in instance.isolation.changed().items()]
-    found += loop.tasks, loop._ready, loop.pending
-    with suppress(Opaque):
-        found += [
-            e for each in paused(loop.threads) for e in read_stack(each)[0] if id(e) not in old
-        ]
-    seen = set(map(id, found))
-    for each in found:
-        kind = type(each)
-        if issubclass(kind, type | ModuleType | FrameType | CodeType):
-            continue
-        if str(kind.__module__).startswith("happysim.") and kind not in (Task, Future):
-            continue
-        for held in each.__closure__ or () if kind is FunctionType else gc.get_referents(each):
-            if gc.is_tracked(held) and (address := id(held)) not in seen and address not in old:
-                seen.add(address)
-                found.append(held)
-    return found
 
 
 def _has_kept_its_place(iterator: Any) -> bool:

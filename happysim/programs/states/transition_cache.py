@@ -93,9 +93,11 @@ class TransitionCache:
         self.live: LiveSteps | None = None
         self.live_count = 0
         # For `simulated_steps.py`: the simulations that have instances, the most tasks, threads
-        # and sockets that one has had (-1 to walk always), and how many steps have sent something.
+        # and sockets that one has had, and how many steps have sent something.
         self.simulated: list[LiveSteps] = []
         self.largest = self.sending_steps = 0
+        # Whether one has had an object that only weak references reach.
+        self.holds_weakly = False
         # Whether code outside a check got a view. It may keep that for longer than the world.
         self.has_outside_views = False
         # Ids of changed containers, with counts of references at which no loop was over them.

@@ -71,7 +71,9 @@ def twins(loop: Any, keys: Sequence[int]) -> Iterator[tuple[int, int]]:
     job yet, and differ only in their names and identifiers. Unless the program reads those, a run
     in which the younger begins first is a renaming of a run in which the older does.
     """
-    new = [each for each in loop.threads.all if not each.strand.has_started]
+    new = [thread for thread in loop.threads.all if thread.wake and not thread.strand.has_started]
+    if len(new) < 2:
+        return
     new = [each for each in new if each.wake in keys and is_pooled(each.face)]
     if new[1:] and not _may_name_workers(loop.words):
         for at, younger in enumerate(new):

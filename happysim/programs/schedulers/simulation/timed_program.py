@@ -9,7 +9,9 @@ In a trace of an earlier release they come from the scheduler's stream too.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import nullcontext
 from dataclasses import field
+from operator import itemgetter
 from typing import Any, ClassVar
 
 from happysim.content.freeze import freeze
@@ -65,6 +67,10 @@ _MERGED_MAX = 64
 _RANDOM_MERGED_MAX = 1024
 # The bit above the state of the random generator that stands for `Pace.RANDOM_MERGED`.
 _MERGES = 1 << 64
+# Stands for the `SimulatedSteps` of a node whose steps are cached.
+_CACHED = nullcontext()
+# The order of the event queue: by time, and then by tie-breaker.
+_WHEN = itemgetter(0, 1)
 
 
 class TimedProgram(Member):
@@ -135,12 +141,12 @@ class TimedProgram(Member):
     @on.timer("next")
     def go_on(self, host: Host, what: str) -> None:
         """Run all events that are due."""
-        with own_errors_rejected(self.name):
+        with own_errors_rejected(self.name), getattr(self, "happysim_steps", None) or _CACHED:
             _HandlerScheduler(self, host).finish()
 
     def take(self, host: Host, sender: str, message: Any) -> None:
         """Handle a message of any type."""
-        with own_errors_rejected(self.name):
+        with own_errors_rejected(self.name), getattr(self, "happysim_steps", None) or _CACHED:
             scheduler = _HandlerScheduler(self, host)
             if isinstance(message, Segment | Acknowledged):
                 scheduler.hear(sender, message)
@@ -176,12 +182,15 @@ class _HandlerScheduler(Scheduler):
     def __init__(self, node: TimedProgram, host: Host) -> None:
         self.node, self.host, self.now = node, host, host.now
         self.config, self.local = node._cache.config, node.happysim_local()
-        self.peers = [each for each in self.config.names if each != node.name]
         self._channel_class = LosslessChannel if self.config.is_on_links else Channel
         self._kept, self._has_read_clock = self._durable(), False
         self._draw_count = self._events = 0
         if not node.own:
             self._begin()
+
+    @property
+    def peers(self) -> list[str]:
+        return [name for name in self.config.names if name != self.node.name]
 
     def _durable(self) -> tuple[Any, ...]:
         node = self.node
@@ -228,7 +237,7 @@ class _HandlerScheduler(Scheduler):
             due = [each for each in node.event_queue if each[0] <= self.now]
             if not due:
                 break
-            entry = min(due, key=self._is_timer)
+            entry = min(due, key=self._is_timer) if len(due) > 1 else due[0]
             node.event_queue.remove(entry)
             self._events += 1
             # Real ties are never exact, so all effects of the first event may precede the second.
@@ -242,7 +251,7 @@ class _HandlerScheduler(Scheduler):
         host.cancel_timer("next")
         if node.event_queue:
             at, _, kind, what = node.event_queue[0]
-            text = _event_text(self.local, not self.peers, kind, what)
+            text = _event_text(self.local, len(self.config.names) == 1, kind, what)
             host.set_timer("next", text, seconds=max(0, at - self.now) / NS_PER_S)
 
     def _events_max(self) -> int:
@@ -270,7 +279,7 @@ class _HandlerScheduler(Scheduler):
             ]
             when = max([when, *before])
         event_queue.append((*when, kind, what))
-        event_queue.sort(key=lambda each: each[:2])
+        event_queue.sort(key=_WHEN)
 
     @property
     def _is_prompt(self) -> bool:
@@ -320,7 +329,8 @@ class _HandlerScheduler(Scheduler):
         node.own, node.tasks, node.lanes = after.name, after.tasks, " ".join(after.calls)
         node.polls = node.polls + 1 if after.is_busy else 0
         node.disk = after.disk
-        node.file = {each.name: True for each in after.disk if any(each.contents[-1:])}
+        if after.disk or node.file != {}:
+            node.file = {each.name: True for each in after.disk if any(each.contents[-1:])}
         for record in step.records:
             self.host._record_for(*record)
         if kind == PACKET or step.sent:
@@ -329,8 +339,10 @@ class _HandlerScheduler(Scheduler):
         self._plan_pending(step, self._parks(step, is_thread and not has_drawn))
         for packet in step.sent:
             self._send(packet)
-        node.written = {end: n for end, n in node.written.items() if end.other in after.ends}
-        self._announce(sorted(after.ports - before.ports, key=repr), self.peers)
+        if node.written:
+            node.written = {end: n for end, n in node.written.items() if end.other in after.ends}
+        if after.ports != before.ports:
+            self._announce(sorted(after.ports - before.ports, key=repr), self.peers)
         if after.is_done:
             node.ended = after.name
             for packet in os_rules.closes_at_exit(before.ends, step.sent):
@@ -371,7 +383,7 @@ class _HandlerScheduler(Scheduler):
         new = [place for place, origin in enumerate(origins) if origin < 0 or origin in woken]
         if parks:
             self.node.event_queue.append((self.now + _PARKED_NS, _PARKED, DUE, new.pop()))
-            self.node.event_queue.sort(key=lambda each: each[:2])
+            self.node.event_queue.sort(key=_WHEN)
         # A cached state orders equal events by their hashes, which a live one lacks.
         if new[1:] and not self.config.orders_by_hash:
             keeps = [each.is_timer and not self.config.reorders_timers for each in events]

@@ -36,9 +36,9 @@ def after_beats(times):
 
 
 def test_a_read_runs_once_for_each_local_state(monkeypatch):
-    looks, seen = [], program_view._read_inside
+    looks, seen = [], program_view.read_inside
     monkeypatch.setattr(
-        program_view, "_read_inside", lambda *given: looks.append(given) or seen(*given)
+        program_view, "read_inside", lambda *given: looks.append(given) or seen(*given)
     )
 
     def three():
