@@ -145,7 +145,7 @@ ORDERS = {
         "changes message_origins",
         "file render",
         "divergence export shared_search timed whole_scenario_search",
-        "equal_search saved_steps",
+        "equal_search saved_failure saved_steps weaker_scenario",
         "bug_search minimize same_run",
         "replayed",
         "legacy_replays pass_doubts",

@@ -91,13 +91,12 @@ class Fragile(Node):
     @action(when=lambda self: self.steps < 3)
     def work(self, host):
         self.steps += 1
-        assert self.steps < (3 if self.name == "n" else 2)
+        assert self.steps < 3
+        assert self.steps < 2 or self.name == "n"
 
 
 @pytest.mark.parametrize("wording", [None, "{0.message} in {0.handler}"])
-def test_shrinking_keeps_the_handler_that_raised_however_that_is_worded(
-    monkeypatch, wording
-) -> None:
+def test_shrinking_keeps_the_line_that_raised_however_that_is_worded(monkeypatch, wording) -> None:
     if wording:
         monkeypatch.setattr(Raised, "__str__", lambda self: wording.format(self) + ".")
     world = World.of(Fragile("n"), Fragile("n2"))

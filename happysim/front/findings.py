@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
 
@@ -19,11 +19,10 @@ from happysim.front.reporting.replay_text import verdict_of
 from happysim.front.reporting.reporter import Reporter, Shown
 from happysim.front.reporting.rows import first_line_of
 from happysim.front.reporting.trace_commands import Origin
-from happysim.runner.seeded_jobs import Failure, fails_first_as, kind_of_verdict
 from happysim.runner.series import Finding, Series
 from happysim.runner.worker_searches import Search
 from happysim.sandbox.watchdog import Watchdog, interruptible
-from happysim.spec.failure_kinds import skipping
+from happysim.spec.failure_kinds import kind_of_verdict
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import JobOutcome
 from happysim.spec.suite import invariant_of
@@ -181,8 +180,11 @@ class Findings:
                 return
 
     def _add_saved(self, path: Path, replayed: Replayed, prop: Property, group: Hashable) -> None:
-        if not replayed.broken or replayed.finds_other_failure:
+        if replayed.is_gone:
             self.gone.append(path)
+            return
+        if not replayed.broken or replayed.finds_other_failure:
+            self.notes.append(f"{path}: another failure comes first, and may hide its bug")
             return
         verdict = verdict_of(replayed)
         assert isinstance(verdict, Broken)
@@ -252,7 +254,7 @@ class Findings:
     def _show(self, entry: Entry, finding: Finding, source: Source, seconds: float | None) -> None:
         """Shrink and save the run of `finding`. Draw it, unless `entry` has been drawn before."""
         assert finding.verdict is not None
-        verdict = self._shrunk(Failure(finding.verdict.of, finding.kind, finding.verdict), seconds)
+        verdict = self.reporter.shrunk(finding.verdict, seconds)
         drawn = self.drawn[source.group]
         if entry.steps is None and verdict not in drawn:
             shown = self.reporter.shown(verdict, origin=source.origin)
@@ -262,23 +264,6 @@ class Findings:
         else:
             shown = self.reporter.line(verdict, "", source.origin)
         self._offer(entry, shown, is_own=True)
-
-    def _shrunk(self, failure: Failure, seconds: float | None) -> Broken:
-        """Return the shrunk run of `failure`, which is still of its kind."""
-        verdict = failure.verdict
-        if is_hang(verdict.reason):  # Its kind would be the line at which the call was stopped.
-            return self.reporter.shrunk(verdict, seconds)
-
-        def is_other(prop: Property, reason: str) -> bool:
-            if prop.name != verdict.of.name or prop.sort is Sort.NO_RAISE:
-                return False
-            return kind_of_verdict(replace(verdict, reason=reason)) != failure.kind
-
-        with skipping(is_other):
-            # A shorter run of another kind may exist, which a replay would not skip.
-            shrunk = replace(self.reporter.shrunk(verdict, seconds), shortest=False)
-        is_same = kind_of_verdict(shrunk) == failure.kind
-        return shrunk if is_same and fails_first_as(failure._replace(verdict=shrunk)) else verdict
 
     def summary(self, seed: int, name_of: Callable[[Hashable], str] = str) -> LongSummary:
         """Return the findings of the check with `seed`. `name_of` gives a group a unique name."""

@@ -73,15 +73,17 @@ class Place(str):
     """The text of the location of a failure, with the `stacks` that explain it.
 
     The stacks name lines of Python and of libraries, so they are displayed, but never saved or
-    compared.
+    compared. `line` is the one that the text names, if that is known.
     """
 
     stacks: tuple[Stack, ...] = ()
+    line: Line | None = None
 
     @classmethod
-    def of(cls, text: str, stacks: Iterable[Stack]) -> Place:
+    def of(cls, text: str, stacks: Iterable[Stack], line: Line | None = None) -> Place:
         made = cls(text)
         made.stacks = tuple(stacks)
+        made.line = line
         return made
 
 
@@ -101,6 +103,11 @@ class Raised(NamedTuple):
         if self.is_deadlock:
             return f"deadlock: {self.handler} is blocked: {self.message} ({self.where})"
         return f"{self.handler} raised {self.message} ({self.where})"
+
+    @property
+    def line(self) -> Line | None:
+        """The line that has raised, if that is known."""
+        return self.where.line if isinstance(self.where, Place) else None
 
     @property
     def reason(self) -> RaisedReason:
@@ -169,13 +176,3 @@ def is_deadlock(reason: str | None) -> bool:
     """Return whether `reason` reports a program that is blocked forever."""
     raised = raised_in(reason)
     return raised is not None and raised.is_deadlock
-
-
-def site_of(reason: str | None) -> str | None:
-    """Return a key for the failure in `reason`, so that shrinking preserves the same failure.
-
-    That is the handler that raised, or the whole message for a usage error. It is None if
-    `reason` describes no exception, or was read from a file.
-    """
-    raised = raised_in(reason)
-    return None if raised is None else raised.handler or raised.message

@@ -178,4 +178,6 @@ def with_traceback(at: str, error: BaseException, loop: Any, name: str = "") -> 
     `name` is the name of the task that raised it.
     """
     title = f"traceback{name and f' of task {name!r}'}"
-    return Place.of(at, [error_stack(title, error, loop.config.ownership), *loop.logged])
+    stack = error_stack(title, error, loop.config.ownership)
+    own_line = next((line for line in reversed(stack.lines) if line.is_own), None)
+    return Place.of(at, [stack, *loop.logged], own_line)

@@ -29,7 +29,7 @@ from happysim.search.runs.work import GUIDED_STEP, PROGRAM_STEP, SECOND
 from happysim.search.strategies.guided import Guided
 from happysim.search.vacuity.idle_handlers import Idle
 from happysim.search.vacuity.required import missing_in
-from happysim.spec.failure_kinds import kind_of_failure, skipping
+from happysim.spec.failure_kinds import kind_of_failure, kind_of_verdict, skipping_with_parts
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.report import Report
@@ -105,11 +105,6 @@ def failures_in(report: Report) -> list[Failure]:
     ]
 
 
-def kind_of_verdict(verdict: Broken) -> str:
-    """Return the kind of failure that the counterexample `verdict` shows."""
-    return kind_of_failure(verdict.of, verdict.reason, verdict.of.scenario.tables.names)
-
-
 def fails_first_as(failure: Failure) -> bool:
     """Return whether the run of `failure` has no earlier failure of its property, of another kind.
 
@@ -183,7 +178,7 @@ class Job:
             for number in count():
                 seed = Random(self.seed, f"job {self.number}, part {number}").below(1 << 31)
                 part = Part(seed, size << number - restarts)
-                with skipping(failures.is_known):
+                with skipping_with_parts(self.search.properties, failures.is_known):
                     report, work = self._explore(part, deadline, progress)
                 report = self._with_sizes(report)
                 total = report if total is None else with_job(total, report)

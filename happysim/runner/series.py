@@ -17,12 +17,12 @@ from happysim.runner.seeded_jobs import (
     JobResult,
     decided_in,
     failures_in,
-    kind_of_verdict,
     open_in,
     with_job,
 )
 from happysim.runner.worker_searches import Search
 from happysim.sandbox.watchdog import Hang
+from happysim.spec.failure_kinds import kind_of_verdict
 from happysim.spec.property import NO_RAISE, Property, Sort
 from happysim.spec.report import JobOutcome, JobTotals, Report
 from happysim.spec.seen_states import sample_of
@@ -130,7 +130,7 @@ class Series:
         self.findings = {key: self.findings[key] for key in kept}
 
     def add_shrunk(self, verdict: Broken) -> None:
-        """Add the shrunk counterexample `verdict`, if shrinking has led to another kind."""
+        """Add the shrunk counterexample `verdict`, if a suite has shown it with another kind."""
         failure = Failure(verdict.of, kind_of_verdict(verdict), verdict)
         is_counted = verdict.of.name in self._counted
         if is_counted and (JobOutcome.FOUND, verdict.of.name, failure.kind) not in self.findings:

@@ -7,7 +7,7 @@ from typing import Any
 
 from happysim.search.explore import explore
 from happysim.search.past_exceptions import exception_in
-from happysim.spec.failure_kinds import skipping
+from happysim.spec.judging.skipped_failures import skipping
 from happysim.spec.property import Property, no_handler_raises
 from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Broken

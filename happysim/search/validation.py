@@ -117,14 +117,15 @@ def first_valid(shrunk: Broken, *longer: Broken) -> Broken:
     *others, found = longer
     if shrunk.schedule is found.schedule and shrunk.cycle == found.cycle:
         return shrunk
-    if (flaw := _flaw_of_shrunk(replace(shrunk, course=shrunk.course or found.course))) is None:
+    if (flaw := flaw_of_shrunk(replace(shrunk, course=shrunk.course or found.course))) is None:
         return shrunk
-    kept = next((each for each in others if _flaw_of_shrunk(each) is None), found)
+    kept = next((each for each in others if flaw_of_shrunk(each) is None), found)
     note = info(f"a shorter run was discarded, because {flaw}")
     return replace(kept, notes=(*kept.notes, note))
 
 
-def _flaw_of_shrunk(verdict: Broken) -> str | None:
+def flaw_of_shrunk(verdict: Broken) -> str | None:
+    """Return why `verdict`, which a shrinker has made, is not a counterexample, or None."""
     return flaw_of(verdict) or flaw_past_exception(verdict)
 
 

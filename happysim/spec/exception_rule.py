@@ -11,7 +11,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 
 from happysim.content.search_variables import search_variable
-from happysim.spec.failure_kinds import is_skipped
+from happysim.spec.judging.skipped_failures import is_skipped
 from happysim.spec.property import Property, Sort
 
 

@@ -1,113 +1,110 @@
-"""Kinds of failure: what two counterexamples of one bug usually have in common.
+"""The identity of a failure, its *kind*: what two counterexamples of one bug have in common.
 
-The kind of an exception is its class, its line, and the user's line that led there. That of a
-violation is the property's message without its numbers, names and values. A search may skip some
-kinds, to find others behind them.
+    failure                   its kind
+    ------------------------  -------------------------------------------------
+    an exception              its class, and the user's line that led to it
+    a program's deadlock      its line, and the functions that wait
+    a violation               the message without its numbers, names and values
+    a missed goal             the same, for the message of the user's goal
+    an inconsistent history   there is only one
+
+Shrinkers keep it (`same_failure.py`), a replay compares it with the saved one (`saved_failure.py`),
+and a long check lists each once.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Iterator
-from contextlib import contextmanager
-from contextvars import ContextVar
-from functools import lru_cache
-from types import CodeType
-from typing import Any, Protocol
+from collections.abc import Callable, Collection, Iterable
+from contextlib import AbstractContextManager
 
-from happysim.content.search_variables import search_variable
-from happysim.model.raised import raised_in, stacks_of
+from happysim.model.raised import Raised, raised_in
+from happysim.sandbox.function_marks import FunctionMark
+from happysim.sandbox.ownership import Owner, owner_of_file
+from happysim.spec.judging.skipped_failures import skipping
+from happysim.spec.message_kinds import kind_of_message
+from happysim.spec.property import Property
+from happysim.spec.property_marks import PARTS
+from happysim.spec.verdict import Broken
 
+# A mark on the function of `recovers`: that of its goal, with whose message a reason begins.
+GOAL: FunctionMark[object] = FunctionMark("happysim_goal", default=None)
 
-class Checked(Protocol):
-    """What this module needs of a `Property`."""
-
-    name: str
-    sort: Any
-
-    @property
-    def function(self) -> Any:
-        """The user's function."""
-
-    @property
-    def is_of_liveness(self) -> bool:
-        """Whether it is a liveness property."""
-
-
-_SKIPS: ContextVar[Callable[[Any, str], bool] | None] = search_variable("skips")
-_TEXT = re.compile(r"""(?<!\w)b?(?:'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*")""")
-_INNERMOST_GROUP = re.compile(r"\w*(?:\([^()\[\]{}]*\)|\[[^()\[\]{}]*\]|\{[^()\[\]{}]*\})")
-_VALUE = re.compile(r"-?[\w#.~@/-]*\d[\w#~@/-]*(?:\.\d+)*|\b(?:None|True|False)\b")
-_ONE_WORD = re.compile(r"[\w#.~@/:-]+")
-_ENUMERATION = re.compile(r"_(?:(?:,| and|, and| or)? ?_)+")
-# "1 vote was" and "2 votes were" are of one kind.
-_COUNTED_NOUN = re.compile(
-    r"(?<=_ )(\w{3,}?)(?:ies|es|s|y|e)?\b(?: (?:is|are|was|were|has|have)\b)?"
+# What the engines, of any release, write in place of a goal's message or after it.
+_AROUND_GOAL = re.compile(
+    r"^(?:liveness violated|not true|it does not stay true|hot|the monitor stays hot)(?=$|[,:]).*"
+    r"|^no calm run .*|, from step \d+ on$|: false after step .*"
 )
+_WAITING_FUNCTION = re.compile(r"([\w.<>]+)(?: awaits |(?<!\.py), line \d)")
 
 
-def kind_of_failure(prop: Checked, reason: str, names: Collection[str]) -> str:
+def kind_of_failure(prop: Property, reason: str, names: Collection[str]) -> str:
     """Return the kind of the failure of `prop` with `reason`. `names` are those of its nodes."""
     if (raised := raised_in(reason)) is not None and raised.handler:
-        what = "deadlock" if raised.is_deadlock else raised.message.partition(":")[0]
-        return f"{what} ({raised.where}{_own_caller(reason)})"
-    # These messages are ours, and describe the run instead of its cause.
-    if prop.sort.is_of_clients or prop.is_of_liveness:
+        return _kind_of_raised(raised, names)
+    if prop.sort.is_of_clients:  # The message is ours, and describes the run instead of its cause.
         return ""
-    text = _without_inserted_words(reason.partition("\n")[0], prop.function)
-    text = _TEXT.sub("_", text)
-    while (shorter := _INNERMOST_GROUP.sub("_", text)) != text:
-        text = shorter
-    text = _VALUE.sub("_", text)
-    text = re.sub(r"\w+", lambda word: "_" if word[0] in names else word[0], text)
-    return _COUNTED_NOUN.sub(r"\1", _ENUMERATION.sub("_", text))
+    message = " ".join(reason.partition("\n")[0].split())
+    for part in PARTS.of(prop.function):
+        if f"{message}: ".startswith(f"{part.name}: "):
+            return f"{part.name}: {kind_of_failure(part, message[len(part.name) + 2 :], names)}"
+    # After these messages, a semicolon begins our description of the run.
+    first_clause = message.partition("; ")[0]
+    if prop.is_of_liveness or GOAL.is_on(prop.function):
+        return _kind_of_missed_goal(first_clause, GOAL.of(prop.function) or prop.function, names)
+    if prop.is_of_deadlock:
+        message = first_clause
+    return kind_of_message(message, prop.function, names)
 
 
-def _own_caller(reason: str) -> str:
-    """Name the user's line that called a library, if that has raised the exception in `reason`."""
-    stacks = stacks_of(reason)
-    lines = stacks[0].lines if stacks else ()
-    own = [line for line in lines if line.is_own]
-    if not own or lines[-1].is_own:
-        return ""
-    return f", from {own[-1].function}, line {own[-1].number}"
+def kind_of_verdict(verdict: Broken) -> str:
+    """Return the kind of failure that the counterexample `verdict` shows."""
+    return kind_of_failure(verdict.of, verdict.reason, verdict.of.scenario.tables.names)
 
 
-def _without_inserted_words(message: str, function: Any) -> str:
-    """Replace each single word of `message` that `function` has put between its own phrases."""
-    code = getattr(function, "__code__", None)
-    if not isinstance(code, CodeType) or (phrases := _phrases_in(code)) is None:
-        return message
-    # The phrases are at the odd indexes.
-    parts = phrases.split(message)
-    if len(parts) == 1:
-        return message
-    for index in range(0, len(parts), 2):
-        if _ONE_WORD.fullmatch(parts[index]) and parts[index] not in code.co_consts:
-            parts[index] = "_"
-    return "".join(parts)
+def reason_at_deadline(prop: Property, after_steps: str | None, simulated: str) -> str:
+    """Return the message of `prop` `after_steps`, or else the reason that was `simulated`.
+
+    The steps to a missed goal end at its cause, where the goal may still be unmet in another way.
+    """
+    if not after_steps:
+        return simulated
+    names = prop.scenario.tables.names
+    kinds = {kind_of_failure(prop, reason, names) for reason in (after_steps, simulated)}
+    return simulated if prop.is_of_liveness and len(kinds) > 1 else after_steps
 
 
-@lru_cache(256)
-def _phrases_in(code: CodeType) -> re.Pattern[str] | None:
-    """Return a pattern for the constants of `code` that may be parts of an f-string, or None."""
-    texts = [constant for constant in code.co_consts if isinstance(constant, str)]
-    phrases = [text for text in texts if " " in text and re.search(r"\w\w", text)]
-    phrases.sort(key=len, reverse=True)
-    return re.compile(f"({'|'.join(map(re.escape, phrases))})") if phrases else None
+def _kind_of_raised(raised: Raised, names: Collection[str]) -> str:
+    if raised.is_deadlock:
+        return f"deadlock of {waiting_functions(raised.message)} ({raised.where})"
+    if raised.line is None:  # An external node has only its message.
+        return f"{kind_of_message(raised.message, None, names)} ({raised.where})"
+    name = re.split(r"[:\n]", raised.message)[0]
+    return f"{name} ({raised.where})"
 
 
-@contextmanager
-def skipping(is_unwanted: Callable[[Any, str], bool]) -> Iterator[None]:
-    """Let a property pass in this block if its failure `is_unwanted`, given it and the reason."""
-    token = _SKIPS.set(is_unwanted)
-    try:
-        yield
-    finally:
-        _SKIPS.reset(token)
+def waiting_functions(deadlock: str) -> list[str]:
+    """Return the functions in which tasks and threads wait, by the text of their `deadlock`."""
+    return sorted(set(_WAITING_FUNCTION.findall(deadlock)))
 
 
-def is_skipped(prop: Checked, reason: str) -> bool:
-    """Return whether the failure of `prop` with `reason` is to be ignored; see `skipping`."""
-    is_unwanted = _SKIPS.get()
-    return is_unwanted is not None and is_unwanted(prop, reason)
+def _kind_of_missed_goal(message: str, goal: object, names: Collection[str]) -> str:
+    code = getattr(goal, "__code__", None)
+    if code is not None and owner_of_file(code.co_filename) in (Owner.ENGINE, Owner.PROTOCOL):
+        return ""  # Our goals describe the last state instead of its cause.
+    return kind_of_message(_AROUND_GOAL.sub("", message), goal, names)
+
+
+def skipping_with_parts(
+    properties: Iterable[Property], is_unwanted: Callable[[Property, str], bool]
+) -> AbstractContextManager[None]:
+    """Like `skipping`, but also for the parts of `properties`, which a search checks one by one."""
+    wholes = {part: whole for whole in properties for part in PARTS.of(whole.function)}
+
+    def is_skipped(prop: Property, reason: str) -> bool:
+        if is_unwanted(prop, reason):
+            return True
+        in_whole = f"{prop.name}: {reason}" if reason else prop.name
+        return prop in wholes and is_unwanted(wholes[prop], in_whole)
+
+    return skipping(is_skipped)

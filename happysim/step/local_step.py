@@ -7,17 +7,18 @@ from __future__ import annotations
 
 import traceback
 from pathlib import Path
+from types import FrameType
 from typing import Any, NamedTuple
 
 from happysim.content.freeze import Frozen
 from happysim.model.disk import BadRecord, DiskFault, Image, Sync
 from happysim.model.faults import DISK_BUDGETS
-from happysim.model.raised import Place, Raised, error_stack
+from happysim.model.raised import Line, Place, Raised, error_stack
 from happysim.model.script import Operation, Response
 from happysim.model.tcp.calls import ConnectionCall
 from happysim.sandbox.function_marks import HANDLES
 from happysim.sandbox.internal_errors import raise_if_internal
-from happysim.sandbox.ownership import Ownership
+from happysim.sandbox.ownership import Owner, Ownership, package_of
 from happysim.sandbox.watchdog import end_if_out_of_memory
 
 # A node is FAILING if its handler did not catch `DiskFull`. Its only next step is a crash.
@@ -157,13 +158,7 @@ def described(where: str, error: BaseException, handler: Any = None) -> Raised:
     If the call itself failed, because of wrong arguments, the line is the definition of `handler`.
     """
     end_if_out_of_memory(error)
-    # Skip generated code, such as a dataclass's methods, because it has no source file.
-    frame, line = next(
-        (frame, line)
-        for frame, line in reversed(list(traceback.walk_tb(error.__traceback__)))
-        if not frame.f_code.co_filename.startswith("<")
-        and frame.f_globals.get("__name__") != _SHIM_MODULE
-    )
+    frame, line = _raising_frame(error)
     file, name = frame.f_code.co_filename, frame.f_code.co_name
     code, advice = getattr(handler, "__code__", None), ""
     if frame.f_globals.get("__name__") in _RUNNERS and code is not None:
@@ -174,16 +169,42 @@ def described(where: str, error: BaseException, handler: Any = None) -> Raised:
             advice = "; without seconds=, the second argument of set_timer is the delay, not data"
     place = getattr(error, "happysim_place", None)
     if place is None:
-        place, stack = (
-            f"{Path(file).name}, line {line}, in {name}",
-            error_stack("traceback", error, _OWNERSHIP),
-        )
+        stack = error_stack("traceback", error, _OWNERSHIP)
         # A single frame would only repeat the location.
-        place = Place.of(place, [stack]) if stack.lines[1:] or stack.causes else place
+        stacks = [stack] if stack.lines[1:] or stack.causes else []
+        text = f"{Path(file).name}, line {line}, in {name}"
+        place = Place.of(text, stacks, Line(file, line, name, is_own=True))
     is_deadlock = getattr(error, "happysim_is_deadlock", False)
     text = "".join(traceback.format_exception_only(error)).strip()
     message = getattr(error, "happysim_waits", text + advice)
     return Raised(getattr(error, "happysim_where", where), message, place, is_deadlock)
+
+
+def _raising_frame(error: BaseException) -> tuple[FrameType, int]:
+    """Return the innermost frame of `error` in the code under test, and its line.
+
+    That is the user's code or a protocol. An installed package counts too if happysim has called
+    it, as it calls a connected object.
+    """
+    # Skip generated code, such as a dataclass's methods, because it has no source file.
+    entries = [
+        (frame, line)
+        for frame, line in traceback.walk_tb(error.__traceback__)
+        if not frame.f_code.co_filename.startswith("<")
+        and frame.f_globals.get("__name__") != _SHIM_MODULE
+    ]
+    found = entries[-1]
+    tested_package = ""
+    is_called_by_user = False
+    for frame, line in entries:
+        owner = _OWNERSHIP.of_frame(frame)
+        if owner is Owner.LIBRARY and not is_called_by_user:
+            tested_package = tested_package or package_of(frame)
+        is_tested = owner is Owner.LIBRARY and package_of(frame) == tested_package
+        if is_tested or owner in (Owner.USER, Owner.PROTOCOL):
+            found = frame, line
+            is_called_by_user = owner is Owner.USER
+    return found
 
 
 def is_response(frozen: Frozen) -> bool:

@@ -20,6 +20,7 @@ from happysim.search.exhaustive import OBJECTS_PER_COLLECTION
 from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import Run
 from happysim.search.state_limits import limits_for
+from happysim.spec.failure_kinds import reason_at_deadline
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.search_size import SearchSize
@@ -76,7 +77,7 @@ class BugSearchResult:
     search of the whole scenario. `is_impossible` says that the schedule is a violation only without
     a clock. `course` says how the run would have continued, if it is a variation of a timed run.
     `matched_steps` is the most saved steps that one run has followed, and `closest` has the choices
-    of that run if it is untimed.
+    of that run if it is untimed. `missed_goal` is the reason at the deadline of the recorded run.
     """
 
     found: tuple[Property, Run] | None = None
@@ -87,6 +88,7 @@ class BugSearchResult:
     is_impossible: bool = False
     course: Course | None = None
     closest: tuple[Choice, ...] = ()
+    missed_goal: str = ""
 
     def with_larger(self, other: ScenarioSearchResult) -> BugSearchResult:
         """Return a copy with the counts and the finding of an `other` search of the scenario."""
@@ -221,6 +223,8 @@ class BugSearch:
             may_fail = self._fails_as_recorded and trace.course is None
             found = timed.as_recorded(None if may_fail else self._share * self._speed)
             if self._fails_as_recorded and (self._keeps_times(found) or timed.happens_as_saved()):
+                if found and found[0].is_of_liveness:
+                    return BugSearchResult(missed_goal=found[1].wrong or "")
                 if found or not self._has_fixed_runs:
                     return BugSearchResult()
                 needs_all_runs = True
@@ -369,4 +373,4 @@ def _violation(verdict: Broken | Holds | None) -> tuple[Property, Run] | None:
         return None
     run = run_of(verdict)
     reason = verdict.reason if isinstance(verdict, Broken) else ""
-    return verdict.of, replace(run, wrong=run.wrong or reason)
+    return verdict.of, replace(run, wrong=reason_at_deadline(verdict.of, run.wrong, reason))

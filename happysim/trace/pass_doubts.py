@@ -49,7 +49,11 @@ def questioned_pass(
 def _with_evidence_checked(replayed: Replayed) -> Replayed:
     """Return `replayed` with the warning of a check that says why it could not have failed."""
     prop = replayed.prop
-    if replayed.trace.accepted is not None or prop.sort is Sort.REACHABLE:
+    accepted = replayed.trace.accepted
+    is_accepted = accepted is not None and replayed.followed >= min(
+        accepted, len(replayed.trace.steps)
+    )
+    if is_accepted or prop.sort is Sort.REACHABLE:
         return replayed
     searched = replayed.searched.scenario
     died = [note.text for note in searched.warnings if note.kind is NoteKind.UNHANDLED]

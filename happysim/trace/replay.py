@@ -7,6 +7,8 @@
 3. Question the pass: if that finds nothing either, look for a reason to think that the bug is still
    there, such as that a much larger search had found it. The user sees such a *doubt* as a warning.
 
+If a stage finds another failure than the saved one, the first two are repeated without it.
+
 The `Effort` says how far stages 2 and 3 go:
 
     effort   used for                      searches                    to remove a doubt
@@ -28,6 +30,9 @@ from pathlib import Path
 from happysim.errors import NoClock, ProtocolError
 from happysim.model.external_control import children_stopped
 from happysim.sandbox.intercept import patched
+from happysim.search.schedule import follow
+from happysim.spec.failure_kinds import skipping_with_parts
+from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.trace.bug_search import BugSearch, Effort
 from happysim.trace.divergence.comparison import compare
@@ -36,6 +41,7 @@ from happysim.trace.file.resolve import start_of
 from happysim.trace.legacy_replays import follow_under_best_rules, saved_property
 from happysim.trace.pass_doubts import questioned_pass, with_hash_seed_doubt
 from happysim.trace.replayed import EarlierPass, Replayed
+from happysim.trace.saved_failure import is_saved_failure
 from happysim.trace.saved_steps import followed_run, stuttering_step_of, take_saved_steps
 from happysim.trace.shared_search import SharedSearch
 
@@ -74,6 +80,9 @@ def replay(
                 raise
             # A run to that error helps more than its traceback, so start again and find one.
             replayed = _follow_and_search(trace, _with_errors_as_violations(prop), effort, shared)
+        else:
+            if replayed.finds_other_failure:
+                replayed = _past_other_failure(replayed, prop, effort, root)
 
     # The last doubt needs new processes: the bug may show only under another PYTHONHASHSEED.
     if effort is Effort.FULL and not replayed.is_cached:
@@ -111,12 +120,42 @@ def _follow_and_search(
     return questioned_pass(before_search, after_search, search, effort)
 
 
+def _past_other_failure(other: Replayed, prop: Property, effort: Effort, root: Path) -> Replayed:
+    """Look for the saved failure of `prop` again, after the replay `other` has found another."""
+    trace = other.trace
+    # No run goes on after an exception or a missed goal.
+    if other.prop.sort is Sort.NO_RAISE or prop.is_of_liveness or recoveries_in(prop):
+        return other
+
+    def is_other(failed: Property, reason: str) -> bool:
+        return failed.name == prop.name and not is_saved_failure(trace, prop, reason, False)
+
+    # A copy of the scenario keeps the states of `other` valid.
+    copy = replace(prop, scenario=prop.scenario.afresh(), case_of=prop)
+    try:
+        with skipping_with_parts([prop], is_other):
+            own = follow_under_best_rules(trace, copy, _follow)
+            search = BugSearch(trace, own.prop, own.run, own.exact, effort, SharedSearch(root))
+            own = own.with_search(search.result())
+    except (ProtocolError, PropertyError):  # The code need not work after the other failure.
+        return replace(other, is_hidden=True)
+    if not own.broken or own.finds_other_failure:
+        return replace(other, is_hidden=own.is_hidden)
+    first = follow(own.run.worlds[0], own.run.schedule, own.prop).wrong
+    if first is None or is_other(prop, first):
+        return replace(other, is_hidden=True)
+    return replace(own, other_failure=other.run.wrong)
+
+
 def _follow(trace: Trace, prop: Property) -> Replayed:
     """Take the steps of `trace`, and compare each state with the recorded one."""
     prop.scenario.renew()  # Discard its cached steps.
     start = start_of(trace, prop)
     run = take_saved_steps(trace, prop, start)
     divergence = compare(trace, prop, start, run)
+    # A step that raises leads to no state.
+    has_raised = len(run.worlds) == len(run.schedule)
+    ends_early = prop.sort is not Sort.NO_RAISE or len(run.schedule) < len(trace.steps)
     return Replayed(
         trace,
         prop,
@@ -125,6 +164,7 @@ def _follow(trace: Trace, prop: Property) -> Replayed:
         missing=divergence.missing,  # the saved steps that could not be taken
         stale=divergence.stale,  # a name in the trace that the code no longer has
         stuttering=stuttering_step_of(trace, prop, start, run),  # why a saved cycle is unfair now
+        is_hidden=has_raised and ends_early,
     )
 
 

@@ -8,14 +8,16 @@ from typing import NamedTuple
 
 from happysim.model.choice import Choice
 from happysim.search.schedule import Run
-from happysim.spec.failure_kinds import kind_of_failure
+from happysim.spec.failure_kinds import reason_at_deadline
 from happysim.spec.liveness.recovery_search import recoveries_in
-from happysim.spec.property import Property, Sort
+from happysim.spec.property import NO_RAISE, Property, Sort
 from happysim.spec.search_size import SearchSize
 from happysim.trace.bug_search import BugSearchResult
 from happysim.trace.equal_search import smaller_search
 from happysim.trace.file.format import Trace
 from happysim.trace.file.setup import changed_parts, setup_of
+from happysim.trace.saved_failure import is_saved_failure
+from happysim.trace.weaker_scenario import changed_numbers, changed_settings
 
 
 class EarlierPass(NamedTuple):
@@ -46,6 +48,8 @@ class Replayed:
         cut_off: Set if the property is still false when the horizon of daemons cuts the run.
         is_cached: Whether `searched` comes from an earlier replay on the same code.
         untested: A warning that the code has stopped short of the bug, or "".
+        is_hidden: Whether another failure ends the saved steps, behind which theirs may remain.
+        other_failure: The reason of another failure that has turned up beside the saved one.
     """
 
     trace: Trace
@@ -60,6 +64,8 @@ class Replayed:
     cut_off: str = ""
     is_cached: bool = False
     untested: str = ""
+    is_hidden: bool = False
+    other_failure: str | None = None
 
     def as_earlier_pass(self) -> EarlierPass:
         """For the engine: return what `with_earlier_pass` needs of this passing replay."""
@@ -87,6 +93,8 @@ class Replayed:
             prop, run = searched.found
         elif searched.is_impossible:  # The saved steps are a violation, but no clock allows them.
             run = replace(run, wrong=None)
+        elif searched.missed_goal:
+            run = replace(run, wrong=reason_at_deadline(prop, run.wrong, searched.missed_goal))
         return replace(self, prop=prop, run=run, searched=searched)
 
     @property
@@ -104,15 +112,24 @@ class Replayed:
         """Whether `run` is the recorded run, and not one that a search found."""
         return self.exact and self.searched.found is None
 
-    @property
+    @cached_property
     def finds_other_failure(self) -> bool:
-        """Whether the saved steps pass, and a search has found a failure of another kind."""
-        if self.run.wrong is None or self.searched.found is None or not self.trace.reason:
+        """Whether `run` ends in a failure that is not the saved one."""
+        wrong = self.run.wrong
+        if wrong is None or self.prop.sort is Sort.REACHABLE:
             return False
-        names = self.prop.scenario.tables.names
-        # A saved reason is only text, so the new one is compared as text too.
-        saved, found = self.trace.reason, "".join(self.run.wrong)
-        return kind_of_failure(self.prop, saved, names) != kind_of_failure(self.prop, found, names)
+        if (
+            self.prop.sort is Sort.NO_RAISE
+            and NO_RAISE in self.trace.prop
+            and not self.trace.reason
+        ):
+            return False  # It was saved without a failure.
+        return not is_saved_failure(self.trace, self.prop, wrong, self.as_recorded)
+
+    @property
+    def is_gone(self) -> bool:
+        """Whether the saved failure was not found, and no other one may hide it."""
+        return not self.is_hidden and (not self.broken or self.finds_other_failure)
 
     @property
     def followed(self) -> int:
@@ -142,7 +159,12 @@ class Replayed:
         """The parts of the scenario that have changed since the trace was saved."""
         if not self.trace.setup:
             return []
-        return changed_parts(self.trace.setup, setup_of(self.prop.scenario, self.run.worlds[0]))
+        scenario = self.prop.scenario
+        world = self.run.worlds[0]
+        changed = changed_parts(self.trace.setup, setup_of(scenario, world))
+        if changed or "settings" in self.trace.setup:
+            return changed
+        return [*changed_settings(self.trace, scenario, world)]
 
     @property
     def smaller_search(self) -> SearchSize | None:
@@ -163,7 +185,12 @@ class Replayed:
         # The steps are not enough if they have led through other states, or if the failure lies
         # outside those states: in their future, or in their times.
         steps_suffice = self.exact and not (self.looks_ahead or self.searched.is_impossible)
-        return not (steps_suffice or self.searched.scenario.is_complete)
+        if steps_suffice:
+            return False
+        # Even a proof says little if the scenario now gives the same steps other amounts.
+        if changed_numbers(self.trace, self.run.worlds[0]) and self.changed_setup:
+            return True
+        return not self.searched.scenario.is_complete
 
     @property
     def start(self) -> str:

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from happysim.content.plain_text import count_of
 from happysim.search.schedule import follow
 from happysim.spec.verdict import Broken, Holds
-from happysim.trace.file.format import Trace, dumps
+from happysim.trace.file.format import Trace, TraceError, dumps
 from happysim.trace.file.hosted import TEST
 from happysim.trace.file.record import record, trace_of
 from happysim.trace.file.setup import setup_of
@@ -31,6 +31,18 @@ def _record_again(path: Path, old: Trace, new: Trace) -> Updated:
         return Updated("it is up to date")
     saved = overwrite(path, old, new)
     return Updated(f"recorded again as {saved.name}", saved)
+
+
+def require_saved_failure(replayed: Replayed) -> None:
+    """Raise `TraceError` if an update would replace the failure of a trace by another."""
+    if not replayed.finds_other_failure:
+        return
+    state = "is gone, but" if replayed.is_gone else "may be hidden, because"
+    raise TraceError(
+        f"its own failure {state} its replay finds another: {replayed.run.wrong or 'no message'}; "
+        "the trace stays as it is, so fix that failure first, or save it with `happysim check`; if "
+        "only the message has changed, put the new one in the trace's line `reason`"
+    )
 
 
 def record_violation(path: Path, trace: Trace, verdict: Broken | Holds) -> Updated:
@@ -55,9 +67,11 @@ def update_passing(path: Path, replayed: Replayed) -> Updated:
     if is_followed and is_one_run and trace.scenario != TEST:
         now = record(run, prop=trace.prop, scenario=trace.scenario)
         new = replace(trace, first=now.first, defaults=now.defaults, steps=now.steps, found="")
-        new = replace(new, accepted=len(new.steps) if replayed.looks_ahead else None)
+        # The new states do not remove these doubts.
+        needs_accept = replayed.looks_ahead or replayed.untested
+        new = replace(new, accepted=len(new.steps) if needs_accept else None)
         if trace.setup:
-            new = replace(new, setup=setup_of(replayed.prop.scenario, world))
+            new = replace(new, setup={**trace.setup, **setup_of(replayed.prop.scenario, world)})
         return _record_again(path, trace, new)
     if not replayed.is_doubtful:
         return Updated("it passes without a warning, and stays as it is")

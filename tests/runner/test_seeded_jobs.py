@@ -24,7 +24,7 @@ from happysim.search.runs.work import GUIDED_STEP, SECOND
 from happysim.search.strategies.guided import Guided
 from happysim.search.vacuity.idle_handlers import Idle
 from happysim.spec.evidence import Evidence
-from happysim.spec.failure_kinds import is_skipped
+from happysim.spec.judging.skipped_failures import is_skipped
 from happysim.spec.property import no_handler_raises
 from happysim.spec.scenario import Turn
 from happysim.spec.witness import Missing

@@ -28,7 +28,7 @@ from happysim import (
 )
 from happysim.search.past_exceptions import exception_in
 from happysim.spec.budget import Budget
-from happysim.spec.failure_kinds import skipping
+from happysim.spec.judging.skipped_failures import skipping
 from tests.support.raising import below_three, count_of, nodes, objects, programs
 
 DEFAULT = portfolio(workers=1)

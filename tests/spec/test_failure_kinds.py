@@ -5,7 +5,8 @@ import json
 import pytest
 
 from happysim import Node, World, action, always, bfs, check
-from happysim.spec.failure_kinds import kind_of_failure, skipping
+from happysim.spec.failure_kinds import kind_of_failure
+from happysim.spec.judging.skipped_failures import skipping
 
 
 class Dial(Node):
@@ -31,6 +32,9 @@ def kind(reason):
         ("n1 and n2 both lead term 3", "n1, n3 and n4 both lead term 12"),
         ("ann holds the lock", "bob holds the lock"),
         ("ann has ['x', (1, 2)], not 'it\\'s'", "bob has Entry(term=-1.5), not None"),
+        ("ann is Role.LEADER", "bob is <Role.FOLLOWER: 2>"),
+        ("ann is late, bob is late", "bob is late"),
+        ("assert [1, (2... == [], where [1, (2... = log", "assert [] == [], where [] = log"),
         ("1 vote was lost", "2 votes were lost"),
         ("1 entry is missing", "3 entries are missing"),
         ("c1-2 is committed twice\nat index 3", "c2-10 is committed twice\nand more"),
@@ -46,6 +50,7 @@ def test_the_details_of_a_message_do_not_count(one, other):
         ("n1 lost entry 3", "n1 changed entry 3"),
         ("the known bug", "the new bug"),
         ("ann's log isn't bob's", "ann's term isn't bob's"),
+        ("assert 2 < 1, where 2 = len(x1)", "assert 2 < 1, where 2 = len(x2)"),
         ("3 > 2", "3 == 2"),
     ],
 )
@@ -81,6 +86,40 @@ def test_a_word_that_the_property_inserts_is_a_value():
 )
 def test_other_words_still_count(one, other):
     assert kind_of_failure(routed, one, []) != kind_of_failure(routed, other, [])
+
+
+def rule1(user):
+    return f"nobody serves {user}"
+
+
+RULES = {"inv1": lambda: False, "inv2": lambda: False}
+
+
+@always(lambda: World.of(Dial("ann")))
+def ruled(world):
+    assert world["ann"].count != 7
+    assert world["ann"].count != 8
+    messages = "law 1 fails" if RULES else "law 2 fails"
+    return rule1(messages) or ("bad (high)" if world else "bad (low)")
+
+
+@pytest.mark.parametrize(
+    ("one", "other", "is_same"),
+    [
+        ("law 1 fails", "law 2 fails", False),
+        (
+            'assert 7 != 7, where 7 = world["ann"].count',
+            'assert 8 != 8, where 8 = world["ann"].count',
+            False,
+        ),
+        ("bad (high)", "bad (low)", False),
+        ("inv1 is false", "inv2 is false", False),
+        ("key1 is false", "key2 is false", True),
+        ("nobody serves kim", "nobody serves lou, max", True),
+    ],
+)
+def test_the_code_of_a_property_and_its_helpers_says_what_is_a_value(one, other, is_same):
+    assert (kind_of_failure(ruled, one, []) == kind_of_failure(ruled, other, [])) == is_same
 
 
 class Parser(Node):

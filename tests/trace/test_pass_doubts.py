@@ -56,11 +56,19 @@ def safe(world):
 """
 
 
-def warning_after(root, source, old, new, accepted=None):
+@pytest.fixture(autouse=True)
+def _no_bytecode(monkeypatch):
+    """Python would miss an edit that keeps a file's size, within the same second."""
+    monkeypatch.setattr("sys.dont_write_bytecode", True)
+
+
+def warning_after(root, source, old, new, accepted=None, is_older=False):
     project = Project(root)
     project.write(source)
     with project.imported() as module:
         trace = replace(trace_of(check(module.safe)), accepted=accepted)
+    if is_older:
+        trace.setup.pop("settings", None)
     project.change(old, new)
     with fresh_imports(root):
         replayed = replay(trace, root, Effort.FULL)
@@ -79,3 +87,66 @@ def test_a_change_that_leaves_nothing_to_check_is_not_a_fix(tmp_path, step):
 def test_a_change_that_kills_the_tasks_is_not_a_fix(tmp_path):
     assert "NameError" in warning_after(tmp_path, SHOP, "sleep(1)", "sleep(delay)")
     assert not warning_after(tmp_path, SHOP, "stock[0] -= 1", "stock[0] -= stock[0] > 0")
+
+
+@pytest.mark.slow
+def test_tasks_that_die_under_gather_are_not_a_fix(tmp_path):
+    source = SHOP.replace("asyncio.sleep(2)", "asyncio.gather(*tasks, return_exceptions=True)")
+    assert "NameError" in warning_after(tmp_path, source, "sleep(1)", "sleep(delay)")
+
+
+@pytest.mark.slow
+def test_threads_that_die_are_not_a_fix(tmp_path):
+    source = SHOP.replace("asyncio.create_task(sell())", "threading.Thread(target=sell).start()")
+    source = source.replace("async ", "").replace("await asyncio", "time")
+    source = source.replace("import asyncio", "import threading, time")
+    assert "NameError" in warning_after(tmp_path, source, "sleep(1)", "sleep(delay)")
+
+
+STORE = """
+from happysim import Faults, Node, World, action, always, durable
+
+class Settings:
+    writes = 2
+
+SIZES = {"step": 3}
+MODE = "busy"
+
+class Store(Node):
+    writes: int = 0
+    step: int = 0
+    mode: str = ""
+    told: int = durable(0)
+    kept: int = 0
+
+    @action(when=lambda self: self.told < self.writes * self.step and self.mode != "idle")
+    def write(self, host):
+        self.told += self.step
+        self.kept += self.step
+
+def stores():
+    first = Store("a", Settings.writes, SIZES["step"], MODE)
+    return World.of(first, Store("b"), faults=Faults(crashes=1, crashable=["a"]))
+
+@always(stores)
+def safe(world):
+    return world["a"].told - world["a"].kept <= 3
+"""
+
+
+@pytest.mark.parametrize("is_older", [False, True])
+@pytest.mark.parametrize(
+    "change", [('=["a"]', '=["b"]'), ("writes = 2", "writes = 1"), ('"step": 3', '"step": 1')]
+)
+def test_a_weaker_setting_is_not_a_fix(tmp_path, change, is_older):
+    assert "scenario has changed" in warning_after(tmp_path, STORE, *change, is_older=is_older)
+
+
+def test_a_word_is_a_setting_too(tmp_path):
+    assert "its settings" in warning_after(tmp_path, STORE, '"busy"', '"idle"')
+
+
+@pytest.mark.parametrize("is_older", [False, True])
+def test_a_fix_that_leaves_the_settings_alone_is_quiet(tmp_path, is_older):
+    fix = "kept: int = 0", "kept: int = durable(0)"
+    assert not warning_after(tmp_path, STORE, *fix, is_older=is_older)

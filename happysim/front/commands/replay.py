@@ -383,6 +383,7 @@ def _add_to_document(
             "divergence": (replayed and replayed.drift) or None,
             "followed_steps": None if replayed is None or replayed.broken else replayed.followed,
             **({"must_break": True} if result.prop.must_break else {}),
+            **({"other_failure": True} if replayed and replayed.finds_other_failure else {}),
             "warning": result.warning or None,
             **notes.fields(),
         },

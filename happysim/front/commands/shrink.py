@@ -16,7 +16,7 @@ from happysim.front.commands.replay import announce, traces_at
 from happysim.front.debugging.output_tap import muted
 from happysim.front.options import BAD_INPUT, UsageError
 from happysim.front.reporting.errors_as_text import error_as_text, short_path
-from happysim.front.reporting.replay_text import summary_of, verdict_of
+from happysim.front.reporting.replay_text import other_failure_of, summary_of, verdict_of
 from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.results import ResultStatus
 from happysim.front.reporting.screen import Screen
@@ -31,7 +31,7 @@ from happysim.trace.pass_doubts import reject_if_hidden_by_hash_seed
 from happysim.trace.replay import replay
 from happysim.trace.replayed import Replayed
 from happysim.trace.shared_search import SharedSearch
-from happysim.trace.update import Updated, record_violation, update_passing
+from happysim.trace.update import Updated, record_violation, require_saved_failure, update_passing
 
 
 def add_arguments(shrink: argparse.ArgumentParser) -> None:
@@ -127,16 +127,13 @@ def _replayed(
     trace: Trace, options: argparse.Namespace, shared: SharedSearch | None = None
 ) -> Replayed:
     replayed = replay(trace, Path.cwd())
-    if not replayed.broken:
+    if not replayed.broken or replayed.finds_other_failure:
         replayed = replay(trace, Path.cwd(), Effort.FULL, shared, announce)
     if not replayed.broken:
         check_options(trace, options)
         reject_if_hidden_by_hash_seed(replayed, Path.cwd(), announce)
-    if options.update and replayed.finds_other_failure and not replayed.prop.must_break:
-        raise TraceError(
-            f"its own failure is gone, but its replay finds another: {replayed.run.wrong}; the "
-            "trace stays as it is, so fix that failure first, or save it with `happysim check`"
-        )
+    if options.update:
+        require_saved_failure(replayed)
     return replayed
 
 
@@ -161,13 +158,18 @@ def _shrink_trace(options: argparse.Namespace, console: Console, trace: Trace) -
     # Recorded first, because drawing could use up the time that is left after Ctrl-C.
     new = reporter.attempt(lambda: trace_of(best, trace.test, trace.options))
     reporter.write([reporter.shown(best, fold=False).text])
+    reporter.write([other_failure_of(replayed)])
     if new is None:
         console.out(f"\nnot saved: interrupted; {path} is unchanged", highlight=False)
         return ResultStatus.UNDECIDED.value
     if options.update:
         saved = overwrite(path, trace, new)
+    elif options.save:
+        saved = save(new, options.save)
+    elif replace(new, found=trace.found) == trace:
+        saved = path  # A second file would have the same run.
     else:
-        saved = save(new, options.save or _folder_of(path, trace))
+        saved = save(new, _folder_of(path, trace))
     before, after = len(trace.steps), len(best.schedule or ())
     why = ", with fewer faults" if after > before and replayed.as_recorded else ""
     sizes = f"{before} {'step' if before == 1 else 'steps'} before, {after} now{why}"

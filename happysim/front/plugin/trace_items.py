@@ -34,7 +34,13 @@ from happysim.front.plugin.terminal import reporter_of, terminal_width
 from happysim.front.reporting.counterexamples import show
 from happysim.front.reporting.errors_as_text import error_as_text, short_path
 from happysim.front.reporting.replay_group import ReplayGroups, replay_order
-from happysim.front.reporting.replay_text import evidence_of, summary_of, verdict_of, warning_of
+from happysim.front.reporting.replay_text import (
+    evidence_of,
+    other_failure_of,
+    summary_of,
+    verdict_of,
+    warning_of,
+)
 from happysim.front.reporting.results import ResultStatus
 from happysim.front.reporting.rows import headline_of
 from happysim.front.reporting.trace_commands import Origin
@@ -53,7 +59,7 @@ from happysim.trace.render.diagram import diagram
 from happysim.trace.replay import replay
 from happysim.trace.replayed import Replayed
 from happysim.trace.shared_search import SharedSearch
-from happysim.trace.update import record_violation, update_passing
+from happysim.trace.update import record_violation, require_saved_failure, update_passing
 
 _SHARED = pytest.StashKey[SharedSearch]()
 _GROUPS = pytest.StashKey[ReplayGroups]()
@@ -163,7 +169,7 @@ class TraceItem(pytest.Item):
         text, is_drawn = groups.text(self.file, replayed.trace, verdict, draw)
         if not is_drawn:
             text = f"{verdict.of.name}: {headline_of(verdict)} {text}"
-            return self._failure(text, replace(replayed, drift="", stale=""))
+            return self._failure(text, replayed, is_brief=True)
         found = "" if replayed.searched.found is None else f"{summary_of(replayed)}\n"
         return self._failure(found + text, replayed)
 
@@ -238,6 +244,7 @@ class TraceItem(pytest.Item):
             verb = "reached" if witness else "violated"
             raise self._failure(f"{name} must be {verb} on this schedule, but is not", replayed)
         if self._updates and not replayed.as_recorded:
+            require_saved_failure(replayed)
             self._note_update(
                 record_violation(self.file, replayed.trace, verdict_of(replayed)).text
             )
@@ -246,9 +253,10 @@ class TraceItem(pytest.Item):
             said = f"{name} is violated, but not as recorded; to record it again: {update}"
             raise self._failure(said, replayed)
 
-    def _failure(self, what: str, replayed: Replayed) -> TraceFailure:
+    def _failure(self, what: str, replayed: Replayed, is_brief: bool = False) -> TraceFailure:
         self.stash[FAILURE] = verdict_of(replayed)
-        said = [what, replayed.drift, replayed.stale, self._replay_line]
+        differences = [] if is_brief else [replayed.drift, replayed.stale]
+        said = [what, other_failure_of(replayed), *differences, self._replay_line]
         return TraceFailure("\n".join(each for each in said if each))
 
     def repr_failure(self, excinfo: pytest.ExceptionInfo[BaseException], style: Any = None) -> Any:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from happysim.runner.seeded_jobs import kind_of_verdict
+from happysim.spec.failure_kinds import kind_of_verdict
 from happysim.spec.suite import invariant_of
 from happysim.spec.verdict import Broken
 

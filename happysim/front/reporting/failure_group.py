@@ -21,8 +21,8 @@ from happysim.front.reporting.reporter import SHRINKING, Reporter, Shown
 from happysim.front.reporting.results import error_behind
 from happysim.front.reporting.rows import first_line_of, headline_of
 from happysim.front.reporting.trace_commands import Origin
-from happysim.model.raised import is_deadlock
-from happysim.spec.failure_kinds import kind_of_failure
+from happysim.model.raised import is_deadlock, raised_in
+from happysim.spec.failure_kinds import kind_of_verdict
 from happysim.spec.property import Property, Sort
 from happysim.spec.suite import invariant_of, is_of_suite
 from happysim.spec.verdict import Broken, Verdict
@@ -189,7 +189,10 @@ class FailureGroup:
             is_known = run_key(found) == run_key(drawn)
             evaluate = partial(violation_on, drawn, found.of)
             same = found if is_known else self.reporter.attempt(evaluate)
-            if same is not None and len(same.schedule) <= len(found.schedule):
+            if same is None or len(same.schedule) > len(found.schedule):
+                continue
+            # In a suite, one bug breaks an invariant in many ways.
+            if self.is_suite or kind_of_verdict(same) == kind_of_verdict(found):
                 same = replace(same, shortest=found.shortest)
                 line = self._line(same, f"on the same run as {name_of(drawn)}", origin)
                 return line._replace(command="")
@@ -240,10 +243,11 @@ def _is_own_deadlock(verdict: Broken) -> bool:
 
 def _deadlock_key(verdict: Broken) -> Hashable:
     """Identify the deadlock of `verdict` by its scenario and its place; None if it is not one."""
-    if not is_deadlock(verdict.reason):
+    raised = raised_in(verdict.reason)
+    if raised is None or not raised.is_deadlock:
         return None
     scenario = verdict.of.scenario
-    return scenario.function, str(scenario), kind_of_failure(verdict.of, verdict.reason, ())
+    return scenario.function, str(scenario), raised.where
 
 
 def _is_beside(one: Broken, other: Broken) -> bool:

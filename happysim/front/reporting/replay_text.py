@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from happysim.content.plain_text import count_of
+from happysim.content.plain_text import count_of, excerpt
 from happysim.search.timing.validation import forbidden_by_timing
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken, Holds
 from happysim.trace.divergence.set_order import HASH_SEED_HINT, has_advice
-from happysim.trace.file.format import accept_text
+from happysim.trace.file.format import accept_text, one_line
 from happysim.trace.replayed import Replayed
 
 
@@ -17,6 +17,8 @@ def summary_of(replayed: Replayed) -> str:
     did = "reached" if replayed.prop.sort is Sort.REACHABLE else "violated"
     if replayed.broken:
         how = "as recorded" if replayed.exact else "though the replay diverged"
+        if replayed.exact and replayed.finds_other_failure:
+            how = "on the saved schedule"
         if searched.scenario.found is not None:
             how = "on another schedule, found by searching the scenario"
         elif searched.found is not None:
@@ -53,9 +55,24 @@ def details_of(replayed: Replayed, is_verbose: bool = False) -> list[str]:
     if _is_quiet_pass(replayed) and not is_verbose:
         return [evidence_of(replayed)]
     last = "" if replayed.broken else evidence_of(replayed)
-    if replayed.searched.found is not None and replayed.prop.sort is not Sort.REACHABLE:
+    if replayed.finds_other_failure:
+        last = ""
+    elif replayed.searched.found is not None and replayed.prop.sort is not Sort.REACHABLE:
         last = "`happysim shrink --update` on the trace shrinks this run and records it"
-    return [line for line in (replayed.drift, replayed.stale, last) if line]
+    lines = other_failure_of(replayed), replayed.drift, replayed.stale, last
+    return [line for line in lines if line]
+
+
+def other_failure_of(replayed: Replayed) -> str:
+    """Return a line if `replayed` has found another failure than the saved one, or else ""."""
+    if replayed.other_failure is not None:
+        other = excerpt(one_line(replayed.other_failure)) or "no message"
+        return f"the replay also found another failure: {other}"
+    if not replayed.finds_other_failure:
+        return ""
+    state = "was not found" if replayed.is_gone else "may be hidden behind it"
+    saved = excerpt(replayed.trace.reason) or "no message"
+    return f"this is another failure than the saved one, which {state}: {saved}"
 
 
 def _is_quiet_pass(replayed: Replayed) -> bool:

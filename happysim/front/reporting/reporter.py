@@ -27,6 +27,7 @@ from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible, susp
 from happysim.search.shrinking.deadline import heartbeat
 from happysim.search.timing.early_timers import without_timer_note
 from happysim.search.validation import is_under_timing
+from happysim.spec.failure_kinds import kind_of_verdict
 from happysim.spec.suite import invariant_of
 from happysim.spec.verdict import Broken, Course, Holds
 from happysim.trace.file.storage import NOT_SHRUNK
@@ -140,7 +141,7 @@ class Reporter:
     def keep(self, verdict: Broken, origin: Origin | None) -> None:
         """Save the trace of `verdict` as it was found, in case the process is killed.
 
-        The next trace that is saved for its property replaces it.
+        The next trace that is saved for the same failure replaces it.
         """
         kept, _ = self._kept.get(key := _key_of(verdict), (None, None))
         if kept != verdict.schedule and not self.is_hurried:
@@ -290,8 +291,12 @@ class Reporter:
 
 
 def _key_of(verdict: Broken | Holds) -> Hashable:
-    """Identify the property of `verdict`, of which a search or a shrinker may have made a copy."""
-    return verdict.of.name, verdict.of.scenario.function
+    """Identify the failure of `verdict`. A search or a shrinker may have copied its property."""
+    kind = None
+    # A simulation words an error in the model otherwise than its replay does.
+    if isinstance(verdict, Broken) and verdict.reason not in (verdict.of.scenario.errors or ()):
+        kind = kind_of_verdict(verdict)
+    return verdict.of.name, verdict.of.scenario.function, kind
 
 
 def warned(rows: Iterable[Row]) -> str:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Hashable, Iterator, Sequence
+from dataclasses import replace
 from itertools import combinations
 
 from happysim.errors import NotReproduced
@@ -20,6 +21,7 @@ from happysim.search.liveness.walk import Lasso, Walk
 from happysim.search.schedule import Run, worlds_along
 from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.local_search import EFFORT_MAX, WholeRunSearch, suits_local_search
+from happysim.search.shrinking.same_failure import SameFailure
 from happysim.spec.liveness.dead_states import RUNS
 from happysim.spec.verdict import Broken
 from happysim.worlds.world import World
@@ -42,8 +44,18 @@ def _measure(lasso: Lasso) -> tuple[int, ...]:
 class _Shrinker(ABC):
     """Keeps the `best` counterexample from `world`, and counts its `effort` in replayed steps."""
 
-    def __init__(self, space: ProductSpace, world: World, best: Lasso) -> None:
+    def __init__(
+        self, space: ProductSpace, world: World, broken: Broken, failure: SameFailure, best: Lasso
+    ) -> None:
         self.space, self.world, self.best, self.effort = space, world, best, 0
+        self._broken = broken
+        self._failure = failure
+        self._failure.expect(best.reason)
+
+    def _is_same(self, found: Lasso) -> bool:
+        if found.hot and not found.stall:  # It is only suspected, so it must not be reported.
+            return self._failure.matches(found.reason)
+        return self._failure.accepts_verdict(replace(self._broken, **found._asdict()))
 
     def run(self, effort_max: int, deadline: Deadline, searches_locally: bool) -> bool:
         """Shrink until nothing can be deleted. Return False if the effort or the time ran out."""
@@ -119,7 +131,9 @@ class _Shrinker(ABC):
 class CycleShrinker(_Shrinker):
     """Shrinks the stem and the cycle of `broken`, and takes the first lasso in each candidate."""
 
-    def __init__(self, space: ProductSpace, world: World, broken: Broken) -> None:
+    def __init__(
+        self, space: ProductSpace, world: World, broken: Broken, failure: SameFailure
+    ) -> None:
         self._first = space.first(world)
         walk, found = Walk(space, self._first), None
         if all(map(walk.choose, broken.schedule or ())):
@@ -128,7 +142,7 @@ class CycleShrinker(_Shrinker):
             )
         if found is None:
             raise NotReproduced.of(broken.of.name)
-        super().__init__(space, world, found)
+        super().__init__(space, world, broken, failure, found)
 
     def _evaluated(self, schedule: Sequence[Choice], cycle: int, length_max: int) -> Lasso | None:
         best, walk = self.best, Walk(self.space, self._first)
@@ -137,6 +151,8 @@ class CycleShrinker(_Shrinker):
         if found is None:
             found = walk.continue_fairly(best.hot or max(1, len(best.schedule) - len(walk.taken)))
         self.effort += _EFFORT_PER_STEP * len(walk.states)
+        if found is not None and not self._is_same(found):
+            return None
         is_better = found is not None and _measure(found) < _measure(best)
         return None if is_better and only_suspected(walk, found) else found
 
@@ -144,14 +160,18 @@ class CycleShrinker(_Shrinker):
 class StallShrinker(_Shrinker):
     """Shrinks the steps before a dead state. It tests candidates quickly, its result in full."""
 
-    def __init__(self, space: ProductSpace, world: World, broken: Broken) -> None:
+    def __init__(
+        self, space: ProductSpace, world: World, broken: Broken, failure: SameFailure
+    ) -> None:
         self._stalls, self._root = Stalls(space), Prefix(space, space.first(world))
         found = self._stalls.replayed(self._root.roughly(broken.schedule))
         if found is None:
             raise NotReproduced.of(broken.of.name)
-        super().__init__(space, world, found[0])
+        super().__init__(space, world, broken, failure, found[0])
         self._trial, self._runs, self._rounds = found[1], QUICK_RUNS, self._stalls.patience
         self._seems_dead: dict[Hashable, bool] = {}
+        # Set once the quick test has led to another failure. Only the full test gives a reason.
+        self._needs_reasons = False
 
     def run(self, effort_max: int, deadline: Deadline, searches_locally: bool) -> bool:
         confirmed = self.best
@@ -161,8 +181,10 @@ class StallShrinker(_Shrinker):
                 return is_minimal
             prefix = self._root.roughly(self.best.schedule)
             if found := self._stalls.confirmed(prefix, self._trial):
-                self.best = found
-                return is_minimal
+                if self._is_same(found):
+                    self.best = found
+                    return is_minimal
+                self._needs_reasons = True
             # The quick test has accepted a state that recovers slowly or seldom. From now on it
             # makes longer runs, and the same ones as the full test.
             self._runs = RUNS
@@ -179,6 +201,9 @@ class StallShrinker(_Shrinker):
         if prefix.identity not in self._seems_dead:
             before = dead.steps_taken
             is_dead = dead.seems_dead(prefix.start, self._trial, self._runs, self._rounds)
+            if is_dead and self._needs_reasons:
+                found = self._stalls.confirmed(prefix, self._trial)
+                is_dead = found is not None and self._is_same(found)
             self._seems_dead[prefix.identity] = is_dead
             self.effort += _EFFORT_PER_TIMED_STEP * (dead.steps_taken - before)
         is_dead = self._seems_dead[prefix.identity]

@@ -17,6 +17,7 @@ from happysim.search.liveness.stalls import Stalls
 from happysim.search.liveness.walk import HOT_STEPS, Lasso, Walk
 from happysim.search.schedule import Run, follow, initial_world, worlds_along
 from happysim.search.shrinking.deadline import Deadline
+from happysim.search.shrinking.same_failure import SameFailure
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Property
 from happysim.spec.verdict import Broken, Holds
@@ -122,13 +123,17 @@ def lasso_of(run: Run, prop: Property) -> Run | None:
 
 
 def shrink_lasso(
-    broken: Broken, effort_max: int, deadline: Deadline, searches_locally: bool = True
+    broken: Broken,
+    effort_max: int,
+    deadline: Deadline,
+    searches_locally: bool,
+    failure: SameFailure,
 ) -> Broken:
     """Return `broken` with fewer faults, fewer choices or a shorter cycle; see `shrink`."""
     world = initial_world(broken.of.scenario, broken.start)
 
     def shrunk(space: ProductSpace) -> Broken:
-        shrinker = (StallShrinker if broken.stall else CycleShrinker)(space, world, broken)
+        shrinker = (StallShrinker if broken.stall else CycleShrinker)(space, world, broken, failure)
         is_minimal = shrinker.run(effort_max, deadline, searches_locally)
         return replace(broken, **shrinker.best._asdict(), minimal=is_minimal)
 

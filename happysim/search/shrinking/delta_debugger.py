@@ -10,7 +10,7 @@ one is kept only if its measure (faults, choices, delayed messages, switches bet
 lexicographically smaller, and a tuple of natural numbers cannot decrease forever.
 
 The result is 1-minimal: deleting any one choice, with those that this disables, removes the
-violation.
+violation, or turns it into another failure.
 """
 
 from __future__ import annotations
@@ -18,18 +18,20 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from itertools import accumulate, chain, takewhile
 from typing import Any
 
 from happysim.errors import NotReproduced, ProtocolError
 from happysim.model.choice import Choice, Kind
-from happysim.model.raised import site_of
+from happysim.model.raised import raised_in
 from happysim.search.run_checker import ResumableMonitor
 from happysim.search.runs.work import NO_RECOVERY_COST, RECOVERY_COST
 from happysim.search.schedule import Run, follow, initial_world
 from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.delayed import count_delayed, less_delayed
 from happysim.search.shrinking.local_search import LocalSearch, WholeRunSearch
+from happysim.search.shrinking.same_failure import SameFailure
 from happysim.search.shrinking.shortest import measure
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Property, PropertyError, Sort
@@ -95,7 +97,9 @@ class DeltaDebugger:
         progress: Callable[[tuple[Choice, ...]], None] | None,
         effort_max: int,
         deadline: Deadline,
+        failure: SameFailure | None = None,
     ) -> None:
+        self.failure = failure or SameFailure(broken)
         self.broken, self.deadline = broken, deadline
         self.prop: Property = broken.of
         self.world: World = initial_world(broken.of.scenario, broken.start)
@@ -128,8 +132,9 @@ class DeltaDebugger:
         self.snapshots = monitor.snapshots if monitor is not None else {}
         # No step can be deleted from a run that a search has proved shortest.
         self.is_shortest = broken.shortest and len(self.best.schedule) == len(broken.schedule)
-        # A schedule that raises must go on raising in the same handler.
-        self.site = site_of(broken.reason) or site_of(self.best.wrong)
+        # The engine that found a violation may have described it in other words.
+        if self.best.wrong is not None and raised_in(broken.reason) is None:
+            self.failure.expect(self.best.wrong)
         if not self.breaks(self.best):
             raise NotReproduced.of(self.prop.name)
 
@@ -169,7 +174,8 @@ class DeltaDebugger:
     def breaks(self, run: Run) -> bool:
         if run.wrong is None or self.is_error != (run.wrong in self.errors):
             return False
-        return site_of(run.wrong) == self.site
+        verdict = partial(replace, self.broken, schedule=run.schedule, reason=run.wrong)
+        return self.failure.accepts(run.wrong, len(run.schedule), verdict)
 
     def shrunk(self, reorders: bool = True) -> Broken:
         """Shrink, and return the verdict with the best schedule found within the limits.
@@ -192,7 +198,8 @@ class DeltaDebugger:
         def at_its_end(run: Run, length_max: int) -> tuple[Run | None, int]:
             is_new = run.world.numbers not in checked
             checked.add(run.world.numbers)
-            if self.prop.judge(run.world) is None:
+            wrong = self.prop.judge(run.world)
+            if wrong is None or not self.failure.matches(wrong):
                 return None, RECOVERY_COST if is_new else 0
             return run, NO_RECOVERY_COST if is_new else 0
 

@@ -15,11 +15,11 @@ from itertools import pairwise
 from happysim.model.choice import Choice
 from happysim.model.note import Note, info
 from happysim.model.program_runs import Offer, OfferKind, PickKind
-from happysim.model.raised import site_of
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.programs.live_walk import LiveWalker, Suspect
 from happysim.search.programs.run_script import RunScript, ScriptPlayer, Turn
 from happysim.search.shrinking.deadline import Deadline
+from happysim.search.shrinking.same_failure import SameFailure
 from happysim.spec.property import Sort
 from happysim.spec.scenario import Bounds
 from happysim.spec.verdict import Broken
@@ -50,7 +50,8 @@ def simplified(broken: Broken, deadline: Deadline) -> Broken:
     bounds = Bounds(within=broken.within, history=True).seeing_messages(prop.scenario.tables)
     search = CheckedSearch(prop.scenario, [] if prop.sort is Sort.NO_RAISE else [prop], bounds)
     walker, findings = LiveWalker(search), search.checker.findings
-    best = _Simplifier(walker, script, site_of(broken.reason), deadline).best()
+    failure = SameFailure(broken)
+    best = _Simplifier(walker, script, failure, deadline).best()
     found: list[Broken] = []
 
     def note(start: int, schedule: list[Choice]) -> None:
@@ -59,7 +60,7 @@ def simplified(broken: Broken, deadline: Deadline) -> Broken:
 
     if best is not None:
         walker.confirm(best, note)
-    is_same = found and site_of(found[0].reason) == site_of(broken.reason)
+    is_same = found and failure.matches(found[0].reason)
     result = found[0] if is_same and len(found[0].schedule) <= len(broken.schedule) else broken
     # The script no longer describes the schedule once that has been shrunk.
     return replace(result, notes=tuple(_without_script(each) for each in result.notes))
@@ -72,13 +73,16 @@ def _without_script(note: Note) -> Note:
 class _Simplifier:
     """Simplifies `script`, the scheduling decisions of a failing run of programs.
 
-    A simpler run must still violate the first property of `walker`, and fail at the same `site`.
+    A simpler run must still violate the first property of `walker`, with the same `failure`.
     """
 
     def __init__(
-        self, walker: LiveWalker, script: RunScript, site: object, deadline: Deadline
+        self, walker: LiveWalker, script: RunScript, failure: SameFailure, deadline: Deadline
     ) -> None:
-        self._walker, self._script, self._site, self._deadline = walker, script, site, deadline
+        self._walker = walker
+        self._script = script
+        self._failure = failure
+        self._deadline = deadline
         self._best: Suspect | None = None
         self._steps, self._tried = 0, {script.turns}
 
@@ -165,7 +169,7 @@ class _Simplifier:
         walked = self._walker.walk(ScriptPlayer(turns), start, sample, len(old).__gt__, ())
         self._steps += walked.steps
         suspect = walked.suspect
-        is_same = suspect and 0 in suspect.found and site_of(suspect.found[0]) == self._site
+        is_same = suspect and 0 in suspect.found and self._failure.matches(suspect.found[0])
         if suspect and is_same and _measure(suspect.script.turns) < _measure(old):
             self._best, self._script = suspect, suspect.script
         return _measure(self._script.turns)[:2] < _measure(old)[:2]

@@ -10,12 +10,16 @@ from typing import Any
 from happysim.errors import NoClock
 from happysim.model.choice import BUDGETS, Choice, Kind
 from happysim.model.disk import LIES_KEPT
-from happysim.model.raised import AfterRaise, site_of
+from happysim.model.raised import AfterRaise
 from happysim.search.explore import explore
+from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import initial_world
 from happysim.search.shrinking.deadline import Deadline, beat
+from happysim.search.shrinking.same_failure import SameFailure
 from happysim.search.state_limits import limits_for
 from happysim.search.strategies.bfs import Bfs
+from happysim.spec.failure_kinds import skipping_with_parts
+from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
@@ -86,12 +90,38 @@ def shortest(
     worlds: int,
     by: Policy | None,
     deadline: Deadline,
+    failure: SameFailure,
 ) -> Broken:
     """Search breadth first, over at most `worlds` states, for a shorter counterexample than `best`.
 
     Return the one found, or else `best`, which is marked `shortest` if the search was exhaustive.
-    If it was not, the strategy `by` is tried too.
+    If it was not, the strategy `by` is tried too. The result has the same `failure`.
     """
+    found = _shortest_of_any_kind(best, within, worlds, by, deadline)
+    if found.schedule == best.schedule or failure.accepts_verdict(found):
+        return found
+
+    def is_other(prop: Property, reason: str) -> bool:
+        return prop.name == best.of.name and not failure.matches(reason)
+
+    # A skipped failure of a goal would count as a recovery.
+    if best.of.sort is not Sort.NO_RAISE and not recoveries_in(best.of):
+        with skipping_with_parts([best.of], is_other):
+            found = _shortest_of_any_kind(best, within, worlds, None, deadline)
+        # The run may lead through a skipped failure, where its replay would end.
+        first = run_of(found).wrong
+        if first is not None and failure.matches(first):
+            best = found
+    return replace(best, shortest=False)
+
+
+def _shortest_of_any_kind(
+    best: Broken,
+    within: Callable[[World], bool] | None,
+    worlds: int,
+    by: Policy | None,
+    deadline: Deadline,
+) -> Broken:
     schedule, world = best.schedule or (), initial_world(best.of.scenario, best.start)
     is_skipped = len(schedule) <= 1 or worlds <= 0 or _is_of_one_run(best.of, world)
     is_skipped |= _may_move_a_restart(best.of.scenario, schedule)
@@ -116,8 +146,7 @@ def shortest(
     raised = [each for each in report.verdicts.values() if isinstance(each, Broken)]
     if best.of.sort is Sort.NO_RAISE and raised and (nearest := raised[0].schedule):
         # A raising step leads to no state, so the search also finds such runs of equal length.
-        is_same_failure = site_of(raised[0].reason) == site_of(best.reason)
-        if measure(nearest)[:2] < measure(schedule)[:2] and is_same_failure:
+        if measure(nearest)[:2] < measure(schedule)[:2]:
             return replace(best, schedule=nearest, reason=raised[0].reason, shortest=True)
         return replace(best, shortest=len(nearest) == len(schedule))
     if not (exhausted or found.broken or deadline.has_passed() or by is None):

@@ -1,7 +1,7 @@
 """`shrink`: minimizes a counterexample.
 
 A schedule determines its run. So each shrinker edits the schedule, replays it, and keeps the edit
-if the property is still violated. The edits that are valid depend on the kind of run, and `shrink`
+if it still has the same failure. The edits that are valid depend on the kind of run, and `shrink`
 chooses the shrinker for that kind. The usual one is `shrink_untimed`, at the end of this file.
 
 `first_valid` then replays each result independently. If a shrinker has a bug and its result is not
@@ -18,6 +18,8 @@ from happysim.model.external_control import children_stopped
 from happysim.sandbox.intercept import patched
 from happysim.search.liveness.lassos import run_of, shrink_lasso
 from happysim.search.shrinking.deadline import Deadline, survives_memory_error
+from happysim.search.shrinking.other_failures import with_other_failures
+from happysim.search.shrinking.same_failure import SameFailure
 from happysim.search.shrinking.untimed import EFFORT_MAX, UntimedShrinker
 from happysim.search.timing.early_timers import with_timer_note
 from happysim.search.validation import first_valid, is_under_timing
@@ -53,6 +55,9 @@ def shrink(
     quick: bool = False,
 ) -> Broken:
     """Shrink a counterexample until no single step can be removed (1-minimal), deterministically.
+
+    It keeps the failure: an exception's class and line, or a message apart from its values. The
+    verdict's `notes` name other failures that have turned up.
 
     The result has the fewest faults that were found, and then the fewest steps. How it is found
     depends on the kind of run:
@@ -107,8 +112,9 @@ def shrink(
             return shrink_untimed(broken, deadline, prove_worlds, effort_max, progress, prove_by)
         case _RunKind.LASSO:
             searches_locally = prove_worlds > 0
-            shrunk = shrink_lasso(broken, effort_max, deadline, searches_locally)
-            return deadline.noted(first_valid(shrunk, broken))
+            failure = SameFailure(broken)
+            shrunk = shrink_lasso(broken, effort_max, deadline, searches_locally, failure)
+            return deadline.noted(with_other_failures(first_valid(shrunk, broken), failure))
         case _RunKind.UNDER_TIMING:
             shrunk = _shrink_timed(broken, progress, effort_max, deadline)
             return deadline.noted(first_valid(shrunk, broken))
@@ -193,5 +199,6 @@ def shrink_untimed(
 
     # The best result first, then that of the simplest stage, and last the run as it was.
     valid = first_valid(reordered, after_deleting, broken)
+    valid = with_other_failures(valid, shrinker.failure)
     valid = deadline.noted(valid)  # A note says if the time ran out.
     return with_timer_note(valid)  # Another says if the timers' declared delays rule the run out.

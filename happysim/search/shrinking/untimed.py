@@ -13,6 +13,7 @@ from happysim.search.shrinking.delta_debugger import DeltaDebugger
 from happysim.search.shrinking.local_search import EFFORT_MAX as LOCAL_EFFORT_MAX
 from happysim.search.shrinking.local_search import suits_local_search
 from happysim.search.shrinking.programs import script_of, simplified
+from happysim.search.shrinking.same_failure import SameFailure
 from happysim.search.shrinking.shortest import shortest
 from happysim.spec.policy import Policy
 from happysim.spec.verdict import Broken
@@ -34,6 +35,7 @@ class UntimedShrinker:
         effort_max: int,
         progress: Callable[[tuple[Choice, ...]], None] | None,
     ) -> None:
+        self.failure = SameFailure(broken)
         self._original = broken
         self._deadline = deadline
         self._effort_max = effort_max
@@ -53,7 +55,7 @@ class UntimedShrinker:
     def delete_steps(self) -> Broken:
         """Delete steps until none can be deleted alone, and return the result."""
         self._debugger = DeltaDebugger(
-            self._simple, self._progress, self._effort_max, self._deadline
+            self._simple, self._progress, self._effort_max, self._deadline, self.failure
         )
         self._best = self._debugger.shrunk(reorders=False)
         return self._best
@@ -66,11 +68,15 @@ class UntimedShrinker:
         if not (best.minimal or self._is_run_of_programs):  # Deleting has used up the effort.
             return
         states_max = ceil(prove_worlds / state_weight(best.of, debugger.best.world))
-        self._best = shortest(best, debugger.within, states_max, prove_by, self._deadline)
+        self._best = shortest(
+            best, debugger.within, states_max, prove_by, self._deadline, self.failure
+        )
         if self._best.schedule != debugger.best.schedule:
             if self._progress is not None:
                 self._progress(self._best.schedule)
-            self._debugger = DeltaDebugger(self._best, self._progress, EFFORT_MAX, self._deadline)
+            self._debugger = DeltaDebugger(
+                self._best, self._progress, EFFORT_MAX, self._deadline, self.failure
+            )
 
     def search_locally(self) -> None:
         """Try larger changes, if a shorter run may still exist."""

@@ -11,16 +11,18 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Hashable, Iterator
 from dataclasses import replace
 from fractions import Fraction
+from functools import partial
 
 from happysim.content.random_streams import floats
 from happysim.errors import ProtocolError
 from happysim.model.choice import REPAIRS, Choice, Kind
 from happysim.model.latency import NS_PER_S
 from happysim.model.message_class import message_class
-from happysim.model.raised import site_of
 from happysim.search.runs.work import call_cost
 from happysim.search.schedule import initial_world
 from happysim.search.shrinking.deadline import Deadline
+from happysim.search.shrinking.other_failures import with_other_failures
+from happysim.search.shrinking.same_failure import SameFailure
 from happysim.search.timing.plans import Follower, Manner, Point, Step, plan_of
 from happysim.search.timing.steps import Clocks
 from happysim.spec.property import PropertyError
@@ -54,8 +56,9 @@ def shrink_under_timing(
         raise ValueError(f"this schedule does not violate {broken.of.name} in time")
     shrinker.run()
     last = shrinker.points[-1]
-    schedule, course = follower.steps.schedule_of(last.moment), Course(last.moment.now)
-    return replace(broken, reason=last.wrong or "", schedule=schedule, course=course)
+    shrunk = shrinker.verdict(last, last.wrong or "")
+    # Only `shrink_stuck` can make the verdict of a lasso.
+    return with_other_failures(shrunk, shrinker.failure) if broken.cycle is None else shrunk
 
 
 class _Shrinker:
@@ -70,7 +73,9 @@ class _Shrinker:
         deadline: Deadline,
     ) -> None:
         self._follower, self._progress, self._deadline = follower, progress, deadline
-        self._site, self._effort_max = site_of(broken.reason), effort_max
+        self._broken = broken
+        self._effort_max = effort_max
+        self.failure = SameFailure(broken)
         self._call = call_cost(follower.steps.world)
         self._draw = floats(1, "shrinking under a timing")
         self.points: list[Point] = []
@@ -82,6 +87,13 @@ class _Shrinker:
     @property
     def _effort(self) -> int:
         return self._follower.steps.taken + self._call * self._follower.steps.calls
+
+    def verdict(self, last: Point, reason: str) -> Broken:
+        """Return the counterexample that ends at `last`, with `reason`."""
+        schedule = self._follower.steps.schedule_of(last.moment)
+        return replace(
+            self._broken, reason=reason, schedule=schedule, course=Course(last.moment.now)
+        )
 
     def _may_go_on(self) -> bool:
         return self._effort < self._effort_max and not self._deadline.has_passed()
@@ -124,7 +136,11 @@ class _Shrinker:
         last = points[-1]
         cost = last.moment.faults, len(points) - 1
         wrong = None if cost > self._cost else self._follower.wrong_after(points)
-        if wrong is None or site_of(wrong) != self._site:
+        if wrong is None:
+            return False
+        if not self.points:  # This is the original run.
+            self.failure.expect(wrong)
+        if not self.failure.accepts(wrong, len(points), partial(self.verdict, last, wrong)):
             return False
         self.plan = [*self.plan[:same], *plan_of(last.moment)[same:]]
         self.points, is_gain, self._cost = points, cost < self._cost, cost

@@ -18,6 +18,8 @@ from happysim.search.liveness.walk import Lasso
 from happysim.search.runs.work import TIMED_PROBE, TIMED_PROBE_STEP, call_work
 from happysim.search.schedule import initial_world
 from happysim.search.shrinking.deadline import Deadline
+from happysim.search.shrinking.other_failures import with_other_failures
+from happysim.search.shrinking.same_failure import SameFailure
 from happysim.search.timing.guided_runs import GuidedRuns
 from happysim.search.timing.liveness import TimedStalls, examined
 from happysim.search.timing.plans import Follower, Point
@@ -135,13 +137,17 @@ def shrink_stuck(
     world = initial_world(broken.of.scenario, broken.start)
 
     def shrunk(stalls: TimedStalls) -> Broken:
-        # The quick test may accept a state that only recovers slowly.
+        failure = SameFailure(broken)
+        # The quick test may accept a state that only recovers slowly, or has another failure.
         for is_quick in (True, False):
             follower = _StuckFollower(stalls, broken, is_quick)
             shorter = shrink_under_timing(broken, None, effort_max, deadline, follower)
-            if isinstance(found := stalls.violation(shorter.schedule, broken.cycle or 0), Lasso):
-                return min(with_lasso(broken, found), broken, key=_cost)
-        return broken
+            found = stalls.violation(shorter.schedule, broken.cycle or 0)
+            if isinstance(found, Lasso) and failure.accepts_verdict(with_lasso(broken, found)):
+                return with_other_failures(
+                    min(with_lasso(broken, found), broken, key=_cost), failure
+                )
+        return with_other_failures(broken, failure)
 
     return examined(world, broken.of, broken.within, shrunk)
 
@@ -156,14 +162,14 @@ class _StuckFollower(Follower):
     def wrong_after(self, points: Sequence[Point]) -> str | None:
         stalls, dead, moment = self._stalls, self._stalls.dead, points[-1].moment
         taken, calls = dead.steps_taken, dead.steps.calls
+        found: object = None
         if self._broken.cycle:
-            is_wrong = bool(stalls.lasso(points))
-        else:
-            is_wrong = stalls.seems_stuck(moment)
-            is_wrong = is_wrong and (self._is_quick or isinstance(stalls.stuck(moment), Lasso))
+            found = stalls.lasso(points)
+        elif stalls.seems_stuck(moment):
+            found = self._broken if self._is_quick else stalls.stuck(moment)
         self.steps.taken += len(points) + (dead.steps_taken - taken) // 2
         self.steps.calls += dead.steps.calls - calls
-        return self._broken.reason if is_wrong else None
+        return found.reason if isinstance(found, Lasso | Broken) else None
 
 
 def _cost(broken: Broken) -> tuple[int, int]:

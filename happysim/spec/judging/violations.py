@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from happysim.model.program_control import STALE_CLOCK
-from happysim.spec.failure_kinds import is_skipped
 from happysim.spec.judging.errors import PropertyError
 from happysim.spec.judging.judged import Judged
+from happysim.spec.judging.skipped_failures import is_skipped
 
 
 def unless_skipped(prop: Judged, message: str) -> str | None:

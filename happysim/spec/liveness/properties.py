@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import wraps
 from typing import Any
 
+from happysim.spec.failure_kinds import GOAL
 from happysim.spec.liveness.fairness import Fair, Liveness, View
 from happysim.spec.liveness.recovery_search import RECOVERY, RecoverySearch
 from happysim.spec.property import Answer, Property, PropertyError
@@ -150,6 +151,7 @@ def recovers(
             return runs.judge(world)
 
         RECOVERY.put(gets_there, runs)
+        GOAL.put(gets_there, function)
         return replace(stated(gets_there), liveness=Liveness(can_simulate=False))
 
     return recovering

@@ -329,6 +329,12 @@ def dumps(trace: Trace) -> str:
     return "\n".join([*lines, "end", ""])
 
 
+def one_line(reason: str) -> str:
+    """Return `reason` as the header of that name has it."""
+    words = " ".join(reason.split())
+    return "".join(letter if letter.isprintable() else ascii(letter)[1:-1] for letter in words)
+
+
 def is_name(name: str, test: str) -> bool:
     """Return whether a trace can name `name`. If it has a `test`, no module is imported by name."""
     module, _, rest = name.partition(":")

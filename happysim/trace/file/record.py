@@ -12,15 +12,16 @@ from happysim.sandbox.ownership import is_installed
 from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import Run
 from happysim.spec.declarations.discovery import unnamed_in
+from happysim.spec.failure_kinds import reason_at_deadline
 from happysim.spec.property import NO_RAISE, Property, Sort
 from happysim.spec.scenario import Scenario
 from happysim.spec.suite import Suite, invariant_of, members_in
 from happysim.spec.verdict import Broken, Course, Holds
 from happysim.trace.changes import changes
 from happysim.trace.file.class_arguments import name_of
-from happysim.trace.file.format import DIGITS, Step, Trace, TraceError, argument_text
+from happysim.trace.file.format import DIGITS, Step, Trace, TraceError, argument_text, one_line
 from happysim.trace.file.initial_state import checksum, fields_of
-from happysim.trace.file.setup import setup_of
+from happysim.trace.file.setup import RAISING_LINE, digest_of_raising_line, setup_of
 from happysim.trace.message_origins import times_of_sending
 from happysim.worlds.world import World
 
@@ -83,15 +84,12 @@ def record(  # noqa: PLR0913 - each is a keyword, and a line of the header
         else:
             steps.append(Step(str(choice), "?", at=choice.at, sent=sent))
     programs = run.worlds[0].tables.programs
-    # The reason must fit on one line.
-    words = " ".join((run.wrong or "").split())
-    reason = "".join(each if each.isprintable() else ascii(each)[1:-1] for each in words)
     return Trace(
         prop,
         scenario,
         given,
         start,
-        reason,
+        one_line(run.wrong or ""),
         found,
         first,
         tuple(steps),
@@ -272,7 +270,7 @@ def trace_of(verdict: Broken | Holds, test: str = "", options: Sequence[str] = (
     if isinstance(verdict, Broken):
         # A liveness failure in a simulation concerns a whole period, so only the verdict has its
         # reason.
-        run = replace(run, wrong=run.wrong or verdict.reason)
+        run = replace(run, wrong=reason_at_deadline(verdict.of, run.wrong, verdict.reason))
         found = "shortest" if verdict.shortest else "1-minimal" if verdict.minimal else ""
     drawn = dict(getattr(scenario.bounds.by, "arguments", None) or ())
     trace = record(
@@ -293,4 +291,6 @@ def with_origin(trace: Trace, verdict: Broken | Holds, run: Run) -> Trace:
     if not isinstance(verdict, Broken) or verdict.search_size is None:
         return trace
     setup = setup_of(verdict.of.scenario, run.worlds[0])
+    if line := digest_of_raising_line(run.wrong):
+        setup[RAISING_LINE] = line
     return replace(trace, search_size=verdict.search_size, setup=setup)

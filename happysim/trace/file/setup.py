@@ -3,6 +3,8 @@
 The initial state cannot tell, because a fix often changes it too. So the digests cover only what
 the scenario asks for, and none of the code under test. Of source code they take the numbers, the
 operators and the count of calls, so comments, formatting and renames do not change them.
+
+A saved digest must keep its meaning. So whatever else should count becomes a new part.
 """
 
 from __future__ import annotations
@@ -12,19 +14,23 @@ import dataclasses
 import enum
 import inspect
 import linecache
+import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from fractions import Fraction
 from functools import lru_cache
 from types import FunctionType
+from typing import Any
 
 from happysim.content.describe import digest
 from happysim.content.freeze import thaw
+from happysim.model.raised import raised_in
 from happysim.sandbox.cpython import closure_of
 from happysim.spec.policy import capabilities
 from happysim.spec.scenario import Scenario
 from happysim.spec.suite import is_of_suite
 from happysim.step.script_process import ScriptProcess
+from happysim.trace.file.scenario_settings import settings_in, words_of
 from happysim.worlds.world import World
 
 # The parts of the header `setup`, and what a warning calls them.
@@ -35,7 +41,10 @@ _TITLES = {
     "scripts": "client scripts",
     "bounds": "bounds",
     "code": "function",
+    "settings": "settings",
 }
+# A further part, by which a replay recognizes the line of an exception after it has moved.
+RAISING_LINE = "line"
 _DIGITS = 4
 _NUMBERS = (bool, int, float, Fraction)
 _DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
@@ -68,14 +77,46 @@ def setup_of(scenario: Scenario, world: World) -> dict[str, str]:
     for part, value in parts.items():
         with suppress(_NoSource):
             digests[part] = digest(_outline(value))[:_DIGITS]
+    if "code" in digests:
+        digests["settings"] = digest(", ".join(settings_of(scenario, world)))[:_DIGITS]
     return digests
+
+
+def settings_of(scenario: Scenario, world: World) -> list[str]:
+    """Return the words and numbers of `scenario` that `scenario_settings.py` describes, sorted."""
+    if is_of_suite(scenario):
+        return []
+    tables = world.tables
+    faults = tables.declared.faults
+    settings: list[object] = [faults.crashable, faults.droppable, faults.splits]
+    roots: list[object] = [scenario.function, scenario.bounds.within, scenario.bounds.assuming]
+    for process in tables.processes:
+        if isinstance(process, ScriptProcess):
+            roots.append(process.script.function)
+    seen: set[FunctionType] = set()
+    for root in roots:
+        with suppress(_NoSource):
+            for function in _with_helpers(root, seen):
+                settings += settings_in(_nodes_of(function), _outer_values(function))
+    return sorted(word for setting in settings for word in words_of(setting, tables.names))
+
+
+def digest_of_raising_line(reason: str | None) -> str:
+    """Return a digest of the words in the line that raised the exception `reason`, or ""."""
+    raised = raised_in(reason)
+    if raised is None or raised.line is None:
+        return ""
+    linecache.checkcache(raised.line.file)
+    code = linecache.getline(raised.line.file, raised.line.number).partition(" #")[0]
+    return digest(" ".join(re.findall(r"\w+", code)))[:_DIGITS] if code else ""
 
 
 def changed_parts(saved: Mapping[str, str], now: Mapping[str, str]) -> list[str]:
     """Return the titles of the parts whose digests differ between `saved` and `now`."""
     changed = [part for part in now if saved.get(part, now[part]) != now[part]]
     # The function has usually changed for the sake of another part, which says more.
-    return [_TITLES[part] for part in changed if part != "code" or len(changed) == 1]
+    specific = [part for part in changed if part not in ("code", "settings")]
+    return [_TITLES[part] for part in specific or changed[:1]]
 
 
 class _NoSource(Exception):
@@ -89,7 +130,7 @@ def _outline(value: object) -> str:
     if value is None or type(value) in _NUMBERS:
         return str(value)
     if isinstance(value, FunctionType):
-        return " ".join(sorted(_tokens_of_function(value, set())))
+        return " ".join(sorted(_tokens_of_function(value)))
     if isinstance(value, tuple | list):
         return f"({', '.join(map(_outline, value))})"
     if isinstance(value, set | frozenset | Mapping):
@@ -121,29 +162,39 @@ def _is_ours(definition: object) -> bool:
     return str(getattr(definition, "__module__", "")).startswith("happysim.")
 
 
-def _tokens_of_function(function: FunctionType, seen: set[FunctionType]) -> Iterator[str]:
-    """Yield what counts in the source of `function`, and of the helpers that it calls.
+def _tokens_of_function(root: FunctionType) -> Iterator[str]:
+    """Yield what counts in the source of `root`, and of the helpers that it calls."""
+    for function in _with_helpers(root, set()):
+        values = _outer_values(function)
+        for node in _nodes_of(function):
+            if isinstance(node, ast.Constant) and type(node.value) in _NUMBERS:
+                yield str(node.value)
+            elif isinstance(node, ast.Name) and _is_constant(values.get(node.id)):
+                yield _outline(values[node.id])
+            elif isinstance(node, _COUNTED):
+                yield type(node).__name__
 
-    Functions in `seen` are skipped.
-    """
-    function = inspect.unwrap(function)
-    if function in seen or not isinstance(function, FunctionType) or _is_ours(function):
+
+def _with_helpers(root: Any, seen: set[FunctionType]) -> Iterator[FunctionType]:
+    """Yield the user's function `root` and the helpers that it calls, except those in `seen`."""
+    function = inspect.unwrap(root)
+    if not isinstance(function, FunctionType) or function in seen or _is_ours(function):
         return
     seen.add(function)
-    values = {**function.__globals__, **closure_of(function)}
-    for name in (*function.__code__.co_varnames, *function.__code__.co_cellvars):
-        values.pop(name, None)
+    yield function
+    values = _outer_values(function)
     for node in _nodes_of(function):
-        if isinstance(node, ast.Constant) and type(node.value) in _NUMBERS:
-            yield str(node.value)
-        elif isinstance(node, ast.Name) and _is_constant(values.get(node.id)):
-            yield _outline(values[node.id])
-        elif isinstance(node, _COUNTED):
-            yield type(node).__name__
         if isinstance(node, ast.Call) and isinstance(node.func, ast.Name):
             called = values.get(node.func.id)
             if isinstance(called, FunctionType) and _is_helper(called, function):
-                yield from _tokens_of_function(called, seen)
+                yield from _with_helpers(called, seen)
+
+
+def _outer_values(function: FunctionType) -> dict[str, object]:
+    values = {**function.__globals__, **closure_of(function)}
+    for name in (*function.__code__.co_varnames, *function.__code__.co_cellvars):
+        values.pop(name, None)
+    return values
 
 
 def _is_constant(value: object) -> bool:

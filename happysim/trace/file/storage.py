@@ -128,6 +128,11 @@ def _decoded(content: bytes, errors: str = "strict") -> str:
     return content.decode(next(found, "utf-8-sig"), errors)
 
 
+def _text_of(path: Path) -> str:
+    """Return the text at `path` as it was saved, whatever git or an editor did to its encoding."""
+    return re.sub(r"\r\n?", "\n", _decoded(path.read_bytes(), "replace"))
+
+
 def is_trace(path: Path) -> bool:
     """Return whether the file at `path` starts like a happysim trace of any version."""
     try:
@@ -145,12 +150,15 @@ def save(trace: Trace, folder: Path) -> Path:
     The name includes a digest of the text. Raises `TraceError` if a file of that name has other
     text (it was edited by hand), or if the folder is not writable.
 
-    A file that has the same run stays as it is, unless it lacks the present `setup`.
+    A file that has the same run stays as it is, unless it has no `setup` or another.
     """
     path = folder / trace.name
     saved = _with_same_run(path, trace)
-    if saved is not None and (saved.setup == trace.setup or not trace.setup):
-        return path
+    if saved is not None:
+        # An earlier release has saved fewer parts.
+        has_setup = bool(saved.setup) and saved.setup.items() <= trace.setup.items()
+        if has_setup or not trace.setup:
+            return path
     return _write(path, dumps(trace), may_replace=saved is not None)
 
 
@@ -159,7 +167,7 @@ def _with_same_run(path: Path, trace: Trace) -> Trace | None:
     with suppress(TraceError, OSError):
         saved = read(path)
         expected = replace(trace, search_size=saved.search_size, setup=saved.setup)
-        if path.read_bytes() == dumps(expected).encode():
+        if _text_of(path) == dumps(replace(expected, accepted=saved.accepted)):
             return saved
     return None
 
@@ -170,10 +178,11 @@ def overwrite(path: Path, old: Trace, new: Trace) -> Path:
     A file that is named by its digest gets a new name, and any other keeps its name. Comments
     before the first line are kept. Raises `TraceError` as `save` does.
     """
-    lines = _decoded(path.read_bytes()).splitlines(keepends=True)
+    lines = _text_of(path).splitlines(keepends=True)
     comments = "".join(takewhile(lambda line: line.startswith("#") or not line.strip(), lines))
     target = path.with_name(Path(new.name).name) if old.is_as_saved else path
-    _write(target, comments + dumps(new), may_replace=target == path)
+    may_replace = target == path or _with_same_run(target, new) is not None
+    _write(target, comments + dumps(new), may_replace)
     if target != path:
         path.unlink()
     return target
@@ -190,7 +199,6 @@ def accept(path: Path, trace: Trace, steps: int) -> None:
 
 
 def _write(path: Path, text: str, may_replace: bool) -> Path:
-    content = text.encode()
     # Write a temporary file and rename it, so that an interruption leaves no partial trace.
     part = path.with_name(f"{path.name}.{os.getpid()}.part")
     try:
@@ -199,11 +207,11 @@ def _write(path: Path, text: str, may_replace: bool) -> Path:
         for folder in new:
             (folder / ".gitignore").write_bytes(b"*\n")
         if path.exists() and not may_replace:
-            if path.read_bytes() == content:
+            if _text_of(path) == text:
                 return path
             raise TraceError(f"{path} was edited after it was saved; move or delete it")
         try:
-            part.write_bytes(content)
+            part.write_bytes(text.encode())
             part.replace(path)
         finally:
             part.unlink(missing_ok=True)

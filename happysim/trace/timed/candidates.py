@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from math import inf
 from typing import Any
 
 from happysim.errors import HandlerRaised, ProtocolError
 from happysim.model.choice import Choice, Kind
-from happysim.model.raised import is_deadlock, site_of
+from happysim.model.raised import is_deadlock
 from happysim.search.schedule import follow, initial_world
+from happysim.search.shrinking.same_failure import SameFailure
 from happysim.sim.error_counterexample import noted_errors, record_last_step
 from happysim.sim.liveness import unmet_after
 from happysim.sim.overtime import reason_after_overtime
@@ -70,10 +73,13 @@ class Failure:
 class Candidates:
     """Checks orders of steps for the violation of `broken`. `effort` counts the simulated steps."""
 
-    def __init__(self, broken: Broken, world: World, course: Course) -> None:
+    def __init__(
+        self, broken: Broken, world: World, course: Course, verdict_of: Callable[[Failure], Broken]
+    ) -> None:
         self._broken, self._world, self._course = broken, world, course
         self._subjects = {idle_in(broken.of.scenario): (broken.of, world)}
-        self._site = site_of(broken.reason)
+        self.same_failure = SameFailure(broken)
+        self._verdict_of = verdict_of
         self._words: set[str] | None = None
         self._errors = broken.of.scenario.errors or {}
         self.is_of_liveness = broken.of.sort is Sort.EVENTUALLY
@@ -101,7 +107,7 @@ class Candidates:
             found = self._failure(order, rules, cost_max)
         except _OTHER_FAILURES:
             return None
-        return found if found is not None and self._is_alike(found.reason) else None
+        return found if found is not None and self._is_alike(found) else None
 
     def _failure(self, order: Order, rules: Rules, cost_max: int) -> Failure | None:
         (prop, world), is_error = self.subject(rules.idle), self._broken.reason in self._errors
@@ -148,18 +154,20 @@ class Candidates:
         run.finish()
         return None if run.broken is None or run.now > self._course.until else run.broken[1]
 
-    def _is_alike(self, reason: str) -> bool:
-        """Return whether `reason` is of the same failure. An exception must be of the same handler.
-
-        An unmet goal must be described in the same words, because a run may also just be too slow.
-        A reason that was read from a file has no code location, so the first failure supplies it.
-        """
-        self._site = self._site or site_of(reason)
-        goal = reason.partition("\n")[0].partition(";")[0] if self.is_of_liveness else ""
+    def _is_alike(self, found: Failure) -> bool:
+        """Return whether `found` has the failure of the original run."""
+        if not self.is_of_liveness:
+            verdict = partial(self._verdict_of, found)
+            return self.same_failure.accepts(found.reason, len(found.schedule), verdict)
+        # Another missed goal is not reported, because that run may just be too slow. For the same
+        # reason even a goal of ours, whose failures are of one kind, must keep its words.
+        if not self.same_failure.matches(found.reason):
+            return False
+        goal = found.reason.partition("\n")[0].partition(";")[0]
         words = set(_VALUES.sub("", goal).split())
-        if self._words is None and site_of(reason) == self._site:
+        if self._words is None:
             self._words = words
-        return (site_of(reason), words) == (self._site, self._words)
+        return words == self._words
 
     def continuation(self, prefix: Failure) -> tuple[Choice, ...]:
         """Return the steps that follow the stuck run `prefix`, up to `horizon`."""
@@ -177,7 +185,9 @@ class Candidates:
     def confirmed(self, prefix: Failure) -> Failure | None:
         """Return the stuck run `prefix` if it is still stuck at the current `horizon`."""
         with suppress(*_OTHER_FAILURES):
-            return self._stuck(prefix)
+            found = self._stuck(prefix)
+            if found is not None and self.same_failure.matches(found.reason):
+                return found
         return None
 
     def _stuck(self, prefix: Failure) -> Failure | None:

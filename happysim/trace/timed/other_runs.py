@@ -11,9 +11,9 @@ from __future__ import annotations
 from happysim.content.prng import Random
 from happysim.errors import HappysimError
 from happysim.model.external_control import children_stopped
-from happysim.model.raised import site_of
 from happysim.sandbox.intercept import patched
 from happysim.search.shrinking.deadline import Deadline
+from happysim.search.shrinking.same_failure import SameFailure
 from happysim.sim.run_series import RunSeries
 from happysim.spec.property import Sort
 from happysim.spec.suite import is_of_suite, optional_clients, with_idle
@@ -40,6 +40,7 @@ def failing_sooner(broken: Broken, deadline: Deadline) -> Broken:
         return broken
     prop, clients = broken.of.case_of or broken.of, optional_clients(scenario)
     best, effort, steps_max = broken, 0, min(len(broken.schedule), _STEPS_MAX)
+    failure = SameFailure(broken)
     for number in range(_MORE_RUNS * policy.runs):
         if effort > _EFFORT or steps_max <= SHORT_ENOUGH or deadline.has_passed():
             break
@@ -51,7 +52,7 @@ def failing_sooner(broken: Broken, deadline: Deadline) -> Broken:
         except HappysimError:  # Another bug in the user's code, which is not the one to show.
             found, steps = None, steps_max
         effort += _SETUP_STEPS + steps
-        is_alike = found is not None and site_of(found.reason) == site_of(broken.reason)
+        is_alike = found is not None and failure.matches(found.reason)
         if found is not None and is_alike and len(found.schedule) < len(best.schedule):
             best, steps_max = found, min(steps, len(found.schedule))
     return best

@@ -32,6 +32,7 @@ from happysim.model.timing import Timing
 from happysim.sandbox.intercept import patched
 from happysim.search.schedule import follow, initial_world
 from happysim.search.shrinking.deadline import Deadline, survives_memory_error
+from happysim.search.shrinking.other_failures import with_other_failures
 from happysim.search.shrinking.shrink import shrink, shrink_untimed
 from happysim.search.validation import first_valid, is_under_timing
 from happysim.sim.lost_messages import losses
@@ -130,7 +131,9 @@ def shrink_in_time(
     if not broken.schedule:
         return broken
     with no_collection(broken.of.scenario.tables.has_programs):
-        return deadline.noted(first_valid(_Shrinker(broken, progress, deadline).run(), broken))
+        shrinker = _Shrinker(broken, progress, deadline)
+        shrunk = first_valid(shrinker.run(), broken)
+        return deadline.noted(with_other_failures(shrunk, shrinker.candidates.same_failure))
 
 
 def _has_other_draws(one: Failure, other: Failure) -> bool:
@@ -149,7 +152,7 @@ class _Shrinker:
         self.course = broken.course or course_of(broken.schedule)
         self.schedule = crashes_apart(broken.schedule)
         self.faults = FaultLimits(broken, self.schedule, self.course)
-        self.candidates = Candidates(broken, self.world, self.course)
+        self.candidates = Candidates(broken, self.world, self.course, self.verdict)
         network = sum(each.kind in (Kind.DROP, Kind.DUPLICATE) for each in self.schedule)
         self.first_cost = len(broken.schedule) + len(episodes_of(self.schedule)) + network
         # Shrinking ends at the effort `patience`, unless the cost falls to `cost_wanted` by then.

@@ -23,6 +23,7 @@ from happysim.sim.replay.fault_events import ends_of, in_force
 from happysim.sim.replay.guide import Guide
 from happysim.sim.replay.recorded_draws import Site
 from happysim.sim.scripted import replay_in_time
+from happysim.spec.failure_kinds import reason_at_deadline
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.verdict import Course
@@ -169,7 +170,8 @@ class TimedSearch:
         if made.wrong is not None:
             run = follow(self._world, made.schedule, self._prop, skip_missing=True)
             # Some properties give their reason only in a simulation.
-            return self._prop, run if run.wrong is not None else replace(run, wrong=made.wrong)
+            reason = reason_at_deadline(self._prop, run.wrong, made.wrong)
+            return self._prop, replace(run, wrong=reason)
         if made.has_raised:
             no_raise = no_handler_raises(self._prop.scenario)
             for prop in (self._prop, no_raise) if self._any_failure else (self._prop,):

@@ -114,7 +114,7 @@ def test_a_run_that_does_not_replay_leaves_the_summary_whole(project, monkeypatc
     def fail(*given):
         raise ScheduleError("step 3: not enabled here")
 
-    monkeypatch.setattr("happysim.front.findings.Findings._shrunk", fail)
+    monkeypatch.setattr("happysim.front.findings.Findings._show", fail)
     said, result = night(project)
     assert (said.code, len(result["findings"])) == (1, 2)
     assert "did not replay (step 3" in said.err

@@ -6,7 +6,7 @@ import pytest
 
 from happysim import World, program
 from happysim.spec.exception_rule import ExceptionRule
-from happysim.spec.failure_kinds import skipping
+from happysim.spec.judging.skipped_failures import skipping
 from happysim.spec.seen_states import HASHES
 
 

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from happysim import Node, World, action, always, check, program, rpc, shrink, uniform
+from happysim import Broken, Node, World, action, always, check, program, rpc, shrink, uniform
 from happysim.model.program_runs import Offer, OfferKind
 from happysim.search import state_limits
 from happysim.search.checked_search import CheckedSearch
@@ -12,6 +12,7 @@ from happysim.search.programs.live_walk import LiveWalker
 from happysim.search.programs.run_script import RunScript, ScriptPlayer, Turn
 from happysim.search.shrinking import local_search, programs, shortest
 from happysim.search.shrinking.deadline import Deadline
+from happysim.search.shrinking.same_failure import SameFailure
 from happysim.spec.scenario import Bounds
 
 
@@ -102,7 +103,8 @@ def test_a_needless_client_goes_with_the_first_candidate(monkeypatch):
     monkeypatch.setattr(programs, "_STEPS_MAX", 1)
     walker = LiveWalker(CheckedSearch(few_writes.scenario, [few_writes], Bounds(history=True)))
     script = walker.walk(OldestFirst(), 0, 0, lambda steps: steps < 99, ()).suspect.script
-    best = programs._Simplifier(walker, script, None, Deadline(is_quick=True)).best().script
+    failure = SameFailure(Broken(few_writes))
+    best = programs._Simplifier(walker, script, failure, Deadline(is_quick=True)).best().script
     assert "reader" in str(script.turns)
     assert "reader" not in str(best.turns)
 

@@ -7,6 +7,7 @@ import pytest
 from happysim import Broken, Choice, always, dfs
 from happysim.search.schedule import follow
 from happysim.search.shrinking.deadline import Deadline
+from happysim.search.shrinking.same_failure import SameFailure
 from happysim.search.shrinking.shortest import measure, shortest
 from tests.support.nodes import ring
 
@@ -33,7 +34,8 @@ def test_only_a_complete_search_below_a_run_proves_it_shortest(
 ):
     prop = avoids(place)
     run = follow(prop.scenario.worlds[""], [FORTH] * place, prop)
-    best = shortest(Broken(prop, schedule=run.schedule), None, worlds, by, Deadline(None))
+    broken = Broken(prop, schedule=run.schedule)
+    best = shortest(broken, None, worlds, by, Deadline(None), SameFailure(broken))
     assert ([*map(str, best.schedule)], best.shortest) == (steps, is_shortest)
 
 

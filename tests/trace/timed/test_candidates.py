@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
 import pytest
 
 from happysim import Broken, always, eventually
@@ -11,21 +13,23 @@ from happysim.trace.timed.candidates import Candidates
 from tests.support.nodes import chain
 
 
-def raised_in(handler, message="KeyError: 1"):
-    return Raised(handler, message, "model.py:1").reason
+def raised_in(line, message="KeyError: 1"):
+    return Raised("n.up", message, f"model.py, line {line}, in up").reason
 
 
 @pytest.mark.parametrize(
     ("declare", "original", "reasons"),
     [
-        (always, "too high", {"too high": True, "too low": True}),
+        (always, "3 is too high", {"4 is too high": True, "3 is too low": False}),
         (
             always,
-            raised_in("n.up"),
-            {raised_in("n.down"): False, "too high": False, raised_in("n.up", "OSError"): True},
+            raised_in(1),
+            {
+                raised_in(2): False,
+                raised_in(1, "OSError"): False,
+                raised_in(1, "KeyError: 2"): True,
+            },
         ),
-        # A reason from a file does not say which handler has raised.
-        (always, "n.up raised", {raised_in("n.up"): True, raised_in("n.down"): False}),
         (
             eventually,
             "n1 lacks [1, 2]",
@@ -37,7 +41,8 @@ def raised_in(handler, message="KeyError: 1"):
         ),
     ],
 )
-def test_a_failure_is_alike_by_its_handler_or_by_the_words_for_its_goal(declare, original, reasons):
+def test_a_failure_is_alike_by_its_kind_or_by_the_words_for_its_goal(declare, original, reasons):
     broken = Broken(declare(chain)(lambda world: False), original, schedule=())
-    candidates = Candidates(broken, chain(), Course(until=1))
-    assert {reason: candidates._is_alike(reason) for reason in reasons} == reasons
+    candidates = Candidates(broken, chain(), Course(until=1), lambda found: broken)
+    for reason, is_alike in reasons.items():
+        assert candidates._is_alike(SimpleNamespace(reason=reason, schedule=())) == is_alike

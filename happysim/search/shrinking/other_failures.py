@@ -1,0 +1,29 @@
+"""Reports the other failures that have turned up while one was shrunk."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from itertools import islice
+
+from happysim.content.plain_text import count_of
+from happysim.content.styled_text import clip
+from happysim.model.note import info
+from happysim.search.shrinking.same_failure import SameFailure
+from happysim.search.validation import flaw_of_shrunk
+from happysim.spec.verdict import Broken
+
+# The most other failures to report. Each costs a replay, and lines of the report.
+_OTHERS_MAX = 2
+# The most characters of a reason, so that its note takes about two lines.
+_REASON_MAX = 140
+
+
+def with_other_failures(shrunk: Broken, failure: SameFailure) -> Broken:
+    """Return `shrunk` with a note for each valid counterexample that `failure` has rejected."""
+    for other in islice(failure.others(), _OTHERS_MAX):
+        if flaw_of_shrunk(other) is None:
+            steps = count_of(len(other.schedule), "step")
+            reason = clip(other.reason.partition("\n")[0], _REASON_MAX, "...") or "no message"
+            note = info(f"shrinking found another failure, in {steps}: {reason}")
+            shrunk = replace(shrunk, notes=(*shrunk.notes, note))
+    return shrunk

@@ -1,0 +1,58 @@
+"""Keeps a shrinker on the failure that it was given, and collects the others that turn up."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+
+from happysim.model.raised import raised_in
+from happysim.spec.failure_kinds import kind_of_failure
+from happysim.spec.property import Sort
+from happysim.spec.verdict import Broken
+
+
+class SameFailure:
+    """Decides whether a candidate fails as `broken` does; see `failure_kinds.py`."""
+
+    def __init__(self, broken: Broken) -> None:
+        self._prop = broken.of
+        self._names = broken.of.scenario.tables.names
+        self._kinds: dict[str, str] = {}
+        # By kind: the length of the shortest such run, and the function that makes its verdict.
+        self._others: dict[str, tuple[int, Callable[[], Broken]]] = {}
+        # If the reason is missing or is only the text of an exception, the first run supplies it.
+        self._kind: str | None = None
+        if raised_in(broken.reason) or (broken.reason and broken.of.sort is not Sort.NO_RAISE):
+            self.expect(broken.reason)
+
+    def expect(self, reason: str) -> None:
+        """Take `reason`, from a replay of the original run, for the failure to keep."""
+        self._kind = self._kind_of(reason)
+
+    def matches(self, reason: str) -> bool:
+        """Return whether `reason` describes the failure to keep."""
+        if self._kind is None:
+            self.expect(reason)
+        return self._kind_of(reason) == self._kind
+
+    def accepts(self, reason: str, steps: int, verdict: Callable[[], Broken]) -> bool:
+        """Like `matches`, but record another failure, with its `steps` and its `verdict`."""
+        if self.matches(reason):
+            return True
+        kind = self._kind_of(reason)
+        if kind not in self._others or steps < self._others[kind][0]:
+            self._others[kind] = steps, verdict
+        return False
+
+    def accepts_verdict(self, found: Broken) -> bool:
+        """Like `accepts`, for a candidate that is a verdict already."""
+        return self.accepts(found.reason, len(found.schedule), lambda: found)
+
+    def others(self) -> Iterator[Broken]:
+        """Yield the shortest candidate of each other kind. These have not been validated."""
+        for _, verdict in self._others.values():
+            yield verdict()
+
+    def _kind_of(self, reason: str) -> str:
+        if reason not in self._kinds:
+            self._kinds[reason] = kind_of_failure(self._prop, reason, self._names)
+        return self._kinds[reason]

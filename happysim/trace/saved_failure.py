@@ -1,0 +1,94 @@
+"""Decides whether a failure on the current code is the one that a trace has saved.
+
+The identity is that of `failure_kinds.py`. But a trace has its reason only as one line of text, and
+the code has changed since: lines have moved, and functions may have other names.
+"""
+
+from __future__ import annotations
+
+import linecache
+import re
+from pathlib import Path
+
+from happysim.model.raised import Raised, raised_in, stacks_of
+from happysim.spec.failure_kinds import kind_of_failure, waiting_functions
+from happysim.spec.message_kinds import kind_of_message
+from happysim.spec.property import Property
+from happysim.trace.file.format import Trace, one_line
+from happysim.trace.file.setup import RAISING_LINE, digest_of_raising_line
+
+# An exception in the header `reason`. That of a test has neither a handler nor a message.
+_EXCEPTION = re.compile(r"(?:.*? raised )?(?P<name>[\w.<>]+)(?P<message>.*) \((?P<place>[^()]*)\)")
+_DEADLOCK = re.compile(r"^deadlock: | raised \S*Stuck\b")
+_PLACE = re.compile(r"(?P<file>.*), line \d+, in (?:.*\.)?(?P<function>.+)")
+# The first line of a saved reason is taken to have at most so many words.
+_WORDS_MAX = 200
+
+
+def is_saved_failure(trace: Trace, prop: Property, reason: str, as_recorded: bool) -> bool:
+    """Return whether the failure of `prop` with `reason` is that of `trace`.
+
+    `as_recorded` says that its run has the saved steps and states.
+    """
+    names = prop.scenario.tables.names
+    raised = raised_in(reason)
+    if raised is not None and raised.is_deadlock:
+        is_alike = waiting_functions(trace.reason) == waiting_functions(reason)
+        return bool(_DEADLOCK.search(trace.reason)) and (as_recorded or is_alike)
+    if raised is not None and raised.handler:
+        return _is_saved_exception(trace, raised, prop, as_recorded)
+    if one_line(reason) == trace.reason:
+        return True
+    if reason in (prop.scenario.errors or ()):
+        error = kind_of_message(one_line(reason), None, names)
+        return error == kind_of_message(trace.reason, None, names)
+    # The system does what it did, so only the message was reworded. But the steps to a stuck
+    # state do not show what follows it.
+    if as_recorded and not trace.is_stuck:
+        return True
+    first_line, _, rest = reason.partition("\n")
+    kind = kind_of_failure(prop, one_line(first_line), names)
+    saved = [trace.reason]
+    if rest:  # The trace does not show where its first line ended.
+        words = trace.reason.split()[:_WORDS_MAX]
+        saved += (" ".join(words[:count]) for count in range(1, len(words)))
+    return any(kind_of_failure(prop, text, names) == kind for text in saved)
+
+
+def _is_saved_exception(trace: Trace, raised: Raised, prop: Property, as_recorded: bool) -> bool:
+    old = _EXCEPTION.fullmatch(trace.reason)
+    new = _EXCEPTION.fullmatch(one_line(str(raised)))
+    if old is None or new is None:
+        return trace.reason == one_line(str(raised))
+    if old["name"].rpartition(".")[2] != new["name"].rpartition(".")[2]:
+        return False
+    names = prop.scenario.tables.names
+    wordings = {kind_of_message(match["message"], None, names) for match in (old, new)}
+    has_same_words = len(wordings) == 1 or not old["message"]
+    place = _PLACE.fullmatch(old["place"])
+    if place is None:
+        return has_same_words and old["place"] == new["place"]
+    if not _is_in_saved_function(raised, place["file"], place["function"]):
+        return False
+    has_same_number = old["place"] == new["place"]
+    if RAISING_LINE not in trace.setup:
+        return has_same_number or has_same_words
+    if trace.setup[RAISING_LINE] == digest_of_raising_line(raised.reason):
+        return has_same_number or has_same_words
+    # The line was edited, or another one raises.
+    return as_recorded and has_same_number and old["message"] == new["message"]
+
+
+def _is_in_saved_function(raised: Raised, file: str, function: str) -> bool:
+    """Return whether `raised` comes from `function` in `file`, or may under that one's new name."""
+    place = _PLACE.fullmatch(raised.where)
+    if place is not None and place["function"] == function:
+        return True
+    # Earlier releases saved the innermost line, even if that was in a library.
+    for stack in stacks_of(raised.reason)[:1]:
+        if any(Path(line.file).name == file and not line.is_own for line in stack.lines):
+            return True
+    line = raised.line
+    if line is None or Path(line.file).name != file:
+        return False
+    return f"def {function}(" not in "".join(linecache.getlines(line.file))

@@ -1,0 +1,135 @@
+"""A trace stays the test of its own bug, although its property has another."""
+
+from __future__ import annotations
+
+import pytest
+from rich.console import Console
+
+import happysim
+from happysim import check
+from happysim.front.reporting.reporter import Reporter
+from happysim.front.reporting.screen import Screen
+from happysim.trace.file.record import trace_of
+from happysim.trace.file.storage import read, save
+from happysim.trace.replay import replay
+from tests.support.project import fresh_imports
+from tests.support.two_bugs import MODELS, source_with
+
+BUGS = "deep", "shallow"
+QUICK = "specification", "together", "liveness", "library exceptions", "simulation"
+
+
+def saved(project, source, folder="traces"):
+    project.write("till.py", source)
+    with project.imported("till.py") as module:
+        return save(trace_of(check(module.sane)), project.root / folder)
+
+
+def replayed(project, path):
+    with fresh_imports(project.root):
+        return replay(read(path), project.root)
+
+
+@pytest.mark.parametrize(
+    "style",
+    [pytest.param(name, marks=() if name in QUICK else pytest.mark.slow) for name in MODELS],
+)
+def test_each_trace_keeps_its_failure_and_is_gone_only_after_its_own_fix(project, style):
+    paths = {bug: saved(project, source_with(style, bug), bug) for bug in BUGS}
+    project.write("till.py", source_with(style, *BUGS))
+    for bug in BUGS:
+        said = project.run("shrink", "--update", str(paths[bug]))
+        assert said.code == 0, said
+        (paths[bug],) = (project.root / bug).rglob("*.trace")
+        assert bug in read(paths[bug]).reason
+    for left in BUGS:
+        project.write("till.py", source_with(style, left))
+        assert [bug for bug in BUGS if not replayed(project, paths[bug]).is_gone] == [left]
+
+
+@pytest.mark.parametrize("style", ["specification", "exceptions"])
+def test_shrinking_reports_the_other_failure_and_saves_no_second_copy(project, style):
+    source = source_with(style, "deep")
+    path = saved(project, source)
+    project.edit("till.py", ("False and", "True and"))
+    said = project.run("shrink", str(path))
+    assert "shallow" in said.flat.partition("found another failure, in 1 step")[2]
+    assert "shortest" not in said.flat
+    assert [*project.root.rglob("*.trace")] == [path]
+
+
+@pytest.mark.parametrize("style", ["specification", "exceptions"])
+def test_a_new_bug_on_the_saved_steps_does_not_replace_the_trace(project, style):
+    path = saved(project, source_with(style, "deep"))
+    project.edit("till.py", ("return 2", "return 1"))
+    before = path.read_bytes()
+    assert "another failure than the saved one" in project.run("replay", str(path)).flat
+    assert project.run("shrink", "--update", str(path)).code == 2
+    assert path.read_bytes() == before
+    assert replayed(project, path).is_gone
+
+
+@pytest.mark.parametrize("new_bug", ["self.damage = 1", "raise ValueError"])
+def test_a_bug_behind_an_earlier_failure_is_not_gone(project, new_bug):
+    path = saved(project, source_with("specification", "deep"))
+    project.edit("till.py", ("self.count += 1", f"self.count += 1; {new_bug}"))
+    assert not replayed(project, path).is_gone
+    assert "may be hidden" in project.run("shrink", "--update", "traces").flat
+    assert path.exists()
+
+
+def test_a_bug_that_has_moved_is_found_beside_a_nearer_one(project):
+    path = saved(project, source_with("specification", "deep"))
+    project.write("till.py", source_with("specification", *BUGS).replace("3", "4"))
+    said = project.run("replay", str(path))
+    assert "also found another failure: a shallow bug" in said.flat
+    assert project.run("shrink", "--update", "traces").code == 0
+    (path,) = project.root.rglob("*.trace")
+    assert (read(path).reason, len(read(path).steps)) == ("a deep bug", 5)
+
+
+def test_a_reworded_message_on_the_recorded_run_is_the_same_failure(project):
+    path = saved(project, source_with("specification", "deep"))
+    project.edit("till.py", ("a deep bug", "money was lost"))
+    assert not replayed(project, path).is_gone
+
+
+def test_only_the_first_line_of_a_saved_message_counts(project):
+    path = saved(project, source_with("specification", "deep").replace("p bug", r"p bug\nof mine"))
+    project.edit("till.py", ("of mine", "in the till"), ("3", "2"))
+    assert not replayed(project, path).is_gone
+
+
+def test_an_exception_names_the_users_line_and_matches_a_trace_that_names_the_librarys(project):
+    path = saved(project, source_with("library exceptions", "deep"))
+    trace = read(path)
+    said, _, place = trace.reason.rpartition(" (")
+    assert place.startswith("till.py, line ")
+    older = f"{said} (__init__.py, line 1, in __getitem__)"
+    path.write_text(trace.text_of_run.replace(trace.reason, older))
+    assert not replayed(project, path).is_gone
+
+
+@pytest.mark.parametrize("style", ["assertions", "exceptions"])
+def test_line_endings_and_a_byte_order_mark_change_no_trace(project, style):
+    path = saved(project, source_with(style, "deep"))
+    original = path.read_bytes()
+    for file in path, project.root / "till.py":
+        file.write_text(file.read_text(), encoding="utf-8-sig", newline="\r\n")
+    with project.imported("till.py") as module:
+        trace = trace_of(check(module.sane))
+        assert save(trace, project.root / "traces") == path
+        assert save(trace, project.root / "again").read_bytes() == original
+    assert replayed(project, path).as_recorded
+
+
+def test_a_trace_from_before_shrinking_is_replaced_only_by_one_of_its_failure(project):
+    project.write("till.py", source_with("specification", *BUGS))
+    reporter = Reporter(Screen.of(Console()), project.root)
+    with project.imported("till.py") as module:
+        deep = check(module.sane, by=happysim.replay([*["act t add"] * 3, "act t close"]))
+        reporter.keep(deep, None)
+        reporter.line(check(module.sane, by=happysim.bfs()), "", None)
+        assert len([*project.root.rglob("*.trace")]) == 2
+        reporter.line(deep, "", None)
+        assert len([*project.root.rglob("*.trace")]) == 2
