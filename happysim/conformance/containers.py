@@ -6,6 +6,8 @@
   too, and only its last record ends in a newline.
 - `docker compose logs` and `docker service logs` put `NAME | ` before each line, and
   `kubectl logs --prefix` puts `[pod/POD/CONTAINER] `. With `--timestamps` the time is there too.
+- `stern` puts `POD CONTAINER ` before the time, and `grep` puts `FILE:` before a whole record.
+- `tail` and `kubectl cluster-info dump` put a heading above the lines of each file or container.
 """
 
 from __future__ import annotations
@@ -31,6 +33,12 @@ _NAMED = re.compile(
     rf"(?:\[(?P<pod>pod/[^\s\]]+)\] |(?!{_NOT_A_NAME})(?P<service>\w[\w.@-]*) +\|(?: |$))"
     rf"(?:(?P<time>{_TIME}) )?"
 )
+_STERN = re.compile(
+    rf"(?P<name>(?:(?!{_NOT_A_NAME})[a-z0-9][a-z0-9.-]* ){{2,3}}){_RUNTIME_TIME.pattern}"
+)
+# A logger may be named `raft.log`, so the file must have a folder, or a runtime's time after it.
+_GREP = re.compile(rf"(?P<file>[\w./-]*/[\w.-]+\.log|[\w.-]+\.log(?=:{_TIME})):")
+_HEADING = re.compile(r"==> (.+) <==|==== START logs for (container .+) ====")
 _RECORD_KEYS = frozenset({"log", "stream", "time", "attrs"})
 # `docker logs --timestamps` repeats the time before each piece of a long line.
 _PIECE_BYTES = 16 * 1024
@@ -76,9 +84,19 @@ def written_lines(texts: Iterable[str], unwraps: bool = True) -> list[Line]:
     lines: list[Line] = []
     # The index in `lines` of each writer's unfinished line.
     unfinished: dict[Writer, int] = {}
-    for number, text in enumerate(texts, 1):
+    heading = ""
+    for number, marked in enumerate(texts, 1):
         # Files that were concatenated may each begin with a byte order mark.
-        line, content, is_partial = _record(number, text.replace("\ufeff", ""), unwraps)
+        text = marked.replace("\ufeff", "")
+        if found := _HEADING.fullmatch(text):
+            heading = found[1] or found[2]
+        source = heading
+        if found := _GREP.match(text):
+            source = found["file"]
+            text = text[found.end() :]
+        line, content, is_partial = _record(number, text, unwraps)
+        if source and not line.writer.container:
+            line = line._replace(writer=Writer(source, line.writer.stream))
         index = unfinished.pop(line.writer, None)
         if index is None:
             index = len(lines)
@@ -137,6 +155,9 @@ def _record(number: int, text: str, unwraps: bool) -> _Record:
         writer, time = Writer(found["pod"] or found["service"]), found["early"] or found["time"]
     elif found := _RUNTIME_TIME.match(text):
         writer, time = Writer(), found["time"]
+    elif found := _STERN.match(text):
+        writer = Writer(found["name"].rstrip())
+        time = found["time"]
     else:
         return _Record(Line(number, text))
     if time is None:

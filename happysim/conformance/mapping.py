@@ -214,6 +214,7 @@ class Log:
         self.mapped = len(found)
         self.entries = [each for _, some in sorted(found, key=lambda e: e[0]) for each in some]
         self._link_entries()
+        self._link_crashes_by_time()
 
     def _allow_lost_line(self, container: str, after: int) -> None:
         """Remove the last doubt about a line of `container`, if it comes `after` that number."""
@@ -240,6 +241,15 @@ class Log:
                 if earlier is None:
                     raise LogError(f"{entry.place}: during and sent need an earlier logged step")
                 earlier.remarks.append(entry)
+
+    def _link_crashes_by_time(self) -> None:
+        """Set `may_crash` by the timestamps too, because unnamed pods may be in any order."""
+        steps = [entry for entry in self.entries if entry.names and not entry.writer.container]
+        of_node: dict[str, Entry] = {}
+        for entry in sorted(steps, key=lambda entry: entry.time or 0):
+            if entry.node in of_node and entry.names & {"crash", "restart"}:
+                of_node[entry.node].may_crash = True
+            of_node[entry.node] = entry
 
     def _parts(self, mapping: LogMapping, limits: Limits) -> list[Part]:
         source: Any = self.source

@@ -10,13 +10,19 @@ import heapq
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
-from itertools import groupby
+from itertools import groupby, pairwise
 
 from happysim.conformance.containers import Writer
 from happysim.conformance.mapping import Entry, Log, LogError, LogMapping
 from happysim.conformance.verdict import LogVerdict
 
 _ADD_TIMESTAMPS = "pass --timestamps to `docker compose logs` or `kubectl logs`"
+_MAY_BE_JOINED = (
+    "the lines name no container, so they may be those of several, whose clocks differ; pass "
+    '--prefix to `kubectl logs`, or to trust an order, order="timestamps" or "file" to log_mapping'
+)
+# The interleavings of more pieces are not searched: each state has a successor for each piece.
+_PIECES_MAX = 32
 
 
 @dataclass(frozen=True)
@@ -37,9 +43,53 @@ def decide_in_order(logs: list[Log], mapping: LogMapping, decide: Decide) -> Log
     if callable(mapping.order) or mapping.order == "file":
         return decide(files)
     chains = [chain for log in logs for chain in _chains_of(log)]
+    pieces = [piece for chain in chains for piece in _split_where_time_goes_back(chain)]
     if mapping.order == "timestamps":
-        return decide([_by_timestamps(chains, logs)])
-    if mapping.order == "containers" or len(chains) == 1:
+        return decide([_by_timestamps(pieces, logs)])
+    if mapping.order == "containers":
+        return decide(pieces)
+    if len(pieces) > len(chains) and is_timed(pieces):
+        verdict = _decide_joined(pieces, chains, files, decide)
+    else:
+        verdict = _decide_containers(chains, files, decide)
+    if not verdict.broken:
+        return verdict
+    # If there are several files, then nobody has sorted their lines into one.
+    if len(logs) == 1:
+        pieces = [part for piece in pieces for part in _split_by_node(piece)]
+    if len(pieces) == len(chains):
+        return verdict
+    if len(pieces) > _PIECES_MAX or not decide(pieces).broken:
+        verdict.kind = "unknown"
+        verdict.notes.append(_MAY_BE_JOINED)
+    return verdict
+
+
+def _decide_joined(
+    pieces: list[Chain], chains: list[Chain], files: list[Chain], decide: Decide
+) -> LogVerdict:
+    """Decide on `chains` in which the time goes back, between their `pieces`.
+
+    There another container's lines begin, or else a clock was set back.
+    """
+    logs = [file.logs[0] for file in files]
+    by_time = decide([_by_timestamps(pieces, logs)])
+    if by_time.holds:
+        by_time.notes.append("the events were checked in the order of the timestamps")
+    if not by_time.broken or by_time.violated is not None:
+        return by_time
+    as_written = _decide_containers(chains, files, decide)
+    if not as_written.holds:
+        return by_time
+    place = f"{by_time.file}, line {by_time.line}"
+    as_written.warnings.append(f"the events fit only if a clock was set back: see {place}")
+    return as_written
+
+
+def _decide_containers(chains: list[Chain], files: list[Chain], decide: Decide) -> LogVerdict:
+    """Decide on `files`, given that each of `chains` is one stream of one container."""
+    logs = [file.logs[0] for file in files]
+    if len(chains) == 1:
         return decide(chains)
     if is_timed(chains):
         likely = [_by_timestamps(chains, logs)]
@@ -101,12 +151,39 @@ def _chains_of(log: Log) -> list[Chain]:
 def _begins_container(entry: Entry, earlier: list[Entry]) -> bool:
     """Return whether `entry` begins another container's lines, though no prefix says so.
 
-    Then the time goes back, and a new node speaks. For the same node, a clock was set back.
+    Then the time goes back, and a new node speaks. For the same node, see `_decide_joined`.
     """
     last = earlier[-1].time
     if entry.writer.container or entry.time is None or last is None or entry.time >= last:
         return False
     return all(each.node != entry.node for each in earlier)
+
+
+def _split_where_time_goes_back(chain: Chain) -> list[Chain]:
+    """Return the parts of `chain` in which the time does not go back, if it names no container."""
+    if not _may_be_joined(chain):
+        return [chain]
+    pieces = [chain.entries[:1]]
+    for earlier, entry in pairwise(chain.entries):
+        if (entry.time or 0) < (earlier.time or 0):
+            pieces.append([])
+        pieces[-1].append(entry)
+    return [Chain(entries, chain.logs) for entries in pieces]
+
+
+def _split_by_node(chain: Chain) -> list[Chain]:
+    """Return a chain for each node of `chain`, if it names no container."""
+    if not _may_be_joined(chain):
+        return [chain]
+    of_node: dict[str, list[Entry]] = {}
+    for entry in chain.entries:
+        of_node.setdefault(entry.node, []).append(entry)
+    return [Chain(entries, chain.logs) for entries in of_node.values()]
+
+
+def _may_be_joined(chain: Chain) -> bool:
+    """Return whether a container runtime has written `chain`, without a container's name."""
+    return bool(chain.entries) and not chain.entries[0].writer.container and is_timed([chain])
 
 
 def is_timed(chains: list[Chain]) -> bool:

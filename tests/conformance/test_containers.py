@@ -81,6 +81,8 @@ NAMED = {
     "Compose": lambda node, second, text: f"{node + '-1':9}| {stamp(second)} {text}\n",
     "Swarm": lambda node, second, text: f"{stamp(second)} {node}.1.x7@host    | {text}\n",
     "kubectl": lambda node, second, text: f"[pod/{node}-0/app] {stamp(second)} {text}\n",
+    "stern": lambda node, second, text: f"{node}-0 app {stamp(second)} {text}\n",
+    "grep": lambda node, second, text: f"pods/{node}/0.log:{stamp(second)} stdout F {text}\n",
 }
 UNNAMED = {
     "kubectl without prefix": lambda node, second, text: f"{stamp(second)} {text}\n",
@@ -174,6 +176,41 @@ def test_the_order_between_the_streams_of_one_node_is_in_doubt(check):
 def test_a_clock_that_is_set_back_does_not_reorder_a_container(check):
     for form in TIMED.values():
         assert check(bridge, written(form, "east enter 5, east leave 1")).holds
+
+
+@pytest.mark.parametrize("form", UNNAMED.values(), ids=UNNAMED)
+def test_the_pods_of_one_node_may_follow_each_other_without_names(form, check):
+    events = "east enter 1, east enter 3, east leave 2, east leave 4"
+    assert check(bridge, written(form, events)).holds
+    assert check(log_mapping(bridge, order="timestamps"), written(form, events)).holds
+    assert check(bridge, written(form, f"{events}, east leave 5")).broken
+    with_slow_clock = "east enter 3, east enter 5, east leave 2, east leave 4"
+    assert check(bridge, written(form, with_slow_clock)).unknown
+
+
+@pytest.mark.parametrize("form", TIMED.values(), ids=TIMED)
+def test_pods_may_be_printed_in_chunks(form, check):
+    events = "waiter order 1, cook Order 2, cook Order 4, waiter order 3"
+    assert check(kitchen, written(form, events)).holds
+    overlap = "west enter 0, west leave 0, " + OVERLAP
+    assert check(bridge, written(form, overlap)).unknown
+
+
+@pytest.mark.parametrize("form", UNNAMED.values(), ids=UNNAMED)
+def test_pods_whose_lines_were_sorted_by_different_clocks_are_not_accused(form, check):
+    text = written(form, "cook Order 1, waiter order 2")
+    assert check(kitchen, text).unknown
+    assert check(log_mapping(kitchen, order="file"), text).broken
+
+
+@pytest.mark.parametrize(
+    "heading", ["==> {}.log <==", "==== START logs for container app of pod default/{} ===="]
+)
+def test_a_heading_names_the_container_of_the_lines_below(heading, check):
+    def form(node, second, text):
+        return f"{heading.format(node)}\n{text}\n\n"
+
+    assert check(kitchen, written(form, "cook Order 0, waiter order 0")).holds
 
 
 def test_a_bad_order_is_an_error(check):
