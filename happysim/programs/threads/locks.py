@@ -29,6 +29,7 @@ from happysim.programs.library import library_of
 from happysim.programs.threads.reductions import is_needless_in_future
 from happysim.programs.threads.switching import ThreadScheduler
 from happysim.programs.threads.thread import Wait
+from happysim.programs.threads.tracers import locks_of_tracers
 from happysim.sandbox.cpython import ClassPatches
 from happysim.sandbox.intercept import here
 
@@ -36,7 +37,8 @@ from happysim.sandbox.intercept import here
 # and they never pause while they hold one.
 _REAL_IN = frozenset(
     {"asyncio.mixins", "logging", "logging.config", "warnings", "_py_warnings"}
-    | {"importlib._bootstrap", "_frozen_importlib", "coverage.collector", "coverage.data"}
+    | {"importlib._bootstrap", "_frozen_importlib"}
+    | {"coverage.collector", "coverage.sqldata", "coverage.sysmon"}
 )
 # A call through these counts as a call by their caller.
 _TRANSPARENT = ("threading", "queue", "concurrent.futures._base", "contextlib")
@@ -63,6 +65,7 @@ class Locks:
         self.queues = WeakKeyDictionary[Any, tuple[deque[Any], list[int]]]()
         # Called before each use of a lock or a queue.
         self.on_use: Callable[[Any], None] | None = None
+        self.of_tracers = locks_of_tracers()
 
     def switch(self, is_release: bool = False) -> None:
         """Let another thread run here, unless a framework is using the lock or queue internally."""
@@ -243,6 +246,8 @@ def _method(real: Any, instead: Callable[..., Any]) -> Callable[..., Any]:
     def method(lock: Any, /, *args: Any, **kwargs: Any) -> Any:
         locks = getattr(here.sandbox, "locks", None)
         if locks is None or sys._getframe(1).f_globals.get("__name__") in _REAL_IN:
+            return real(lock, *args, **kwargs)
+        if lock in locks.of_tracers:
             return real(lock, *args, **kwargs)
         return instead(locks, lock, *args, **kwargs)
 

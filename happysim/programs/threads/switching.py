@@ -41,8 +41,9 @@ from happysim.programs.scheduler import UNSCHEDULED
 from happysim.programs.tasks import eager_task
 from happysim.programs.threads.strand import HANG_SECONDS, Gone, Hangs
 from happysim.programs.threads.thread import ProgramThread, Wait, ident_of, job_name
+from happysim.programs.threads.tracers import start_tracer
 from happysim.sandbox.cpython import awaits_next, local_values
-from happysim.sandbox.intercept import here
+from happysim.sandbox.intercept import here, sandboxed
 from happysim.sandbox.ownership import Owner, Ownership
 from happysim.sandbox.rejecting_sandbox import is_free
 
@@ -147,7 +148,10 @@ class ThreadScheduler:
         self.prepare()
         me: Any = self.current
         me.is_ready, me.text, me.is_fresh, me.owes_delay = None, "", True, True
-        sys.settrace(self._trace_call if self.loop.config.preemptions else threading.gettrace())
+        if self.loop.config.preemptions:
+            sys.settrace(self._trace_call)
+        else:
+            sandboxed(None, start_tracer)
         try:
             body()
         finally:
