@@ -50,7 +50,7 @@ from happysim.front.plugin.keys import (
     WHY_SEARCHED,
 )
 from happysim.front.plugin.options import add_options, lines_of
-from happysim.front.plugin.session_summary import summarize_session
+from happysim.front.plugin.session_summary import escape_single_characters, summarize_session
 from happysim.sandbox.intercept import log_clocks
 
 _SERVERS = frozenset({"redis", "postgres"})
@@ -250,13 +250,15 @@ def pytest_runtest_call(item: pytest.Item) -> None:
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_configure_node(node: Any) -> None:
-    """Pass a worker of xdist the seed, the terminal's width, and a channel for its searches."""
+    """Pass a worker of xdist the seed, facts about the terminal, and a channel for searches."""
     node.workerinput["happysim_seed"] = node.config.option.happysim_seed
     node.happysim_searches = {}
     channel = node.workerinput["happysim_channel"] = node.gateway.newchannel()
     channel.setcallback(node.happysim_searches.update)
     terminal = node.config.pluginmanager.get_plugin("terminalreporter")
     node.workerinput["happysim_width"] = getattr(terminal, "_screen_width", None)
+    stream = terminal and terminal._tw._file
+    node.workerinput["happysim_encoding"] = getattr(stream, "encoding", None)
 
 
 @pytest.hookimpl(wrapper=True)
@@ -318,6 +320,13 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> Any:
     if config.getvalue("dist") != "load":
         return None
     return _loaded("plugin.xdist_scheduler").LoadScheduling(config, log)
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True, specname="pytest_terminal_summary")
+def pytest_before_failures(terminalreporter: Any) -> Generator[None, object, object]:
+    """Keep our failures readable if the output's encoding lacks one of their characters."""
+    escape_single_characters(terminalreporter)
+    return (yield)
 
 
 def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:

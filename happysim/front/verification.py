@@ -25,7 +25,7 @@ from happysim.front.reporting.results import (
     with_approximations,
 )
 from happysim.front.reporting.rows import row_of
-from happysim.front.reporting.screen import Screen
+from happysim.front.reporting.screen import Screen, is_unicode
 from happysim.front.reporting.verdict_lines import verdict_lines
 from happysim.runner.observer import Observer
 from happysim.runner.queued_search import QueuedSearch
@@ -85,7 +85,8 @@ def joined(failures: Sequence[str]) -> str:
 def verify_alone(properties: list[Property], options: Mapping[str, Any]) -> Verified:
     """Check `properties` outside pytest. `options` are the keywords of `verify`."""
     write = partial(print, file=sys.stderr)
-    screen = Screen(write, partial(ProgressLog, write=write))
+    is_ascii = not is_unicode(getattr(sys.stderr, "encoding", None))
+    screen = Screen(write, partial(ProgressLog, write=write), is_ascii=is_ascii)
     reporter, reports = Reporter(screen, Path(TRACE_FOLDER)), _reports_on(properties, options)
     violations: dict[int, Failure] = {}
     rows = []

@@ -56,6 +56,22 @@ def summarize_session(terminal: Any, config: pytest.Config) -> None:
         imported("happysim.front.plugin.terminal").summarize(terminal, with_rows)
 
 
+def escape_single_characters(terminal: Any) -> None:
+    """Let the output escape the characters that it cannot encode, if the session has our tests.
+
+    Otherwise pytest escapes the whole message, with its line breaks.
+    """
+    all_reports = (report for reports in terminal.stats.values() for report in reports)
+    stream = terminal._tw._file
+    if hasattr(stream, "reconfigure") and any(map(_is_ours, all_reports)):
+        stream.reconfigure(errors="backslashreplace")
+
+
+def _is_ours(report: Any) -> bool:
+    is_trace = str(getattr(report, "nodeid", "")).endswith(".trace::replay")
+    return is_trace or _has_row(report) or _is_every_order(report) or any(verdict_reports(report))
+
+
 def _recorded(reports: list[Any], name: str) -> list[Any]:
     """Return the last value of the user property `name` in each of `reports` that has one."""
     properties = (dict(report.user_properties) for report in reports)

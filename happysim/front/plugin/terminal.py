@@ -14,7 +14,7 @@ from happysim.front.plugin.terminal_output import TerminalOutput
 from happysim.front.reporting.evidence_text import exception_lines, merged
 from happysim.front.reporting.reporter import Reporter, not_checked, warned
 from happysim.front.reporting.rows import Row, is_warning
-from happysim.front.reporting.screen import Screen
+from happysim.front.reporting.screen import Screen, is_unicode
 from happysim.front.reporting.totals import Outcome, totals
 from happysim.front.reporting.verdict_lines import (
     endless_action_lines,
@@ -31,7 +31,7 @@ def reporter_of(config: pytest.Config) -> Reporter:
     """Return the session's reporter. Its diagrams fit the terminal, and have no colors."""
     if _REPORTER not in config.stash:
         output = TerminalOutput(config, terminal_width(config))
-        screen = Screen(output.write, SessionProgress(output), output.width)
+        screen = Screen(output.write, SessionProgress(output), output.width, _is_ascii(config))
         folder = config.rootpath / config.getoption("happysim_save")
         is_verbose, is_full = config.getoption("verbose", 0) >= 1, config.getoption("happysim_full")
         config.stash[_REPORTER] = Reporter(screen, folder, is_verbose, is_full)
@@ -50,6 +50,14 @@ def terminal_width(config: pytest.Config) -> int | None:
         return config.workerinput.get("happysim_width")  # type: ignore[no-any-return]
     terminal = config.pluginmanager.get_plugin("terminalreporter")
     return getattr(terminal, "_screen_width", None)
+
+
+def _is_ascii(config: pytest.Config) -> bool:
+    """Return whether diagrams must be in ASCII, because pytest's output is not in Unicode."""
+    if hasattr(config, "workerinput"):
+        return not is_unicode(config.workerinput.get("happysim_encoding"))
+    terminal: Any = config.pluginmanager.get_plugin("terminalreporter")
+    return not is_unicode(getattr(terminal and terminal._tw._file, "encoding", None))
 
 
 def exit_if_interrupted(config: pytest.Config, text: str) -> None:

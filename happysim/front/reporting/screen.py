@@ -50,7 +50,7 @@ class Screen:
             partial(Console.out, console, highlight=False),
             partial(Progress, console, width=progress_width, history=ProgressHistory()),
             console.width if console.is_terminal else width,
-            not console.encoding.startswith("utf"),
+            not is_unicode(console.encoding),
             console.is_terminal and not console.no_color,
         )
 
@@ -71,6 +71,11 @@ class Screen:
             width = max(self.width - indent, _WIDTH_MIN)
             lines = [part for line in lines for part in _wrapped(line, width)]
         return [" " * indent + self.styled(line, style) for line in lines]
+
+
+def is_unicode(encoding: str | None) -> bool:
+    """Return whether a stream with `encoding` takes any text. One in memory has None."""
+    return encoding is None or encoding.lower().startswith("utf")
 
 
 def _wrapped(line: str, width: int) -> list[str]:
