@@ -13,7 +13,7 @@ import os
 import re
 import sys
 
-from happysim.kernel import cgroups
+from happysim.kernel import cgroups, windows_memory
 
 try:
     import resource
@@ -29,6 +29,8 @@ _SHARE = 0.7
 
 def used_mib() -> float:
     """Return this process's memory use: current if available, otherwise the peak, otherwise 0."""
+    if sys.platform == "win32":
+        return windows_memory.resident_mib()
     if (resident := _own_mib(_RESIDENT)) is not None:
         return resident
     if resource is None:
@@ -40,6 +42,8 @@ def used_mib() -> float:
 
 def machine_mib() -> float:
     """Return the physical memory, or the cgroup's quota if that is less; infinity if unknown."""
+    if sys.platform == "win32":
+        return windows_memory.physical_mib()
     try:
         physical = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 2**20
     except (AttributeError, ValueError, OSError):

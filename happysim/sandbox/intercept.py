@@ -145,6 +145,7 @@ FUNCTIONS: dict[str, dict[str, str]] = {
         "random_sample ranf sample seed shuffle standard_normal uniform"
     },
     "_thread": {"threads": "start_new_thread start_joinable_thread"},
+    "_winapi": {"files": "CopyFile2"},
     "uuid": {"chance": "uuid1 uuid4 uuid6 uuid7 getnode"},
 }
 # These are deterministic if they get a time or a seed as the argument at this position (from 1).
@@ -175,11 +176,11 @@ EVENTS: dict[str, str] = {
     for kind, events in {
         "files": "open os.chmod os.chown os.link os.mkdir os.remove os.rename os.rmdir os.symlink "
         "os.truncate os.utime os.setxattr os.removexattr sqlite3.connect mmap.__new__ "
-        "os.chdir os.putenv os.unsetenv builtins.input",
+        "os.chdir os.putenv os.unsetenv builtins.input _winapi.CreateJunction",
         "network": "socket.__new__ socket.bind socket.connect socket.sendto socket.sendmsg "
         "socket.getaddrinfo socket.gethostbyname socket.gethostbyaddr socket.gethostname",
         "processes": "subprocess.Popen os.exec os.fork os.forkpty os.kill os.killpg os.posix_spawn "
-        "os.spawn os.system pty.spawn",
+        "os.spawn os.system pty.spawn os.startfile _winapi.CreateProcess",
     }.items()
     for event in events.split()
 }
@@ -205,6 +206,8 @@ def _is_harmless(event: str, args: tuple[Any, ...]) -> bool:
         path, mode, flags = args
         if path in ("/dev/urandom", "/dev/random"):
             return False
+        if sys.platform == "win32" and path == os.devnull:
+            return True
         return not (
             set(mode) & set("wax+") if isinstance(mode, str) else (flags or 0) & WRITE_FLAGS
         )

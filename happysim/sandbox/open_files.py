@@ -24,6 +24,7 @@ from typing import Any
 from happysim.sandbox.cpython import base_in_c, deallocator_of
 from happysim.sandbox.descriptors import (
     OUTPUT_PATHS,
+    SHOW_ALL_FILES,
     installed_libraries,
     is_only_a_lock,
     is_sqlite_database,
@@ -109,7 +110,7 @@ class _OpenFiles:
             SQLITE_GUARD.apply()
             self.refresh()
             return
-        if not (self._is_kept and self._sqlite_files()):
+        if not (self._is_kept and (self._sqlite_files() or not SHOW_ALL_FILES)):
             SQLITE_GUARD.undo()
         while self._undo and not self._is_kept:
             self._undo.pop()()
@@ -193,7 +194,7 @@ def guard_in_memory_databases(finder: object, roots: Iterable[tuple[str, Any]]) 
 def reject_unguarded(roots: Iterable[tuple[str, Any]], user: str, error: type[Exception]) -> None:
     """Raise `error` if one of the named `roots` lets `user` change a real file unnoticed."""
     OPEN_FILES.refresh()
-    if not OPEN_FILES.descriptors and "shelve" not in sys.modules:
+    if SHOW_ALL_FILES and not OPEN_FILES.descriptors and "shelve" not in sys.modules:
         return
     # A library in C may write to a file of its own later, on another thread, or through a map.
     libraries = sandboxed(None, installed_libraries) if OPEN_FILES.without_objects() else []
