@@ -9,6 +9,7 @@ import argparse
 import atexit
 import faulthandler
 import gc
+import glob
 import io
 import os
 import sys
@@ -58,8 +59,20 @@ def main(arguments: Sequence[str] | None = None) -> int:
     return code
 
 
+def _expanded(word: str) -> list[str]:
+    """Return the files that `word` matches, or else `word`. Windows' shells do not expand `*`."""
+    is_path = any(sign in word for sign in "./\\")
+    if "*" not in word or not is_path:
+        return [word]
+    # The brackets in the name of a trace are not a pattern.
+    pattern = "*".join(map(glob.escape, word.split("*")))
+    return sorted(glob.glob(pattern)) or [word]  # noqa: PTH207 - the pattern may be absolute
+
+
 def _main(arguments: Sequence[str] | None) -> int:
     words = sys.argv[1:] if arguments is None else list(arguments)
+    if sys.platform == "win32":
+        words = [path for word in words for path in _expanded(word)]
     wants_help = any(each.startswith(("-h", "--h")) for each in words)
     top = parser([each for each in words if each in _COMMANDS][:1], wants_help)
     try:

@@ -43,7 +43,7 @@ def causes_of(error: BaseException | None, seen: set[int]) -> Iterator[BaseExcep
 def short_path(path: Path, here: Path | None = None) -> str:
     """Return `path` relative to `here`, by default the current directory, if it is inside it."""
     here = here or Path.cwd()
-    return str(path.relative_to(here) if path.is_relative_to(here) else path)
+    return (path.relative_to(here) if path.is_relative_to(here) else path).as_posix()
 
 
 def _place(frame: traceback.FrameSummary) -> str:
