@@ -272,7 +272,9 @@ class CompiledDriverGuard:
         self._of_libpq: list[tuple[Any, int, int]] = []
         self._waiting = dict(_DRIVERS)
         self._modules = self._depth = self._holds = 0
-        self._loaders: Any = None
+        # The functions that `arm` has replaced.
+        self._import: Any = None
+        self._dlopen: Any = None
 
     def guard_entries(self) -> None:
         """Patch the entry points of the drivers imported so far to reject calls to a server."""
@@ -286,14 +288,19 @@ class CompiledDriverGuard:
         if self._depth == 1:
             for slot, _, interceptor in self._slots:
                 slot.value = interceptor
-            load, load_library = self._loaders = _IMPORTS._find_and_load, vars(ctypes)["_dlopen"]
-            _IMPORTS._find_and_load = partial(self._load, load)
-            _CTYPES._dlopen = partial(self._load, load_library)
+            self._import = _IMPORTS._find_and_load
+            _IMPORTS._find_and_load = partial(self._load, self._import)
+            # Windows may lack it. Only the calls of ELF libraries are intercepted.
+            self._dlopen = vars(ctypes).get("_dlopen")
+            if self._dlopen is not None:
+                _CTYPES._dlopen = partial(self._load, self._dlopen)
 
     def disarm(self) -> None:
         self._depth -= 1
         if not self._depth:
-            _IMPORTS._find_and_load, _CTYPES._dlopen = self._loaders
+            _IMPORTS._find_and_load = self._import
+            if self._dlopen is not None:
+                _CTYPES._dlopen = self._dlopen
             self._release()
 
     def intercept(self) -> Callable[[], None]:

@@ -29,6 +29,7 @@ from contextvars import ContextVar
 from functools import partial
 from importlib.util import resolve_name
 from operator import attrgetter, is_, itemgetter
+from pathlib import PurePath
 from typing import Any
 
 from happysim.programs.heap import orm
@@ -210,7 +211,7 @@ class Reachable:
         code = self.words.get(re.split(r"\W", name)[0])
         if code is None:
             return ""
-        file = code.co_filename.rpartition("/")[2]
+        file = PurePath(code.co_filename).name
         return f" ({file}, line {code.co_firstlineno}, in {code.co_name})"
 
     def _named(self, name: str, value: Any, address: int) -> str:

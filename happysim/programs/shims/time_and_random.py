@@ -17,6 +17,7 @@ from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.heap.patches import Patches
 from happysim.programs.net.network_loop import ProgramLoop
 from happysim.programs.shims.draw_sites import StepDraws
+from happysim.programs.shims.files.overlay import HAS_OVERLAY, WITHOUT_OVERLAY
 from happysim.programs.shims.files.virtual_disk import VirtualDisk
 from happysim.programs.shims.files.virtual_logs import VirtualLogs
 from happysim.programs.shims.process_settings import ProcessSettings
@@ -54,6 +55,8 @@ _INSTEAD = {
     "os.times": "time.process_time() and time.monotonic() read the virtual clocks",
     **dict.fromkeys(("os.putenv", "os.unsetenv"), "do that before the check begins"),
 }
+if not HAS_OVERLAY:
+    _INSTEAD["files"] = WITHOUT_OVERLAY
 
 
 class ProgramSandbox(VirtualSystem, Sandbox):
@@ -109,8 +112,8 @@ class ProgramSandbox(VirtualSystem, Sandbox):
         return "files" not in self.loop.config.allows
 
     @property
-    def log_disk(self) -> VirtualLogs:
-        return VirtualLogs(self)
+    def log_disk(self) -> VirtualLogs | None:
+        return VirtualLogs(self) if HAS_OVERLAY else None
 
     def permit(self, reach: InterceptedCall) -> None:
         loop = self.loop

@@ -10,7 +10,12 @@ from functools import partial
 from typing import Any
 
 from happysim.programs.frames import is_aside
-from happysim.programs.shims.files.overlay import NotEmulated, failure, system
+from happysim.programs.shims.files.overlay import (
+    HAS_OVERLAY,
+    NotEmulated,
+    failure,
+    system,
+)
 from happysim.programs.shims.files.virtual_disk import DESCRIPTORS, IsReal, OpenFile, VirtualDisk
 from happysim.programs.threads.thread import Wait
 
@@ -81,6 +86,8 @@ def _pipe(disk: VirtualDisk, flags: int = 0) -> tuple[int, ...]:
     # Other processes need real descriptors.
     if "processes" in disk.loop.config.allows or is_aside():
         raise IsReal
+    if not HAS_OVERLAY:
+        raise NotEmulated("calls os.pipe() on Windows", "use a queue or a socket pair")
     unread = bytearray()
     ends = zip(system.pipe(), (os.O_RDONLY, os.O_WRONLY), strict=True)
     made = tuple(disk.add(OpenFile(*each, os.devnull, None, pipe=unread)) for each in ends)

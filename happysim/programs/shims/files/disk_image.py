@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from happysim.programs.errors import ProgramError
+from happysim.programs.shims.files.overlay import HAS_OVERLAY, WITHOUT_OVERLAY
 from happysim.programs.shims.sqlite.database_file import committed
 
 _COPIED_BYTES_MAX, _COPIED_FILES_MAX = 4 << 20, 200
@@ -38,6 +39,8 @@ def first_disk(folder: str) -> Disk:
 
     `folder` may also be a file. A missing path with a suffix is taken to be a file.
     """
+    if not HAS_OVERLAY:
+        raise ProgramError(f"folder={folder!r} needs a virtual disk: {WITHOUT_OVERLAY}")
     path = Path(folder)
     if path.is_file():
         paths: Any = [path]

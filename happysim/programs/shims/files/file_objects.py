@@ -15,7 +15,7 @@ from typing import Any
 
 from happysim.content.overriding import overriding
 from happysim.programs.frames import is_aside
-from happysim.programs.shims.files.overlay import NotEmulated
+from happysim.programs.shims.files.overlay import HAS_OVERLAY, NotEmulated
 from happysim.programs.shims.files.virtual_disk import DESCRIPTORS, IsReal, VirtualDisk, disk_of
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.programs.threads.thread import Wait
@@ -71,7 +71,7 @@ def _is_virtual(disk: VirtualDisk, file: Any) -> bool:
     try:
         disk.resolve(file)
     except IsReal:
-        return os.fsdecode(file) == os.devnull and not is_aside()
+        return HAS_OVERLAY and os.fsdecode(file) == os.devnull and not is_aside()
     except (OSError, TypeError, ValueError, NotEmulated):
         pass  # `_pyio.open` raises it again.
     return True

@@ -25,6 +25,9 @@ from happysim.sandbox.intercept import sandboxed
 
 # The functions of `os`, without our shims or a program's mocks.
 system: Any = importlib.import_module(os.name)
+# The overlay needs the paths of POSIX. Without it, programs read real files and change none.
+HAS_OVERLAY = os.name == "posix"
+WITHOUT_OVERLAY = "on Windows, a program can only read files; use WSL, or keep the data in memory"
 _LINKS_MAX = 40
 _COPIED_BYTES_MAX, _COPIED_FILES_MAX = 64 << 20, 2000
 _MEMORY, _MEMORY_FREE_MIN = "/dev/shm", 1 << 30

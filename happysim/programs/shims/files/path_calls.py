@@ -18,7 +18,13 @@ from functools import partial
 from typing import Any
 
 from happysim.programs.frames import is_aside
-from happysim.programs.shims.files.overlay import NotEmulated, failure, parent_of, system
+from happysim.programs.shims.files.overlay import (
+    HAS_OVERLAY,
+    NotEmulated,
+    failure,
+    parent_of,
+    system,
+)
 from happysim.programs.shims.files.virtual_disk import IsReal, Node, OpenFile, VirtualDisk
 
 _O_TMPFILE = getattr(os, "O_TMPFILE", -1)
@@ -79,6 +85,8 @@ def _changed(disk: VirtualDisk, path: Any, dir_fd: _Fd, follows: bool) -> tuple[
 def _open(
     disk: VirtualDisk, path: Any, flags: int, mode: int = 0o777, *, dir_fd: _Fd = None
 ) -> int:
+    if not HAS_OVERLAY:
+        raise IsReal
     if os.fsdecode(path) == os.devnull:
         return disk.add(OpenFile(system.open(path, flags), flags, os.devnull, None))
     is_exclusive = flags & os.O_CREAT and flags & os.O_EXCL

@@ -13,7 +13,7 @@ from types import BuiltinMethodType, MethodType
 from typing import Any
 
 from happysim.programs.shims.files.file_objects import LIKE_REAL
-from happysim.programs.shims.files.overlay import read_file, system
+from happysim.programs.shims.files.overlay import HAS_OVERLAY, read_file, system
 from happysim.programs.shims.sqlite import preopened as sqlite_preopened
 from happysim.sandbox.intercept import here, sandboxed
 
@@ -108,6 +108,11 @@ class _File:
     def open(self, made: Any) -> None:
         """Open the run's own file, and turn the placeholder `made` into its file object."""
         real, sandbox = self.real, vars(here)["sandbox"]
+        if not HAS_OVERLAY:
+            sandbox.loop.reject(
+                f"uses {self.raw.name}, which was open before it began",
+                "on Windows, a program can only read the files that it opens itself",
+            )
         if self.position is None:
             sandbox.loop.reject(
                 f"uses {self.raw.name}, which was being iterated before it began",

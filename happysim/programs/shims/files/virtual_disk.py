@@ -29,6 +29,7 @@ from happysim.programs.shims.files import shared_paths
 from happysim.programs.shims.files.disk_image import Disk, File, after_crash, first_disk
 from happysim.programs.shims.files.inodes import Node, OpenFile, virtual_status
 from happysim.programs.shims.files.overlay import (
+    HAS_OVERLAY,
     NotEmulated,
     Overlay,
     failure,
@@ -139,6 +140,8 @@ class VirtualDisk:
 
         Raises `IsReal` if the path is not on the virtual disk, and `OSError` as the system would.
         """
+        if not HAS_OVERLAY:
+            raise IsReal
         if self._unmounted is not None:
             self._mount(self._unmounted)
         text = os.fsdecode(path)
