@@ -190,7 +190,8 @@ class Slice(NamedTuple):
     `outcome` is the value that it returned, or the class of its exception. `holder` holds the lock
     that it waits for. `edits` are of the user's data, and `library_edits` of the library's objects
     that this data refers to, each with the path of its attribute. `returned` is the last function
-    that ended in it.
+    that ended in it. Among `edits`, the `local_edits` are of variables that no other function can
+    see, and the `loop_edits` of those that only a `for` statement assigns.
     """
 
     actor: Actor
@@ -202,6 +203,13 @@ class Slice(NamedTuple):
     holder: Actor | None = None
     library_edits: tuple[tuple[str, Edit], ...] = ()
     returned: Returned | None = None
+    local_edits: tuple[Edit, ...] = ()
+    loop_edits: tuple[Edit, ...] = ()
+
+    @property
+    def main_edits(self) -> tuple[Edit, ...]:
+        """The `edits` without those of loop variables."""
+        return tuple(edit for edit in self.edits if edit not in self.loop_edits)
 
 
 class Cause(NamedTuple):

@@ -4,7 +4,7 @@
 verdict, such as the values that the property has read, and chooses the steps. It takes the first of
 these that fits:
 
-1. All steps.
+1. All steps, unless programs repeat many of them; see `polls_of`.
 2. The steps that the violation depends on, as `outline_of` ranks them. The others are folded.
 3. As many of those as fit if their texts are cut short.
 """
@@ -38,6 +38,7 @@ from happysim.trace.render.cluster_steps import cluster_of
 from happysim.trace.render.dependencies import fields_read, last_inputs, last_unmet
 from happysim.trace.render.diagram import diagram
 from happysim.trace.render.outline import Outline, outline_of
+from happysim.trace.render.polls import polls_of
 from happysim.trace.render.timed_facts import readable
 from happysim.trace.render.values_read import last_values
 
@@ -261,7 +262,7 @@ def _fitted(picture: _Picture, lines: int, spare: int) -> str:
         tries_whole = True
         steps_max = _SHORT_MAX
         room = lines + spare
-    if tries_whole:
+    if tries_whole and not polls_of(picture.run):
         text = picture.draw()
         if _height(text) <= room:
             return text
@@ -284,7 +285,8 @@ def _folded(picture: _Picture, needed: range, steps_max: int, lines: int) -> str
     if cluster_of(picture.run) is not None:
         # In a cluster of programs, a routine step only carries a message, so nothing is lost.
         shown = set(_last_first(steps)) - set(picture.outline.routine)
-        text = picture.draw(shown) if len(shown) <= _STEPS_MAX else None
+        is_short = len(shown) <= _STEPS_MAX and not polls_of(picture.run)
+        text = picture.draw(shown) if is_short else None
         size_max = min(len(ranked), steps_max)
     else:
         shown = set(ranked)
@@ -312,7 +314,8 @@ def _ranked_steps(picture: _Picture, needed: range, steps_max: int) -> list[int]
     others = needed if is_too_long else all_steps
     if cluster_of(picture.run) is not None or len(others) > steps_max:
         others = range(0)
-    ranked = list(dict.fromkeys([*outline.ranked, *others]))
+    polls = polls_of(picture.run)
+    ranked = [number for number in dict.fromkeys([*outline.ranked, *others]) if number not in polls]
     return ranked if picture.has_programs else ranked[:steps_max]
 
 

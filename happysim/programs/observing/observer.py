@@ -306,7 +306,12 @@ class Observer:
         own = tuple(edit for entry, edit in found if entry.is_own)
         others = tuple((entry.path, edit) for entry, edit in found if not entry.is_own)
         made = Slice(actor, (*self._effects,), own, ending, site, outcome, None, others)
-        self.slices.append(made._replace(returned=self._returned))
+        made = made._replace(
+            returned=self._returned,
+            local_edits=tuple(edit for entry, edit in found if entry.is_local(edit)),
+            loop_edits=tuple(edit for entry, edit in found if entry.is_of_loop(edit)),
+        )
+        self.slices.append(made)
         self._effects, self._has_run_code, self._entered, self._returned = [], False, {}, None
         self._calls.clear()
 
@@ -342,7 +347,8 @@ class Observer:
                 given = {*arguments_of(frame), *frame.f_code.co_freevars}
                 held = {name: each for name, each in held.items() if name.isidentifier()}
                 held.pop("_", None)
-                yield Scope((id(frame), frame.f_code), held, "", frozenset(held.keys() - given))
+                assigned = frozenset(held.keys() - given)
+                yield Scope((id(frame), frame.f_code), held, "", assigned, frame.f_code)
 
 
 def _raised(error: BaseException | None) -> _Raised | None:

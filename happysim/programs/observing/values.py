@@ -17,6 +17,7 @@ from dataclasses import dataclass, field
 from decimal import Decimal
 from functools import lru_cache
 from types import (
+    CodeType,
     FrameType,
     FunctionType,
     GetSetDescriptorType,
@@ -32,6 +33,7 @@ from happysim.content.freeze import freeze
 from happysim.content.value_diff import UNSET, Edit, How, edits
 from happysim.programs.heap.isolated_modules import is_tool
 from happysim.programs.library import library_of
+from happysim.programs.observing.local_variables import local_variables, loop_variables
 from happysim.sandbox.cpython import FIELD_ATOMS, dict_of
 from happysim.sandbox.ownership import Owner, Ownership
 from happysim.sandbox.stacks import variables_of
@@ -70,19 +72,20 @@ class Label:
 class Scope(NamedTuple):
     """The `variables` of a frame or a module, and a `key` that stays the same between snapshots.
 
-    `assigned` are the names to report when they get their first value.
+    `assigned` are the names to report when they get their first value. `code` is that of a frame.
     """
 
     key: Hashable
     variables: Mapping[str, Any]
     prefix: str = ""
     assigned: frozenset[str] = frozenset()
+    code: CodeType | None = None
 
 
 class Entry(NamedTuple):
     """The value of one variable or attribute in a snapshot.
 
-    `containers` has the `id` of each mutable container in the value.
+    `containers` has the `id` of each mutable container in the value. `code` is that of its scope.
     """
 
     path: str
@@ -90,6 +93,20 @@ class Entry(NamedTuple):
     containers: frozenset[int]
     is_own: bool
     is_assigned: bool
+    code: CodeType | None = None
+
+    def is_local(self, edit: Edit) -> bool:
+        """Return whether no other function can see this variable's `edit`."""
+        may_be_mutation = self.containers and edit.how is not How.ASSIGNED
+        if self.code is None or may_be_mutation:
+            return False
+        return self.path in local_variables(self.code)
+
+    def is_of_loop(self, edit: Edit) -> bool:
+        """Return whether `edit` is local, and only `for` statements assign this variable."""
+        if self.code is None:
+            return False
+        return self.is_local(edit) and self.path in loop_variables(self.code)
 
 
 # By scope or object, and then by name.
@@ -120,7 +137,8 @@ class Reader:
                 path, copy = scope.prefix + _unmangled(name), _Copy(is_own)
                 frozen = copy.of(value, path)
                 is_assigned = name in scope.assigned and not copy.objects
-                entries[name] = Entry(path, frozen, frozenset(copy.containers), is_own, is_assigned)
+                containers = frozenset(copy.containers)
+                entries[name] = Entry(path, frozen, containers, is_own, is_assigned, scope.code)
                 if hops >= _HOPS_MAX:
                     continue
                 for at, each in copy.objects:

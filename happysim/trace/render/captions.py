@@ -246,6 +246,8 @@ class _Programs:
             notes += self._values_read(each.number, text.paths)
             before, after = _around(self._run, each.number)
             notes += state_notes(first.step, before, after, self._programs) if after else ()
+        if self._follows_gap(first.number):
+            self._servers.skip_to(self._run.worlds[first.number - 1])
         notes += self._servers.notes(after or before, text.event, first.step.program)
         event = text.event
         if first.step.kind is StepKind.REPLY and self._is_reply_shown(first):
@@ -258,6 +260,10 @@ class _Programs:
         yield replace(
             caption, suffix=suffix, details=text.details, is_whole=is_whole, kept=len(kept)
         )
+
+    def _follows_gap(self, number: int) -> bool:
+        shown = self._look.shown
+        return shown is not None and number > 1 and number - 1 not in shown
 
     def _call_notes(self, number: int) -> list[str]:
         before, after = _around(self._run, number)

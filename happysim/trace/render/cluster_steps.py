@@ -13,15 +13,16 @@ from __future__ import annotations
 import heapq
 import re
 from collections import Counter, defaultdict
+from collections.abc import Iterator
 from functools import cached_property
 from math import log2
 from statistics import median
 from typing import Any
 
-from happysim.content.value_diff import Edit
+from happysim.content.value_diff import Edit, How
 from happysim.model.choice import Kind
 from happysim.model.program_node import ProgramNode
-from happysim.model.program_step import ProgramStep, StepKind
+from happysim.model.program_step import Activity, Ending, ProgramStep, StepKind
 from happysim.search.schedule import Run
 from happysim.trace.render.program_steps import activities_of, steps_of
 from happysim.trace.render.timed_facts import senders_of
@@ -39,8 +40,9 @@ _ROUTINE = 3
 # A message is late if it takes this many times as long as the median, and as 1% of the run.
 _LATE = 2
 # A longer run is not repeated for the changes of its variables.
-_EDITS_STEPS_MAX = 300
+EDITS_STEPS_MAX = 300
 _NUMBER = re.compile(r"\d[\d.]*")
+_EMPTY = ("''", "b''", "[]", "{}", "set()")
 _MINOR = (StepKind.TRANSPORT, StepKind.CONNECT, StepKind.THREAD, StepKind.CONTINUE)
 
 
@@ -51,6 +53,25 @@ def cluster_of(run: Run) -> Cluster | None:
         is_cluster = nodes[1:] and not nodes[0].happysim_is_searched and run.schedule
         vars(run)["cluster"] = Cluster(run) if is_cluster else None
     return vars(run)["cluster"]  # type: ignore[no-any-return]
+
+
+def _begins_work(step: ProgramStep) -> bool:
+    return step.kind is StepKind.TIMER or any(part.kind is StepKind.HEAD for part in step.arrivals)
+
+
+def _lasting_edits(activity: Activity) -> Iterator[Edit]:
+    """Yield the edits of a step, without the local variables of a task that also returns in it."""
+    returned = {part.actor for part in activity.slices if part.ending is Ending.RETURNS}
+    for part in activity.slices:
+        temporary = part.local_edits if part.actor in returned else ()
+        yield from (edit for edit in part.main_edits if edit not in temporary)
+
+
+def _is_informative(edit: Edit) -> bool:
+    """Return whether `edit` of a variable does more than create a buffer or swap like objects."""
+    if edit.how is How.ASSIGNED:
+        return edit.after not in _EMPTY
+    return edit.after != f"another {edit.before}"
 
 
 class Cluster:
@@ -113,18 +134,19 @@ class Cluster:
         Those of attributes and items come first. Of a plain variable, a row has only the last.
         """
         found = defaultdict[int, list[Edit]](list)
-        if len(self.steps) > _EDITS_STEPS_MAX:
+        if len(self.steps) > EDITS_STEPS_MAX:
             return found
-        # The rows after which a timer without a row has fired. Later changes are not theirs.
+        # The rows after which a timer without a row has fired, or the next message has begun to
+        # arrive. Later changes are not theirs.
         ended = set[int]()
         for number, activity in activities_of(self._run, None)[0].items():
             row, step = self._stands_for[number], self.steps[number]
-            if row != number and step and step.kind is StepKind.TIMER:
+            if row != number and step and _begins_work(step):
                 ended.add(row)
             if row not in ended:
-                found[row] += [each for part in activity.slices for each in part.edits]
+                found[row] += _lasting_edits(activity)
         for row, edits in found.items():
-            visible = (e for e in edits if e.after != f"another {e.before}")
+            visible = (e for e in edits if _is_informative(e))
             plain = {e.path: e for e in visible if e.path.isidentifier()}
             found[row] = [*(e for e in edits if not e.path.isidentifier()), *plain.values()]
         return found

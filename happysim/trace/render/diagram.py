@@ -37,6 +37,7 @@ from happysim.trace.render.exception_steps import exceptions_in
 from happysim.trace.render.folding import summary_of
 from happysim.trace.render.glyphs import ASCII, UNICODE, Glyphs
 from happysim.trace.render.participants import names_in, participants_of
+from happysim.trace.render.polls import are_polls
 from happysim.trace.render.shortening import abridged
 from happysim.trace.render.timed_facts import facts_of
 from happysim.trace.render.tracebacks import cause_lines, outcome_of
@@ -211,6 +212,8 @@ class _Diagram:
         """Count the steps with these `numbers`. If nodes took them, say what they were."""
         steps = [self.run.schedule[number - 1] for number in numbers]
         text = f"{self.glyphs.dots} {count_of(len(steps), 'step')}"
+        if are_polls(self.run, numbers):
+            return f"{text} that repeat earlier ones"
         return text if self.run.world.tables.has_programs else f"{text}: {summary_of(steps)}"
 
     def _rows_below(self, lines: Sequence[str], states: Sequence[int]) -> list[list[Span]]:

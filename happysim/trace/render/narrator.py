@@ -63,7 +63,7 @@ class Narrator:
         slices = [each for step in steps for each in step.activity.slices]
         self._signs = becomes, dots
         self._names = ActorNames((each.actor for each in slices), dots)
-        self._selection = SliceSelection(steps)
+        self._selection = SliceSelection(steps, folds)
         self._commands: dict[str, int] = {}
         # The most recent sender of a request.
         self._request: Origin | None = None

@@ -2,26 +2,29 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections import defaultdict
+from collections.abc import Collection, Hashable, Sequence
 from itertools import chain, zip_longest
 from typing import NamedTuple
 
 from happysim.model.choice import Choice, Kind
-from happysim.model.program_step import StepKind
+from happysim.model.program_step import ProgramStep, StepKind
 from happysim.search.schedule import Run
 from happysim.spec.property import Property
 from happysim.trace.render.cluster_steps import Cluster, cluster_of
 from happysim.trace.render.dependencies import dependencies_of
 from happysim.trace.render.folding import repetitions
-from happysim.trace.render.program_captions import drawn_as
+from happysim.trace.render.polls import is_fault, shape_of
 from happysim.trace.render.program_steps import steps_of
 from happysim.trace.render.timed_facts import facts_of, senders_of
 from happysim.trace.render.values_read import changes_read
 
-# Of a longer run of programs, only so many of the last steps are ranked, and so many faults.
+# Of a longer run of programs, only so many steps are ranked, and so many faults.
 _PROGRAM_STEPS_MAX, _PROGRAM_FAULTS_MAX = 200, 10
 # So many changes of what the property reads, actions and faults are folded last.
 _CHANGES_KEPT, _ACTIONS_KEPT, _FAULTS_KEPT = 10, 5, 10
+# The event of such a step does not say what happens in it.
+_ALL_ALIKE = (StepKind.THREAD, StepKind.CONTINUE)
 
 
 class Outline(NamedTuple):
@@ -101,17 +104,39 @@ def _is_fault(choice: Choice) -> bool:
 
 
 def _of_programs(run: Run) -> Outline:
-    """Rank the last step, the faults, changes of what the property reads, and then the latest.
+    """Rank the last step, the faults, changes of what the property reads, and then the others.
 
     A program's state has no fields whose reads could be followed.
     """
     count, steps = len(run.schedule), [*steps_of(run)]
     cycles = repetitions([each and each[:4] for each in steps]) if all(steps) else ()
     routine = {number for each in cycles for number in each}
-    pairs = zip(run.schedule, steps, strict=True)
-    drawn = (drawn_as(choice, step) if step else choice for choice, step in pairs)
-    faults = [at for at, choice in enumerate(drawn, 1) if _is_fault(choice)]
-    latest = [each for each in range(count, 0, -1) if each not in routine][:_PROGRAM_STEPS_MAX]
-    read = filter(changes_read(run, {*latest}).get, latest)
-    ranked = dict.fromkeys([count, *faults[:_PROGRAM_FAULTS_MAX], *read, *latest])
+    faults = [number for number, step in enumerate(steps, 1) if is_fault(run, number, step)]
+    faults = faults[:_PROGRAM_FAULTS_MAX]
+    others = _nearest_first(steps, [*faults, count])
+    others = [number for number in others if number not in routine][:_PROGRAM_STEPS_MAX]
+    read = filter(changes_read(run, {*others}).get, sorted(others, reverse=True))
+    ranked = dict.fromkeys([count, *faults, *read, *others])
     return Outline([*ranked], routine, ())
+
+
+def _nearest_first(steps: Sequence[ProgramStep | None], anchors: Sequence[int]) -> list[int]:
+    """Return the numbers of `steps`, by their distance to the next of `anchors`.
+
+    A step that recurs counts at its first and its last occurrence. The others come last, and add no
+    distance, so that a long wait does not push out the steps that have led to it.
+    """
+    alike: dict[Hashable, list[int]] = defaultdict(list)
+    for number, step in enumerate(steps, 1):
+        if step is not None and step.kind not in _ALL_ALIKE:
+            alike[shape_of(step)].append(number)
+    repeats = {number for numbers in alike.values() for number in numbers[1:-1]}
+    distances: dict[int, tuple[bool, int]] = {}
+    distance = 0
+    for number in range(len(steps), 0, -1):
+        if number in anchors:
+            distance = 0
+        elif number not in repeats:
+            distance += 1
+        distances[number] = number in repeats, distance
+    return sorted(distances, key=distances.__getitem__)

@@ -45,6 +45,11 @@ class ServerEdits:
                 found.append(f"(+{count_of(len(news) - _EDITS_MAX, 'more change')})")
         return found
 
+    def skip_to(self, world: World) -> None:
+        """Ignore the changes up to `world`, so that the next row does not seem to make them."""
+        for name in self._names:
+            self._edits(world, name)
+
     def _edits(self, world: World, name: str) -> list[Edit]:
         state, known = local_of(world, name).name, self._known.get(name)
         data = None if known and known[0] == state else world[name].happysim_data()

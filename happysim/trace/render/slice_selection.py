@@ -23,10 +23,11 @@ class SliceSelection:
     """Selects the slices of `steps` that a diagram shows. Call `of` with the steps in order.
 
     A slice is what one task or thread does between two switches. `sites` has the code location at
-    which each has stopped.
+    which each has stopped. If it `folds`, loop variables are left out.
     """
 
-    def __init__(self, steps: Sequence[Observed]) -> None:
+    def __init__(self, steps: Sequence[Observed], folds: bool = False) -> None:
+        self._folds = folds
         self.sites: dict[Actor, Site] = {}
         self._endings: dict[Actor, Ending] = {}
         slices = [each for step in steps for each in step.activity.slices]
@@ -65,11 +66,14 @@ class SliceSelection:
             awaits_reply = _awaits_answer(part)
             # A client's race is between its requests, not at the places where its library pauses.
             is_inside = part.ending is Ending.PREEMPTED and part.actor.program in self._clients
+            edits = part.main_edits if self._folds else part.edits
             shown = part._replace(
                 effects=tuple(each for each in part.effects if _is_shown(each, part, lost)),
-                edits=(*part.edits, *self._library_edits(part, has_room)),
+                edits=(*edits, *self._library_edits(part, has_room)),
                 site=Site() if awaits_reply or (is_inside and part.site.library) else part.site,
                 returned=None,
+                local_edits=(),
+                loop_edits=(),
             )
             if found and found[-1].actor is part.actor:
                 found[-1] = _joined(found[-1], shown)
