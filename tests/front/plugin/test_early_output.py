@@ -11,6 +11,7 @@ from happysim.trace import minimize
 from properties.support.sizes import sized
 from tests.front.commands.test_check_early_output import AFTER, BESIDE, ENDLESS, explore_by_worlds
 from tests.front.plugin.conftest import Runner
+from tests.front.plugin.test_long_summaries import DIALS, SUITE
 from tests.front.test_cli import BREAKS, HOLDS, interrupted
 from tests.support.project import Project
 
@@ -134,3 +135,12 @@ def test_an_unexpected_failure_is_shown_once_during_a_long_shrink(
     project.count("properties/p.py", f"{BREAKS}\nimport pytest\n{mark}\n")
     early = run().stdout.str().partition("= FAILURES =")[0]
     assert early.count("violated in") == early.count("it is 2") == count
+
+
+def test_a_slow_suite_shows_its_failure_before_it_searches_its_other_scenarios(
+    project: Project, run: Runner, monkeypatch: pytest.MonkeyPatch
+):
+    monkeypatch.setattr("happysim.front.reporting.reporter.Reporter.is_slow", True)
+    project.write("dials.py", DIALS.partition("@always")[0] + SUITE)
+    early = run("dials.py", "-o", "happysim_workers=1").stdout.str().partition("= FAILURES =")[0]
+    assert early.count("violated in") == early.count("overflows") == 1
