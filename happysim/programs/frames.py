@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import os
 import re
 import sys
 import traceback
@@ -134,7 +135,7 @@ def place(frame: FrameType | None, line: int | None = None) -> str:
     """Format `frame` as `shop.py, line 12, in buy`. Return "" if it is None."""
     if frame is None:
         return ""
-    file = frame.f_code.co_filename.rpartition("/")[2]
+    file = frame.f_code.co_filename.replace(os.sep, "/").rpartition("/")[2]
     return f"{file}, line {line or frame.f_lineno}, in {function_name(frame)}"
 
 
