@@ -333,6 +333,11 @@ def end_if_out_of_memory(error: BaseException) -> None:
     end_with("memory", raiser and f"{raiser} raised MemoryError")
 
 
+def current_place() -> str:
+    """Return the progress of the innermost `interruptible` block, or ""."""
+    return "" if _HERE.watch is None else _HERE.watch._place()
+
+
 def budget_left() -> Limits:
     """Return the budgets for a worker that this thread's search starts now."""
     if (watch := _HERE.watch) is None:

@@ -22,7 +22,7 @@ from happysim.search.initial_states import initial_violations
 from happysim.search.liveness.dispatch import Job, jobs_for, merged, sharing_time
 from happysim.search.liveness.recovery_runs import with_undecided_recoveries
 from happysim.search.programs.adversarial import adversarial
-from happysim.search.programs.exact_sleeps import may_oversleep, with_exact_sleeps
+from happysim.search.programs.exact_sleeps import with_exact_sleeps
 from happysim.search.programs.horizon_verdicts import within_horizon
 from happysim.search.programs.sampling import with_samples
 from happysim.search.property_checker import bound
@@ -41,7 +41,7 @@ from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.search_size import Unit
 from happysim.spec.stop_reason import stop_in
-from happysim.spec.suite import is_of_suite
+from happysim.spec.suite import is_of_suite, may_oversleep
 from happysim.spec.verdict import Broken, Unknown, Verdict, found_after, lacks_size
 from happysim.worlds.confirmation import confirm
 from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp

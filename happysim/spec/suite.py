@@ -41,6 +41,9 @@ class Startup(NamedTuple):
 
     If `reads` are given, which are the accessors of a server, the `styled_share` of the runs is
     of the styles `Scatter` and `Chase`.
+
+    `shared_probe`, if given, returns the `Probe` of the suite's first run, so that the scenario
+    needs none of its own. It takes whether polls may oversleep.
     """
 
     timeout: float
@@ -48,6 +51,7 @@ class Startup(NamedTuple):
     poll_seconds: float = 0.0
     reads: Sequence[Callable[[Any], object]] | None = None
     styled_share: float = 0.0
+    shared_probe: Callable[[bool], Any] | None = None
 
 
 class EmptySuiteError(PropertyError):
@@ -220,6 +224,14 @@ def with_idle(scenario: Scenario, names: tuple[str, ...]) -> Scenario:
 def left_out_of(scenario: Scenario) -> Mapping[str, str]:
     """Return `Suite.left_out` for the suite that has created `scenario`, if any."""
     return LEFT_OUT.of(scenario.function)
+
+
+def may_oversleep(scenario: Scenario) -> bool:
+    """Return whether the programs of `scenario` oversleep, unless an argument forbids that."""
+    startup = STARTUP.of(scenario.function)
+    if startup is None or not startup.poll_seconds or dict(scenario.arguments).get(EXACT_SLEEPS):
+        return False
+    return EXACT_SLEEPS in signature(scenario.function).parameters
 
 
 def with_own_seed(policy: Any, scenario: Scenario) -> Any:

@@ -12,6 +12,7 @@ from happysim.spec.policy import capabilities
 from happysim.suites.implementations.scenarios import ROWS
 from tests.suites import general_canaries as servers
 from tests.suites.canary_styles import STYLES, suite
+from tests.suites.opening_canaries import CampaignsOnce, CommitsAlone
 from tests.support.suites import less_work
 
 LOG, ELECTION, CONSENSUS = "replicated_log", "leader_election", "consensus"
@@ -38,7 +39,7 @@ OPTIONS = {
 # The scenarios whose twin is another.
 OWN_TWINS = {"new_leader": servers.Follows}
 # No leader lasts in the style "timeouts", so these scenarios are left out there.
-NEED_LEADERS = "new_leader", "stable_after_faults", "stable_after_crashes"
+NEED_LEADERS = "failovers", "new_leader", "stable_after_faults", "stable_after_crashes"
 
 
 def styles_of(scenario):
@@ -69,6 +70,8 @@ class Canary(NamedTuple):
 
 
 CANARIES = [
+    Canary("openings", LOG, "logs_agree", CommitsAlone),
+    Canary("failovers", ELECTION, "never_stuck", CampaignsOnce),
     Canary("3_nodes_elections", LOG, "single_leader_per_term", servers.ForgetsVote, NODES),
     Canary("3_nodes_elections", LOG, "single_leader_per_term", servers.LeadsAfterRestart),
     Canary("3_nodes", CONSENSUS, "agreement", servers.CountsOldPromises, ("nodes",)),

@@ -23,7 +23,7 @@ from happysim.errors import ScenarioError
 from happysim.model.network import causal
 from happysim.notes import NoteKind
 from happysim.sans_io import connect
-from happysim.search.programs.exact_sleeps import may_oversleep
+from happysim.spec.suite import may_oversleep
 from tests.suites import general_canaries as servers
 from tests.suites.canary_styles import suite
 

@@ -328,6 +328,7 @@ def scenarios(suite: Suite) -> list[str]:
 def test_the_options_select_the_scenarios() -> None:
     usual = scenarios(raft_log())
     assert usual == [
+        "openings",
         *("3_nodes_first_elections", "3_nodes_elections", "3_nodes", "3_nodes_crashes"),
         *("3_nodes_interrupted", "5_nodes_elections", "5_nodes_crashes", "leader_changes"),
         *("transient_faults", "permanent_crashes", "random_faults"),

@@ -13,7 +13,7 @@ from happysim import Faults, Simulation, Timing, explore, program, rpc, suites
 from happysim.front.cli import main
 from happysim.model.choice import Kind
 from happysim.notes import NoteKind
-from happysim.sim.adversary.healthy_run import Probe
+from happysim.sim.adversary.healthy_run import probe_of
 from happysim.sim.adversary.program_runs import Adversarial
 from happysim.sim.single_run import run_once
 from properties.support.sizes import sized
@@ -156,7 +156,7 @@ def test_clients_outlast_a_slow_start():
 @pytest.mark.slow
 def test_most_runs_begin_their_calls_and_faults_once_the_cluster_is_up():
     scenario = scenario_of(late_store(nodes=1), "1_nodes_crashes")
-    started, draws = Probe(scenario).started, Adversarial(1, 25).drawer(scenario)
+    started, draws = probe_of(scenario).started, Adversarial(1, 25).drawer(scenario)
     assert 20 * NS < started < 26 * NS
     firsts, lasts = [], []
     for number in range(1, 25):
@@ -212,7 +212,7 @@ class Waiting:
 
 
 def test_a_thread_that_polls_until_a_deadline_takes_few_steps():
-    probe = Probe(scenario_of(election(Waiting, wait=2, nodes=1), "1_nodes"))
+    probe = probe_of(scenario_of(election(Waiting, wait=2, nodes=1), "1_nodes"))
     assert probe.started >= 2 * NS
     assert probe.start_steps < 60
 

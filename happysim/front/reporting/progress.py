@@ -23,6 +23,7 @@ from happysim.kernel.contract import Exploration
 from happysim.model.uncaught import UNCAUGHT, Uncaught
 from happysim.sandbox.debugger import PROMPT
 from happysim.sandbox.poll_listeners import called_at_polls
+from happysim.sandbox.watchdog import current_place
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -79,9 +80,7 @@ class ProgressLog:
         self.began = self._refreshed_at = time.perf_counter()
         self.next = self._first = _FIRST_SECONDS
         # Returns the progress after some seconds, in texts from the longest to the shortest.
-        self._describe: Callable[[float], Sequence[str]] = lambda seconds: [
-            f"running, {seconds:.0f} s"
-        ]
+        self._describe: Callable[[float], Sequence[str]] = _texts_before_counts
         self._runs = 0
         self._is_paused = self._has_named = False
         self._exits = ExitStack()
@@ -229,3 +228,10 @@ class Progress(ProgressLog):
             self.write(text)
         else:
             self._console.print(self._cell(text))
+
+
+def _texts_before_counts(seconds: float) -> list[str]:
+    """Describe a search that has reported no counts after `seconds`, as in a long first run."""
+    text = f"running, {seconds:.0f} s"
+    place = current_place()
+    return [f"{text}; {place}" if place else text]

@@ -12,13 +12,12 @@ from typing import Any
 
 from happysim.content.plain_text import count_of
 from happysim.model.note import LATE_POLLS, Note, NoteKind
-from happysim.sandbox.annotations import signature
 from happysim.search.strategies.guided import as_asked
 from happysim.search.vacuity.required import is_vacuous
 from happysim.spec.property import Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
-from happysim.spec.suite import EXACT_SLEEPS, STARTUP
+from happysim.spec.suite import EXACT_SLEEPS
 
 # The runs with exact sleeps, in multiples of those that have found a violation, and at least. A
 # real bug that shows in one of n runs is then found again with a probability of about 0.95.
@@ -26,14 +25,6 @@ _RUNS, _RUNS_MIN = 20, 40
 # Likewise their most steps.
 _STEPS, _STEPS_MIN = 100, 100_000
 _CUT_SHORT = "interrupt", "seconds", "memory"
-
-
-def may_oversleep(scenario: Scenario) -> bool:
-    """Return whether the programs of `scenario` oversleep, unless an argument forbids that."""
-    startup = STARTUP.of(scenario.function)
-    if startup is None or not startup.poll_seconds or dict(scenario.arguments).get(EXACT_SLEEPS):
-        return False
-    return EXACT_SLEEPS in signature(scenario.function).parameters
 
 
 def with_exact_sleeps(

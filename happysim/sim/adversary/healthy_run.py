@@ -7,9 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 from happysim.errors import HandlerRaised
+from happysim.model.note import LATE_POLLS
 from happysim.sandbox.intercept import patched
 from happysim.sim.error_counterexample import noted_errors
 from happysim.sim.loss_recording import LossRecordingSimulation
@@ -17,7 +19,8 @@ from happysim.sim.runtime.client import LiveClient
 from happysim.sim.runtime.event_queue import NS, ns_of
 from happysim.sim.single_run import start_of
 from happysim.spec.scenario import Scenario
-from happysim.spec.suite import STARTUP, Startup
+from happysim.spec.suite import STARTUP, Startup, may_oversleep
+from happysim.worlds.world import World
 
 # The steps after which a run ends, or stops waiting for its cluster.
 STEPS_MAX = 10_000
@@ -45,13 +48,42 @@ class PacedRun(LossRecordingSimulation):
         return cluster
 
 
+def time_of_call(timeout: int, made: int) -> int:
+    """Pace the clients of a healthy run. They slow down, so that they outlast a long start."""
+    time = 0
+    for _ in range(made):
+        time += max(timeout, time) // 4
+    return time
+
+
+def healthy_run(world: World, startup: Startup | None) -> PacedRun:
+    """Return a new run of `world` for a `Probe`."""
+    return PacedRun(partial(time_of_call, ns_of(startup.timeout)) if startup else None, world)
+
+
+def has_overslept(run: PacedRun) -> bool:
+    """Return whether a poll in `run` was longer than its program had asked for."""
+    programs = run.initial_world.tables.programs
+    return bool(programs) and any(note.detail == LATE_POLLS for note in programs.approximations())
+
+
+@patched()
+def probe_of(scenario: Scenario) -> Probe:
+    """Return the measurements of `scenario`: those of its suite if they fit, or else its own."""
+    startup = STARTUP.of(scenario.function)
+    if startup and startup.shared_probe:
+        shared: Probe = startup.shared_probe(may_oversleep(scenario))
+        return shared
+    return Probe(healthy_run(start_of(scenario, 0)[1], startup), startup)
+
+
 class Probe:
-    """The measurements of a healthy run of `scenario`. All times are in nanoseconds.
+    """The measurements of a `healthy_run`, which it advances. All times are in nanoseconds.
 
     Attributes:
-        startup: The scenario's `Startup`, or None.
-        has_clients: Whether the scenario has clients.
-        timeout: That of the scenario's `Startup`, or 0 if it has none.
+        has_clients: Whether the run has clients.
+        has_overslept: Whether a poll was longer than its program had asked for.
+        timeout: That of the `Startup`, or 0 without one.
         poll: Likewise its `poll_seconds`.
         started: When the start was over. With a `Startup`, that is when the cluster was up, and 0
             if it never was.
@@ -62,15 +94,11 @@ class Probe:
     """
 
     @patched()
-    def __init__(self, scenario: Scenario) -> None:
-        startup = STARTUP.of(scenario.function)
+    def __init__(self, run: PacedRun, startup: Startup | None) -> None:
         self.timeout = ns_of(startup.timeout) if startup else 0
         self.poll = ns_of(startup.poll_seconds) if startup else 0
-        self.startup = startup
         self.started = self.start_steps = self._silence = 0
         self._delays = {self.timeout}
-        run = PacedRun(self.time_of_call if startup else None, start_of(scenario, 0)[1])
-        self.declared = run.cluster.declared
         self.has_clients = any(isinstance(e, LiveClient) for e in run.cluster.processes.values())
         with suppress(HandlerRaised, *noted_errors(run)):  # A real run will report it.
             if startup:
@@ -79,17 +107,11 @@ class Probe:
                 while run.handled < PROBE_STEPS and self._step(run, SCALE_MAX):
                     self.started = run.now if run.handled <= _START_STEPS else self.started
         self.end = run.now
+        self.has_overslept = has_overslept(run)
         goes_on = startup is not None or run.handled >= PROBE_STEPS
         self.rate = run.handled / (1 + run.now) if goes_on else 0.0
         found = [e for e in sorted({self._silence, *self._delays}) if _SCALE_MIN <= e <= SCALE_MAX]
         self.scales = [*{(ns * ns).bit_length(): ns for ns in found}.values()] or [NS // 10]
-
-    def time_of_call(self, made: int) -> int:
-        """Pace the clients of a healthy run. They slow down, so that they outlast a long start."""
-        time = 0
-        for _ in range(made):
-            time += max(self.timeout, time) // 4
-        return time
 
     def _await_cluster(self, run: PacedRun, startup: Startup) -> None:
         while not startup.is_up(run.world):
@@ -99,7 +121,7 @@ class Probe:
         if self.started > self.timeout:
             self._delays.add(self.started)
         end = self.started + _WATCHED * self.timeout
-        while run.handled < self.start_steps + PROBE_STEPS:
+        while run.handled < max(PROBE_STEPS, self.start_steps + _START_STEPS):
             if not self._step(run, end):
                 run.run((end - run.now) / NS)
                 break

@@ -22,7 +22,13 @@ from typing import Any, ClassVar
 from happysim.content.prng import Random
 from happysim.model.latency import uniform_latency
 from happysim.model.link import Link
-from happysim.sim.adversary.healthy_run import PROBE_STEPS, STEPS_MAX, PacedRun, Probe
+from happysim.sim.adversary.healthy_run import (
+    PROBE_STEPS,
+    STEPS_MAX,
+    PacedRun,
+    probe_of,
+    time_of_call,
+)
 from happysim.sim.adversary.program_adversary import ProgramAdversary
 from happysim.sim.adversary.program_rounds import Chase, Scatter
 from happysim.sim.adversary.program_run import Period
@@ -33,8 +39,10 @@ from happysim.sim.overtime import DefaultCalm
 from happysim.sim.run_series import RunSeries
 from happysim.sim.runtime.event_queue import NS
 from happysim.sim.simulated_strategy import SEEDS
-from happysim.sim.single_run import Knobs
+from happysim.sim.single_run import Knobs, start_of
+from happysim.sim.startup import simulated_form
 from happysim.sim.swarm import Swarm
+from happysim.spec.suite import STARTUP
 
 # No message is later than so many units.
 _HORIZON = 8
@@ -50,10 +58,12 @@ class Draws:
     """Draws the configuration of each run of `scenario` for `policy`, after a `probe`."""
 
     def __init__(self, policy: Adversarial, scenario: Any) -> None:
-        self._policy, self.probe = policy, Probe(scenario)
-        probe = self.probe
-        self._styled_share = probe.startup.styled_share if probe.startup else 0.0
-        chase = partial(Chase, (probe.startup and probe.startup.reads) or ())
+        startup = STARTUP.of(scenario.function)
+        self._policy = policy
+        self._declared = simulated_form(start_of(scenario, 0)[1]).tables.declared
+        self.probe = probe = probe_of(scenario)
+        self._styled_share = startup.styled_share if startup else 0.0
+        chase = partial(Chase, (startup and startup.reads) or ())
         self._further_styles: list[Callable[..., Any]] = [Scatter, chase, chase]
         # A run in units of a poll would end before anything has happened.
         least = max(probe.poll, min(probe.timeout, probe.started or probe.timeout) // 10)
@@ -69,7 +79,7 @@ class Draws:
     def _healthy(self, seed: int) -> Knobs:
         probe = self.probe
         until = (probe.started + _HEALTHY * probe.timeout) / NS
-        run = partial(PacedRun, probe.time_of_call)
+        run = partial(PacedRun, partial(time_of_call, probe.timeout))
         return Knobs(seed, until, description="no faults", checks_liveness=False, simulation=run)
 
     def _period(self, unit: int, random: Random, steps: int) -> Period:
@@ -91,7 +101,7 @@ class Draws:
         return SEEDS + self._policy.seed_of(styled + 1)
 
     def __call__(self, number: int) -> Knobs:
-        declared, seed = self.probe.declared, self._seed_of(number)
+        declared, seed = self._declared, self._seed_of(number)
         # A series of one run repeats a run of a longer one, by its seed.
         if self.probe.timeout and number == 0 and self._policy.runs > 1:
             return self._healthy(seed)

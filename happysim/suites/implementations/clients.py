@@ -67,6 +67,10 @@ Pause = tuple[float, float] | None
 _HASTY = 0.001
 # The timeouts from a lost reply to the retry. A restart or a change of leader fits into them.
 _RETRY_AFTER = 4, 6
+# The calls of a paced client, which are enough to outlast a slow start.
+_PACED_CALLS = 24
+# The most timeouts that it waits before one.
+_PAUSE_MAX = 70
 
 
 class Attempt(NamedTuple):
@@ -116,6 +120,11 @@ class Client:
     hasty_calls: int = 0
     start: float = 0.0
     loses_reply: Callable[[int, ClientOperation], bool] = lambda results, operation: False
+
+
+def paced(client: Client) -> Client:
+    """Return `client` for a run that decides when it calls."""
+    return replace(client, calls_max=_PACED_CALLS, pause=lambda *_: (0, _PAUSE_MAX))
 
 
 @dataclass(frozen=True)

@@ -133,7 +133,12 @@ def read_with_frames(read: Read, node: Any) -> None:
     try:
         read(node)
     except ScenarioError as error:
-        raise ScenarioError(f"{error}{_frames(error.__cause__)}") from None
+        raise with_frames(error) from None
+
+
+def with_frames(error: ScenarioError) -> ScenarioError:
+    """Return the `error` of an accessor with the user's frames."""
+    return ScenarioError(f"{error}{_frames(error.__cause__)}")
 
 
 def _text(error: Exception) -> str:

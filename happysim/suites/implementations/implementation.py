@@ -18,7 +18,8 @@ from happysim.model.node import Node
 from happysim.model.program_node import ProgramNode
 from happysim.model.submission import Submission, Submit
 from happysim.model.timing import Timing
-from happysim.suites.implementations.clients import Client, Interface, Responses
+from happysim.spec.suite import Startup
+from happysim.suites.implementations.clients import Client, Interface, Responses, paced
 from happysim.suites.implementations.first_run import FirstRun
 from happysim.suites.implementations.first_steps import FirstSteps, Read
 from happysim.suites.implementations.founders import Founders
@@ -126,15 +127,16 @@ class Implementation:
         )
         return self.interface
 
-    def preflight(
-        self, clients: Sequence[Client], reads: Sequence[Read]
-    ) -> Callable[[], None] | None:
-        """Return `Case.preflight`, which tries `reads`. Programs get `clients` for it."""
-        if self.has_programs:
-            polls = 0 if self.options.get("timing") else self.timeout / 10
-            healthy = partial(self.lan_world, clients, Faults())
-            periods = [self.timeout * each for each in (3, 7, 20, 70)]
-            return FirstRun(self.title, healthy, reads, periods, polls)
+    def first_run(
+        self, clients: Sequence[Client], reads: Sequence[Read], startup: Startup
+    ) -> FirstRun:
+        """Return `Case.preflight` for programs, which get `clients` for it. It tries `reads`."""
+        make: Callable[[float], World] = partial(self.lan_world, [*map(paced, clients)], Faults())
+        make = with_timing(make, self.env.timing) if self.env.timing else make
+        return FirstRun(self.title, make, reads, startup)
+
+    def first_steps(self, reads: Sequence[Read]) -> Callable[[], None] | None:
+        """Return `Case.preflight` for nodes, which tries `reads` if they are connected objects."""
         if not all(isinstance(each, Connected) for each in [*map(self._extend, self._first)]):
             return None
         # Not called now, because the glue may use names that are defined after the suite.

@@ -298,7 +298,7 @@ ROWS = (
 def suite_for(tested: Implementation, spec: Specification) -> Suite:
     """Return the suite that checks `tested` against `spec`, in each scenario that applies."""
     subject = Subject(tested, spec)
-    preflight = tested.preflight(spec.retrying(subject.size), spec.reads)
+    preflight = subject.first_run or tested.first_steps(spec.reads)
     duration = max(tested.timeout, spec.lease)
     cases = [
         replace(case, left_out=subject.left_out, preflight=preflight, duration=duration)

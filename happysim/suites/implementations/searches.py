@@ -18,7 +18,7 @@ from happysim.search.strategies.portfolio import portfolio
 from happysim.spec.liveness.fairness import eventual_synchrony
 from happysim.spec.property_decorators import eventually
 from happysim.suites.implementations.bare_quorums import QuorumsThenGuided
-from happysim.suites.implementations.clients import Client
+from happysim.suites.implementations.clients import Client, paced
 from happysim.suites.implementations.interrupted_rounds import InterruptedRounds
 from happysim.suites.implementations.leader_changes import FaultsAtWork, LeaderChanges
 from happysim.suites.implementations.reconnections import Reconnections
@@ -50,8 +50,8 @@ _STATES = 30_000
 # The depth of that search for one or two servers. Their states may form one endless chain, on which
 # the invariants record each term, so the time would grow with the square of the states.
 _DEPTH_OF_FEW = 2_000
-# The calls of each client in a timed run, and the most timeouts that a paced one waits for a call.
-_TIMED_CALLS, _PAUSE_MAX = 12, 70
+# The calls of each client in a timed run.
+_TIMED_CALLS = 12
 
 # -- safety --------------------------------------------------------------------------------------
 
@@ -132,12 +132,12 @@ def _guided(
     tested, polls = subject.tested, subject.poll_seconds
 
     def make(exact_sleeps: bool = False) -> World:
-        calling = [*map(_paced, clients)] if tested.has_programs and not OLD_PACE.get() else clients
+        calling = [*map(paced, clients)] if tested.has_programs and not OLD_PACE.get() else clients
         seconds = 0 if exact_sleeps else polls
         return tested.world(size, calling, False, tested.network, faults, poll_seconds=seconds)
 
     by = subject.env.guided(runs // (1 if clients else 3) // (1 if size <= 3 else 4))
-    return Case(name, make, subject.safety, by, startup=subject.startup(clients))
+    return Case(name, make, subject.safety, by, startup=subject.startup(clients, size=size))
 
 
 def _with_quorums(case: Case, size: int, **options: Any) -> Case:
@@ -145,11 +145,6 @@ def _with_quorums(case: Case, size: int, **options: Any) -> Case:
     guided: Any = case.by
     by = QuorumsThenGuided(1, guided.runs, workers=1, servers=server_names(size), **options)
     return replace(case, by=by) if size > 2 else case
-
-
-def _paced(client: Client) -> Client:
-    """Let the adversary decide when `client` calls. More calls let it outlast a slow start."""
-    return replace(client, calls_max=2 * _TIMED_CALLS, pause=lambda *_: (0, _PAUSE_MAX))
 
 
 def _crashes(subject: Subject) -> Faults:

@@ -10,6 +10,7 @@ from happysim.model.faults import Faults
 from happysim.spec.evidence import Sometimes
 from happysim.spec.suite import Startup
 from happysim.suites.implementations.clients import Client
+from happysim.suites.implementations.first_run import FirstRun
 from happysim.suites.implementations.first_steps import Read
 from happysim.suites.implementations.implementation import Implementation
 from happysim.suites.implementations.long_runs import Load
@@ -85,6 +86,7 @@ class Subject:
         minority: How many servers a majority can do without.
         lasting_crashes: How many of them the user's faults let stay down.
         lasting_cuts: How many one-way cuts they let last, if progress is required under those.
+        first_run: The run without faults that precedes all scenarios, if the servers are programs.
     """
 
     def __init__(self, tested: Implementation, spec: Specification) -> None:
@@ -101,6 +103,10 @@ class Subject:
         self.goals = {name: e for name, e in spec.goals.items() if not isinstance(e, str)}
         both = {**spec.safety, **spec.goals}
         self.left_out = {name: each for name, each in both.items() if isinstance(each, str)}
+        self.first_run: FirstRun | None = None
+        if tested.has_programs:
+            startup = Startup(self.timeout, spec.is_up, self.poll_seconds)
+            self.first_run = tested.first_run(spec.retrying(self.size), spec.reads, startup)
 
     @property
     def poll_seconds(self) -> float:
@@ -113,10 +119,20 @@ class Subject:
         """The name of the budget in `Faults` by which the user's network loses messages."""
         return "resets" if self.env.has_connections else "drops"
 
-    def startup(self, clients: Sequence[Client], is_up: Goal | None = None) -> Startup | None:
-        """Return `Case.startup` for a scenario with `clients`, which may have their own `is_up`."""
+    def startup(
+        self, clients: Sequence[Client], is_up: Goal | None = None, size: int = 0
+    ) -> Startup | None:
+        """Return `Case.startup` for a scenario with `clients`, which may have their own `is_up`.
+
+        It shares the first run, unless it has another `size` or another load.
+        """
+        if self.first_run is None:
+            return None
         goal = is_up or (self.spec.is_up if clients else self.spec.has_leader or self.spec.is_up)
-        return Startup(self.timeout, goal, self.poll_seconds) if self.tested.has_programs else None
+        startup = Startup(self.timeout, goal, self.poll_seconds)
+        if is_up is None and goal is self.spec.is_up and size in (0, self.size):
+            return startup._replace(shared_probe=self.first_run.probe)
+        return startup
 
     def faults(self, preferred: Faults) -> Faults:
         """Return the user's faults, or `preferred` without duplicates that may do harm."""

@@ -22,7 +22,7 @@ from happysim.model.timing import Timing
 from happysim.model.topology import Network
 from happysim.search.strategies.guided import guided
 from happysim.search.strategies.portfolio import portfolio
-from happysim.sim.adversary.healthy_run import Probe
+from happysim.sim.adversary.healthy_run import probe_of
 from happysim.sim.declared_faults import permitted, within_timing
 from happysim.sim.faults import Fault
 from happysim.sim.faults.disk import LoseUnsynced
@@ -93,7 +93,7 @@ class _CyclingRuns(Simulated):
         plain, count = super().drawer(scenario), len(self.combinations)
         until, calm, started = self.until, self.calm, 0.0
         # Busy programs get shorter runs. Overtime keeps a shorter fault-free period sound.
-        if (self.run_steps < inf or self.expected_start) and (probe := Probe(scenario)).rate:
+        if (self.run_steps < inf or self.expected_start) and (probe := probe_of(scenario)).rate:
             started = round(probe.started / NS_PER_S, 3) if probe.timeout else 0.0
             started = started if started > self.expected_start else 0.0
             most = round(self.run_steps / probe.rate / NS_PER_S, 3)

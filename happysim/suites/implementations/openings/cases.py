@@ -12,6 +12,7 @@ from happysim.model.declared import Declared
 from happysim.model.latency import NS_PER_S, constant
 from happysim.model.link import Link
 from happysim.model.network import unordered
+from happysim.sim.adversary.healthy_run import probe_of
 from happysim.sim.adversary.steered_run import OutOfSteps, SteeredRun
 from happysim.sim.faults.disk import LoseUnsynced
 from happysim.sim.faults.network import Clog, Partition
@@ -22,6 +23,7 @@ from happysim.sim.simulated_strategy import Simulated
 from happysim.sim.single_run import Knobs
 from happysim.spec.property_decorators import eventually
 from happysim.spec.scenario import Scenario
+from happysim.spec.suite import EXACT_SLEEPS, may_oversleep
 from happysim.suites.implementations.openings.allowed_faults import AllowedFaults, Forbidden
 from happysim.suites.implementations.openings.cluster import Cluster
 from happysim.suites.implementations.openings.steps import Restart
@@ -41,6 +43,9 @@ _FAILOVER_STEPS = 1_500
 _RUN_STEPS = 6_000
 # The timeouts within which a leader is due after a failover. Overtime follows.
 _CALM = 32
+# Polls oversleep only if they get so many times as long, because a violation must then be found
+# again with exact sleeps.
+_OVERSLEEP_GAIN = 4
 
 
 @dataclass(frozen=True)
@@ -53,15 +58,19 @@ class InTurn(Simulated):
 
     def drawer(self, scenario: Scenario) -> Callable[[int], Knobs]:
         """See `Simulated`."""
-        return self._knobs
+        if may_oversleep(scenario):
+            probe = probe_of(scenario)
+            if probe.has_overslept and probe.scales[0] * _OVERSLEEP_GAIN > probe.poll:
+                return partial(self._knobs, ((EXACT_SLEEPS, True),))
+        return partial(self._knobs, ())
 
-    def _knobs(self, number: int) -> Knobs:
+    def _knobs(self, arguments: tuple[tuple[str, bool], ...], number: int) -> Knobs:
         # The seed says which kind it is, so that a series of one run repeats any run by its seed.
         count = len(self.kinds)
         seed = self.seed_of(number)
         if self.runs > 1:
             seed = seed * count + number % count
-        return replace(self.kinds[seed % count], seed=seed)
+        return replace(self.kinds[seed % count], seed=seed, arguments=arguments)
 
 
 def possible(subject: Subject, table: Sequence[Opening] = OPENINGS) -> list[Opening]:

@@ -13,7 +13,7 @@ from itertools import product
 
 from happysim.sim.faults import Fault
 from happysim.sim.faults.node import Pause
-from happysim.suites.implementations.openings.allowed_faults import AllowedFaults
+from happysim.suites.implementations.openings.allowed_faults import AllowedFaults, Forbidden
 from happysim.suites.implementations.openings.cluster import MOMENT, Cluster, Role
 from happysim.suites.implementations.openings.service import WRITERS
 
@@ -192,6 +192,16 @@ class Links(Step):
         cluster.outages = faults
 
 
+class LinksIfAllowed(Links):
+    """Likewise, for an opening that is also worth a run without these faults."""
+
+    def faults(self, allowed: AllowedFaults, servers: Sequence[str]) -> list[Fault]:
+        try:
+            return super().faults(allowed, servers)
+        except Forbidden:
+            return []
+
+
 @dataclass(frozen=True)
 class Restart(Step):
     """Crash the servers of `role` at once, and restart them before anyone misses them."""
@@ -293,4 +303,6 @@ class ReleaseLate(Step):
         cluster.begin(faults)
         cluster.call(cluster.service.writers[:1], cluster.servers[0])
         cluster.write(cluster[Role.OLD], cluster.patience, releases=False)
+        # Once more, because after denials it is not known when a lease has begun.
+        cluster.write(cluster[Role.OLD], cluster.patience)
         cluster.end(faults)

@@ -16,6 +16,7 @@ from happysim.suites.implementations.openings.steps import (
     AwaitVotes,
     Kill,
     Links,
+    LinksIfAllowed,
     PauseLeader,
     Read,
     ReleaseLate,
@@ -239,11 +240,14 @@ OPENINGS = (
         [
             AwaitCluster(),
             PauseLeader(),
-            SendWrite(OLD),
+            LinksIfAllowed(late=[(FOLLOWERS, OLD)]),
             AwaitLeader(FOLLOWERS),
             Write(NEW),
             Read(OLD, MOMENT),
+            SendWrite(OLD),
             Resume(),
+            Wait(),
+            _HEAL,
             *_USE_ALL,
         ],
         _has_peers,
@@ -254,7 +258,7 @@ OPENINGS = (
         _has_peers,
     ),
     Opening(
-        "the leader dies",
+        "the leader dies as it commits",
         [
             AwaitCluster(),
             SendWrite(OLD, is_answered=True),
